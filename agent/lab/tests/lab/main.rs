@@ -291,8 +291,8 @@ fn a_command_runs_on_a_node() {
     let variables = "echo $MINI_HOST $MINI_DATA_ROOT $MINI_RUN_ROOT $MINI_CGROUP_PARENT";
     assert_eq!(labs.said("node2", variables), expected);
     assert!(
-        labs.said("node2", "command -v lab-fake")
-            .ends_with("lab-fake"),
+        labs.said("node2", "command -v lab_fake")
+            .ends_with("lab_fake"),
         "it finds itself"
     );
     let address = labs.said("node2", "ip -4 -br address show eth0");
@@ -316,7 +316,7 @@ fn a_command_runs_on_a_node() {
     assert!(!labs.exec("node3", "true").status.success());
 
     // One that still runs when the lab goes, goes too; and it cannot take the lab down itself.
-    let down = format!("lab-fake down {} {}", labs.root.path().display(), labs.name);
+    let down = format!("lab_fake down {} {}", labs.root.path().display(), labs.name);
     let refused = String::from_utf8(labs.exec("node2", &down).stderr).unwrap();
     assert!(
         refused.contains("can't be removed from inside"),
