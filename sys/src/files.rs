@@ -1,13 +1,14 @@
 //! Files that are replaced whole: readers see the old content or the new one.
 
 use std::ffi::OsStr;
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::ops::{Deref, DerefMut};
 use std::os::fd::{AsFd, AsRawFd};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU32, Ordering};
+
+use rustix::fs::{Mode, OFlags};
 
 /// What a power failure may leave of a file that has just been replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,7 +28,10 @@ pub fn replace(path: &Path, content: &[u8], durable: Durable) -> io::Result<()> 
     draft.publish(durable)
 }
 
-/// A file that is written beside its target, under a name that begins with a dot and the target's. It is deleted if it isn't published.
+/// A temporary file that becomes its target when it is complete. It is deleted if it isn't published.
+///
+/// Its name is `.TARGET.draftN`, with the lowest free number, and its writer locks it (flock(2)). A draft without a lock was left by a
+/// killed writer, and the next draft that needs the name deletes it. So no copy of an old password or key outlives the next change.
 #[derive(Debug)]
 pub struct Draft {
     file: File,
@@ -38,27 +42,24 @@ pub struct Draft {
 impl Draft {
     /// Creates an empty file, with mode 0600, that is to become `target`.
     pub fn new(target: &Path) -> io::Result<Draft> {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
         let name = target.file_name().unwrap_or_default().display();
-        let process = std::process::id();
+        let mut options = File::options();
+        options.write(true).create_new(true).mode(0o600);
+        let mut number = 0;
         loop {
-            let number = NEXT.fetch_add(1, Ordering::Relaxed);
-            let path = target.with_file_name(format!(".{name}.{process}.{number}"));
-            let file = File::options()
-                .write(true)
-                .create_new(true)
-                .mode(0o600)
-                .open(&path);
-            match file {
-                // Left by a process of the same number that was killed.
-                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-                file => {
-                    return Ok(Draft {
-                        file: file?,
-                        path,
-                        target: target.to_owned(),
-                    });
+            let path = target.with_file_name(format!(".{name}.draft{number}"));
+            match options.open(&path) {
+                Ok(file) => {
+                    // Until it is locked, another writer may take it for abandoned. On a file system without locks, none does.
+                    let is_lost = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
+                    if !is_lost && is_at(&file, &path)? {
+                        let target = target.to_owned();
+                        return Ok(Draft { file, path, target });
+                    }
                 }
+                Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
+                Err(_) if remove_abandoned(&path).is_ok() => {}
+                Err(_) => number += 1,
             }
         }
     }
@@ -105,9 +106,33 @@ impl DerefMut for Draft {
 
 impl Drop for Draft {
     fn drop(&mut self) {
-        // Nothing is there if it was renamed.
-        let _ = fs::remove_file(&self.path);
+        let _ = remove_locked(&self.file, &self.path);
+        // A process that was just forked may have the descriptor too.
+        let _ = self.file.unlock();
     }
+}
+
+/// Deletes a draft. Fails if its writer is alive.
+fn remove_abandoned(path: &Path) -> io::Result<()> {
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
+    file.try_lock()?;
+    remove_locked(&file, path)
+}
+
+/// Deletes a draft that this process has locked, unless it was published: then its name may already belong to the next one.
+fn remove_locked(file: &File, path: &Path) -> io::Result<()> {
+    match is_at(file, path)? {
+        true => fs::remove_file(path),
+        false => Ok(()),
+    }
+}
+
+/// Whether `path` names this open file.
+fn is_at(file: &File, path: &Path) -> io::Result<bool> {
+    let inode = file.metadata()?.ino();
+    let named = if_there(fs::symlink_metadata(path))?;
+    Ok(named.is_some_and(|named| named.ino() == inode))
 }
 
 /// Makes the names in a directory durable.
@@ -184,6 +209,40 @@ mod tests {
             .publish_new(Durable::Name)
             .unwrap();
         assert_eq!(names(directory.path()).unwrap(), ["file", "new"]);
+    }
+
+    #[test]
+    fn the_next_writer_deletes_the_draft_of_a_killed_one() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("key");
+        let mut alive = Draft::new(&path).unwrap();
+        alive.write_all(b"alive").unwrap();
+        let killed = Draft::new(&path).unwrap();
+        killed.unlock().unwrap();
+        std::mem::forget(killed);
+
+        replace(&path, b"next", Durable::No).unwrap();
+        assert_eq!(names(directory.path()).unwrap(), [".key.draft0", "key"]);
+        alive.publish(Durable::No).unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), "alive");
+    }
+
+    #[test]
+    fn concurrent_writers_publish_only_complete_files() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = &directory.path().join("file");
+        std::thread::scope(|scope| {
+            for writer in 0..8 {
+                scope.spawn(move || {
+                    for _ in 0..200 {
+                        replace(path, &[writer; 100], Durable::No).unwrap();
+                        let read = fs::read(path).unwrap();
+                        assert_eq!(read, [read[0]; 100]);
+                    }
+                });
+            }
+        });
+        assert_eq!(names(directory.path()).unwrap(), ["file"]);
     }
 
     #[test]
