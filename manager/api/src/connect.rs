@@ -39,7 +39,10 @@ pub fn tls(
     server: ServerName<'static>,
 ) -> Channel {
     let address = address.to_owned();
-    endpoint().connect_with_connector_lazy(service_fn(move |_: Uri| {
+    // hyper treats a connection as idle if its channel was dropped and one response is still streaming. A node's session is in that state
+    // after each renewal of its certificate.
+    let endpoint = endpoint().keep_alive_while_idle(true);
+    endpoint.connect_with_connector_lazy(service_fn(move |_: Uri| {
         let (address, connector, server) = (
             address.clone(),
             TlsConnector::from(config()),
