@@ -78,9 +78,14 @@ impl Sessions {
         self.extend_all(now);
     }
 
-    /// Sets the interval of heartbeats. It is longer if there are many nodes.
+    /// Sets the interval of heartbeats. It is longer if there are many nodes. A longer interval applies at once, a shorter one from each
+    /// node's next heartbeat.
     pub(crate) fn set_period(&mut self, period: Duration) {
+        let before = self.grace();
         self.period = period;
+        if self.grace() > before {
+            self.add_time(self.grace() - before);
+        }
     }
 
     /// How often nodes speak.
@@ -284,6 +289,19 @@ impl Sessions {
 mod tests {
     use super::{ELECTION_GRACE, MAX_MISSED_HEARTBEATS, Sessions};
     use std::time::{Duration, Instant};
+
+    #[test]
+    fn changing_the_interval_never_shortens_a_deadline() {
+        let (second, start) = (Duration::from_secs(1), Instant::now());
+        for (old, new) in [(1, 5), (5, 1)] {
+            let mut sessions = Sessions::default();
+            sessions.begin(second * old, [], start);
+            sessions.open("node", "a", 7, start);
+            sessions.set_period(second * new);
+            assert!(sessions.expire(start + second * 14).is_empty());
+            assert_eq!(sessions.expire(start + second * 15), ["node"]);
+        }
+    }
 
     #[test]
     fn a_silent_node_is_gone_after_three_heartbeats_and_a_new_leader_waits_longer() {
