@@ -161,18 +161,14 @@ fn containers_keep_running_when_a_daemon_is_killed() {
     assert_eq!(cluster.node_field("node1", "node2", "Status"), "Ready");
     assert_eq!(all(), before);
     on("cluster update --dispatcher-heartbeat 5s").ok();
-    // A daemon restarts before the managers notice it.
-    cluster.lab("kill", "node2").ok();
-    cluster
-        .sh(
-            "node2",
-            "minictl exec $(minictl ps -q --filter name=ends) touch /tmp/end",
-        )
-        .ok();
-    cluster.eventually("the task has ended by itself", || {
-        (!containers(&cluster, "node2").contains(&"ends.1".to_owned())).then_some(())
+    cluster.restart_unnoticed("node2", || {
+        // The container may end before the command does, so its exit code says nothing.
+        let end = "minictl exec $(minictl ps -q --filter name=ends) touch /tmp/end";
+        cluster.sh("node2", end);
+        cluster.eventually("the task has ended by itself", || {
+            (!containers(&cluster, "node2").contains(&"ends.1".to_owned())).then_some(())
+        });
     });
-    cluster.lab("start", "node2").ok();
     let ended = cluster.eventually("its exit code is reported", || {
         let rows = tasks(&cluster, "ends");
         rows.into_iter().find(|row| row.state.starts_with("Failed"))

@@ -22,11 +22,10 @@ fn networks_avoid_subnets_that_hosts_use() {
     assert_eq!(spread(&cluster, "web"), "node1=1 node2=1");
     assert_eq!(subnet("shop"), "10.1.0.0/20");
     // A host gets a route that overlaps with the network. Its daemon reports that when it starts.
-    cluster.lab("kill", "node2").ok();
-    cluster
-        .sh("node2", "ip route add 10.1.0.0/16 via 10.0.0.11")
-        .ok();
-    cluster.lab("start", "node2").ok();
+    cluster.restart_unnoticed("node2", || {
+        let route = "ip route add 10.1.0.0/16 via 10.0.0.11";
+        cluster.sh("node2", route).ok();
+    });
     let warned = cluster.eventually("the overlap is reported", || {
         let listed = on("network ls");
         listed.stderr.contains("network shop").then_some(listed)

@@ -93,6 +93,17 @@ impl Cluster {
         self.sh(node, &script).ok();
     }
 
+    /// Kills a worker's daemon, calls `meanwhile`, and starts the daemon again. `node1` must be the only manager. It is paused for that
+    /// time, because it would mark the worker as down after about two seconds.
+    #[track_caller]
+    pub fn restart_unnoticed(&self, worker: &str, meanwhile: impl FnOnce()) {
+        self.lab("pause", "node1").ok();
+        self.lab("kill", [worker]).ok();
+        meanwhile();
+        self.lab("start", [worker]).ok();
+        self.lab("unpause", "node1").ok();
+    }
+
     /// The lab's name.
     pub fn lab_name(&self) -> &str {
         &self.name
