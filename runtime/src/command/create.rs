@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use lexopt::prelude::*;
 
-use super::Global;
 use super::arguments::{Id, parsed, usage, value};
+use super::global::Global;
 use crate::error::{Error, Result};
 use crate::id::ContainerId;
 use crate::options::{CreateOptions, StartGate, Terminal};

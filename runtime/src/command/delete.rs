@@ -2,8 +2,8 @@
 
 use lexopt::prelude::*;
 
-use super::Global;
 use super::arguments::{Id, usage};
+use super::global::Global;
 use crate::error::Result;
 
 pub(super) const HELP: &str = "\

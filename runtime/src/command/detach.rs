@@ -5,8 +5,8 @@ use std::process::Command;
 
 use lexopt::prelude::*;
 
-use super::Global;
 use super::arguments::{text, usage};
+use super::global::Global;
 use crate::detach::detach;
 use crate::error::{Error, Result};
 use crate::sys::descriptors;

@@ -6,7 +6,7 @@ use lexopt::prelude::*;
 use serde_json::{Value as Json, json};
 
 use super::arguments::{Id, text, usage};
-use super::{Global, print};
+use super::global::{Global, print};
 use crate::cgroup::Stats;
 use crate::error::{Error, ErrorKind, Result};
 

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use lexopt::prelude::*;
 use oci_spec::runtime::{LinuxCapabilities, Process};
 
-use super::Global;
 use super::arguments::{Id, parsed, text, usage, value};
 use super::create::check_preserved;
 use super::foreground::Foreground;
+use super::global::Global;
 use super::stdio::StdioForwarder;
 use crate::capabilities;
 use crate::error::{Error, Result};

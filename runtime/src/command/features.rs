@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::arguments::usage;
-use super::{Global, print};
+use super::global::{Global, print};
 use crate::capabilities;
 use crate::error::Result;
 use crate::state::OCI_VERSION;

@@ -13,8 +13,8 @@ use nix::sys::signal::{SigSet, SigmaskHow, sigprocmask};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
-use super::Global;
 use super::arguments::usage;
+use super::global::Global;
 use crate::error::{Error, ErrorKind, Result};
 
 pub(super) const HELP: &str = "\

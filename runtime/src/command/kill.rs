@@ -3,8 +3,8 @@
 use lexopt::prelude::*;
 use spec::signal;
 
-use super::Global;
 use super::arguments::{Id, text, usage};
+use super::global::Global;
 use crate::error::{Error, Result};
 
 pub(super) const HELP: &str = "\

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use lexopt::prelude::*;
 
 use super::arguments::{text, usage};
-use super::{Global, print};
+use super::global::{Global, print};
 use crate::error::{Error, ErrorKind, Result};
 use crate::state::State;
 

@@ -8,6 +8,7 @@ mod events;
 mod exec;
 mod features;
 mod foreground;
+mod global;
 mod init;
 mod kill;
 mod list;
@@ -34,23 +35,8 @@ use crate::options::CgroupDriver;
 use crate::runtime::Runtime;
 use crate::state::OCI_VERSION;
 use arguments::usage;
+use global::{Global, print};
 use log::{Format, Log};
-
-/// The global options.
-#[derive(Debug)]
-pub(crate) struct Global {
-    /// The runtime with the containers.
-    pub(crate) runtime: Runtime,
-    cgroup_driver: CgroupDriver,
-    log: Log,
-}
-
-impl Global {
-    /// Logs a warning.
-    pub(crate) fn warn(&self, message: &str) {
-        self.log.write("warning", message);
-    }
-}
 
 const DEFAULT_ROOT: &str = "/run/minirun";
 
@@ -191,20 +177,6 @@ fn version() -> String {
         "minirun version {}\nspec: {OCI_VERSION}\n",
         env!("CARGO_PKG_VERSION")
     )
-}
-
-/// Prints to standard output. A closed pipe is not an error.
-fn print(text: &str) -> Result<i32> {
-    let mut output = std::io::stdout().lock();
-    match output
-        .write_all(text.as_bytes())
-        .and_then(|()| output.flush())
-    {
-        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
-            Err(Error::sys("write to", "standard output")(error))
-        }
-        _ => Ok(0),
-    }
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use lexopt::prelude::*;
 
-use super::Global;
 use super::arguments::{Id, parsed, text, usage, value};
+use super::global::Global;
 use crate::error::{Error, Result};
 use crate::monitor::{self, Linger, Options};
 use crate::options::CgroupDriver;

@@ -1,7 +1,7 @@
 //! `minirun pause`
 
-use super::Global;
 use super::arguments::id_only;
+use super::global::Global;
 use crate::error::Result;
 
 pub(super) const HELP: &str = "\

@@ -3,7 +3,7 @@
 use lexopt::prelude::*;
 
 use super::arguments::{Id, text, usage};
-use super::{Global, print};
+use super::global::{Global, print};
 use crate::error::{Error, Result};
 
 pub(super) const HELP: &str = "\

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use lexopt::prelude::*;
 
-use super::Global;
 use super::arguments::{usage, value};
 use super::create::Arguments;
 use super::foreground::Foreground;
+use super::global::Global;
 use super::stdio::StdioForwarder;
 use crate::error::Result;
 use crate::options::CreateOptions;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use lexopt::prelude::*;
 
-use super::Global;
 use super::arguments::{usage, value};
+use super::global::Global;
 use crate::error::{Error, ErrorKind, Result};
 use crate::spec::template::template;
 

@@ -1,7 +1,7 @@
 //! `minirun state`
 
 use super::arguments::id_only;
-use super::{Global, print};
+use super::global::{Global, print};
 use crate::error::{Error, ErrorKind, Result};
 
 pub(super) const HELP: &str = "\

@@ -6,8 +6,8 @@ use lexopt::prelude::*;
 use oci_spec::runtime::LinuxResources;
 use serde_json::{Value as Json, json};
 
-use super::Global;
 use super::arguments::{Id, parsed, text, usage};
+use super::global::Global;
 use crate::error::{Error, ErrorKind, Result};
 
 pub(super) const HELP: &str = "\

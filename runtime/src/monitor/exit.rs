@@ -1,9 +1,14 @@
-//! The record of a container's exit.
+//! The record of a container's exit, and the command that runs after it.
 
+use std::ffi::OsString;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use std::time::SystemTime;
 
 use serde::Serialize;
 
+use super::signals;
+use crate::detach;
 use crate::log::rfc3339;
 
 /// The exit file's content.
@@ -51,6 +56,17 @@ impl Exit {
             error,
         }
     }
+}
+
+/// Executes a command, or exits if there is none. `held` has descriptors that stay open until then.
+pub(super) fn exec_command<T>(command: &[OsString], cgroup_parent: &str, held: T) -> ! {
+    if let Some((program, arguments)) = command.split_first() {
+        signals::restore();
+        let _ = Command::new(program).args(arguments).exec();
+    }
+    drop(held);
+    detach::end(cgroup_parent);
+    std::process::exit(0)
 }
 
 #[cfg(test)]

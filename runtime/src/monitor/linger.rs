@@ -16,7 +16,7 @@ use nix::sys::socket::{
 };
 use nix::unistd::{ForkResult, fork, pipe2};
 
-use super::exec_command;
+use super::exit::exec_command;
 use super::options::Linger;
 use crate::sys::descriptors;
 
