@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::auth::Credentials;
 use crate::config_file::{self, CredentialLocation};
 use crate::error::{Error, Result};
-use crate::pull::{CredentialSource, PullOptions};
+use crate::options::{CredentialSource, PullOptions};
 use crate::reference::{DEFAULT_REGISTRY, Reference};
 use crate::registry;
 

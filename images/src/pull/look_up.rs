@@ -2,9 +2,9 @@
 
 use super::credentials;
 use super::manifest::{Document, parse, platforms};
-use super::options::PullOptions;
 use crate::digest::Digest;
 use crate::error::{Error, Result};
+use crate::options::PullOptions;
 use crate::platform::Platform;
 use crate::reference::Reference;
 use crate::registry::{Client, block_on};

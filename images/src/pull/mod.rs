@@ -10,7 +10,6 @@ mod layer;
 mod layer_progress;
 mod look_up;
 mod manifest;
-mod options;
 mod resolve;
 #[cfg(test)]
 mod tests;
@@ -25,13 +24,13 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use layer::{LayerDownloads, StagedLayer};
 use layer_progress::LayerProgress;
 pub use look_up::{RemoteImage, look_up};
-pub use options::{CredentialSource, Policy, PullOptions};
 use resolve::{Resolved, Resolver};
 use writeback::Writeback;
 
 use crate::auth::Credentials;
 use crate::config_file;
 use crate::error::{Error, ErrorKind, Result};
+use crate::options::{CredentialSource, Policy, PullOptions};
 use crate::platform::Platform;
 use crate::progress::{LayerState, Progress, PullEvent};
 use crate::reference::Reference;

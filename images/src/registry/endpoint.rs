@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use reqwest::Url;
 
 use crate::error::{Error, Result};
-use crate::pull::PullOptions;
+use crate::options::PullOptions;
 use crate::reference::DEFAULT_REGISTRY;
 
 /// The host of `docker.io`.

@@ -36,7 +36,7 @@ use crate::auth::Credentials;
 use crate::digest::Digest;
 use crate::error::{Error, Result};
 use crate::media_type;
-use crate::pull::PullOptions;
+use crate::options::PullOptions;
 use crate::reference::Reference;
 use crate::store::StoreError;
 

@@ -10,7 +10,7 @@ use reqwest::{Certificate, Method, Response, Url, redirect};
 
 use super::endpoint::{Trust, authority, trust};
 use crate::error::{Error, Result};
-use crate::pull::PullOptions;
+use crate::options::PullOptions;
 
 /// Sends single requests, without redirects or retries.
 pub(super) struct Transport {

@@ -1,4 +1,4 @@
-//! Options of a pull.
+//! Options of a pull, which include how registries are reached.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
