@@ -5,7 +5,8 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use crate::error::Holder;
-use crate::model::{Endpoint, PortMapping, Protocol};
+use crate::model::{Endpoint, PortMapping};
+use crate::protocol::Protocol;
 
 /// Who uses a port that is taken.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,9 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use crate::conntrack::{self, FlowFilter};
 use crate::error::{Error, Result};
 use crate::linger;
-use crate::model::{
-    Attachment, Driver, Endpoint, EndpointSpec, Network, PortMapping, Protocol, embed_ipv4,
-};
+use crate::model::{Attachment, Driver, Endpoint, EndpointSpec, Network, PortMapping, embed_ipv4};
 use crate::names;
 use crate::netlink::{self, Link, Route, Veth};
 use crate::netns::Netns;
@@ -15,6 +13,7 @@ use crate::networks::Networks;
 use crate::nft::Ruleset;
 use crate::nft::table::Table;
 use crate::overlay;
+use crate::protocol::Protocol;
 use crate::resolver;
 use crate::sysctl;
 

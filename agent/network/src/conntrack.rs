@@ -13,9 +13,9 @@ use nix::errno::Errno;
 use nix::sys::socket::{MsgFlags, recv};
 
 use crate::error::{Error, Result};
-use crate::model::Protocol;
 use crate::netlink::split_message;
 use crate::nft::wire::{Attributes, DUMP, PAYLOAD, attributes, write_message};
+use crate::protocol::Protocol;
 
 /// A TCP or UDP flow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

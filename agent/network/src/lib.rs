@@ -35,6 +35,7 @@ mod networks;
 pub mod nft;
 mod overlay;
 mod ports;
+mod protocol;
 mod release;
 pub mod resolver;
 mod reuse;
@@ -51,11 +52,12 @@ pub use firewall::FirewallProblems;
 pub use heal::HealReport;
 pub use ipnet::Ipv4Net;
 pub use model::{
-    Attachment, Driver, Endpoint, EndpointSpec, Network, NetworkSpec, OverlaySpec, ParsePortError,
-    PortMapping, Problem, Protocol, embed_ipv4,
+    Attachment, Driver, Endpoint, EndpointSpec, Network, NetworkSpec, OverlaySpec, PortMapping,
+    Problem, embed_ipv4,
 };
 pub use names::{OUR_LINKS, overlay_bridge};
 pub use netns::Netns;
 pub use networks::{DEFAULT_NETWORK, Networks, Options};
 pub use overlay::find_overlap;
+pub use protocol::{ParsePortError, Protocol};
 pub use switch::{Plug, Switch};

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::fd::OwnedFd;
-use std::str::FromStr;
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
+use crate::protocol::Protocol;
 use crate::{ipam, names};
 
 /// How a network is carried.
@@ -190,42 +190,6 @@ pub struct NetworkSpec {
     pub labels: BTreeMap<String, String>,
     /// Driver options; `mtu` and `com.docker.network.driver.mtu` are honoured, others refused.
     pub options: BTreeMap<String, String>,
-}
-
-/// The protocol of a published port.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Protocol {
-    /// TCP.
-    Tcp,
-    /// UDP.
-    Udp,
-}
-
-impl fmt::Display for Protocol {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Protocol::Tcp => "tcp",
-            Protocol::Udp => "udp",
-        })
-    }
-}
-
-/// A protocol that cannot be published.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("unknown protocol {0:?}: tcp or udp")]
-pub struct ParsePortError(pub String);
-
-impl FromStr for Protocol {
-    type Err = ParsePortError;
-
-    fn from_str(s: &str) -> Result<Protocol, ParsePortError> {
-        match s.to_ascii_lowercase().as_str() {
-            "tcp" => Ok(Protocol::Tcp),
-            "udp" => Ok(Protocol::Udp),
-            _ => Err(ParsePortError(s.to_owned())),
-        }
-    }
 }
 
 /// One published port; ranges come expanded.

@@ -13,8 +13,9 @@ use nix::sys::socket::{
 
 use crate::conflict::{self, PortUse};
 use crate::error::{Error, Result};
-use crate::model::{PortMapping, Protocol};
+use crate::model::PortMapping;
 use crate::networks::Networks;
+use crate::protocol::Protocol;
 
 impl Networks {
     /// Reserves host ports: binds a socket for each mapping (never listening), so that this host's processes and

@@ -5,11 +5,12 @@ use std::net::IpAddr;
 
 use crate::conntrack::{self, FlowFilter};
 use crate::error::Result;
-use crate::model::{Endpoint, Protocol};
+use crate::model::Endpoint;
 use crate::names;
 use crate::netlink::Route;
 use crate::networks::Networks;
 use crate::nft::ruleset::{PortElements, Ruleset};
+use crate::protocol::Protocol;
 use crate::{sysctl, transport};
 
 impl Networks {

@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 
 use super::{Hook, Needs};
-use crate::model::Protocol;
 use crate::names::OUR_LINKS;
 use crate::nft::clause::{Clause, Is};
 use crate::nft::ruleset::RESOLVER_PORT;
 use crate::nft::wire::Family;
+use crate::protocol::Protocol;
 use crate::transport::{INNER_PORT, TUNNEL_PORT, Transport};
 
 /// How a note of ours begins.

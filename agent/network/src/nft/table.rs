@@ -10,8 +10,8 @@ use super::clause::{Clause, link_name};
 use super::expression::{Expressions, NFT_GOTO, NFT_JUMP, verdict};
 use super::typed;
 use super::wire::{APPEND, Attributes, Batch, CREATE, Family, Kind};
-use crate::model::Protocol;
 use crate::netlink::MacAddr;
+use crate::protocol::Protocol;
 
 /// The name of the table for this host's own networks, and of a switch's.
 pub const NAME: &str = "mini";

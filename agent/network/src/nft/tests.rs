@@ -6,7 +6,8 @@ use std::process::Command;
 use super::table::Table;
 use super::{Nft, Ruleset};
 use crate::lab;
-use crate::model::{Driver, Endpoint, Network, PortMapping, Protocol};
+use crate::model::{Driver, Endpoint, Network, PortMapping};
+use crate::protocol::Protocol;
 
 fn network(name: &str, bridge: &str, subnet: &str, internal: bool) -> Network {
     let subnet: ipnet::Ipv4Net = subnet.parse().unwrap();
