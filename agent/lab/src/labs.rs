@@ -10,11 +10,6 @@ use crate::error::{Error, Result};
 use crate::plan::{Plan, check_name};
 use crate::record::{self, Record};
 
-/// The default name of a lab.
-pub const DEFAULT_NAME: &str = "lab";
-/// The default directory of labs.
-pub const DEFAULT_ROOT: &str = "/var/lib/mini/labs";
-
 /// All labs of one directory.
 #[derive(Debug, Clone)]
 pub struct Labs {

@@ -13,6 +13,7 @@
 
 mod cgroups;
 mod cluster;
+mod defaults;
 mod enter;
 mod error;
 mod host;
@@ -25,9 +26,10 @@ mod up;
 mod verbs;
 
 pub use cluster::{Cluster, ClusterResult, Tokens};
+pub use defaults::{DEFAULT_NAME, DEFAULT_ROOT};
 pub use error::{Error, Result};
 pub use host::serve as serve_host;
-pub use labs::{DEFAULT_NAME, DEFAULT_ROOT, Lab, Labs};
+pub use labs::{Lab, Labs};
 pub use logs::copy_log;
 pub use network::Ipv4Net;
 pub use partition::cuts;
