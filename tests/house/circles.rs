@@ -10,14 +10,9 @@ use super::{name, packages};
 /// The maximum number of files in a circle.
 const MOST: usize = 4;
 
-/// Crates with larger circles, and the size of the largest. These numbers may only
-/// shrink.
-const MORE: &[(&str, usize)] = &[("images", 8), ("lab", 5), ("network", 6), ("runtime", 19)];
-
 #[test]
 fn few_files_refer_to_each_other_in_a_circle() {
     for package in packages() {
-        let allowed = MORE.iter().find(|(more, _)| *more == name(&package));
         let mut largest = BTreeSet::new();
         for target in package["targets"].as_array().expect("targets") {
             let kinds = target["kind"].as_array().expect("kinds");
@@ -31,15 +26,10 @@ fn few_files_refer_to_each_other_in_a_circle() {
                 }
             }
         }
-        let (found, allowed) = (largest.len(), allowed.map(|(_, files)| *files));
+        let found = largest.len();
         assert!(
-            found <= allowed.unwrap_or(MOST),
+            found <= MOST,
             "{}: {found} files refer to each other in a circle: {largest:?}. Move what the others need to a file below them",
-            name(&package)
-        );
-        assert!(
-            allowed.is_none_or(|allowed| allowed == found),
-            "{}: the largest circle has only {found} files now: lower its number in tests/house/circles.rs",
             name(&package)
         );
     }
