@@ -116,7 +116,7 @@ impl Drop for Listener {
 }
 
 /// The address of a socket, by the descriptor of its directory, since addresses are shorter than paths (unix(7)).
-pub(super) fn address(directory: &File, path: &Path) -> nix::Result<UnixAddr> {
+fn address(directory: &File, path: &Path) -> nix::Result<UnixAddr> {
     let name = path.file_name().unwrap_or_default();
     UnixAddr::new(&Path::new(&format!("/proc/self/fd/{}", directory.as_raw_fd())).join(name))
 }
