@@ -71,6 +71,25 @@ pub(super) struct LimitWrites {
 }
 
 impl LimitWrites {
+    /// Adds the limits of huge pages. The versions differ in the suffix of the files, and in the value that means "no limit".
+    pub(super) fn huge_pages(&mut self, resources: &LinuxResources, suffix: &str, unlimited: &str) {
+        for page in resources.hugepage_limits().iter().flatten() {
+            let size = page.page_size();
+            let name = format!("limit of {size} huge pages");
+            let value = if page.limit() < 0 {
+                unlimited.to_owned()
+            } else {
+                page.limit().to_string()
+            };
+            let write = |file: String| Write::new(Controller::Hugetlb, &file, &value, &name);
+            let refuse = IfMissing::Refuse("this host has no huge pages of this size");
+            self.writes.extend([
+                write(format!("hugetlb.{size}.{suffix}")).if_missing(refuse),
+                write(format!("hugetlb.{size}.rsvd.{suffix}")).if_missing(IfMissing::Ignore),
+            ]);
+        }
+    }
+
     pub(super) fn refuse(
         &mut self,
         controller: Controller,

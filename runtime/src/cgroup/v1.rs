@@ -33,35 +33,7 @@ pub(super) fn writes(resources: &LinuxResources) -> LimitWrites {
     if let Some(io) = resources.block_io() {
         self::io(io, &mut limits.writes);
     }
-    for page in resources.hugepage_limits().iter().flatten() {
-        let size = page.page_size();
-        let value = if page.limit() < 0 {
-            "-1".to_owned()
-        } else {
-            page.limit().to_string()
-        };
-        let name = format!("limit of {size} huge pages");
-        limits.writes.push(
-            Write::new(
-                Controller::Hugetlb,
-                &format!("hugetlb.{size}.limit_in_bytes"),
-                &value,
-                &name,
-            )
-            .if_missing(IfMissing::Refuse(
-                "this host has no huge pages of this size",
-            )),
-        );
-        limits.writes.push(
-            Write::new(
-                Controller::Hugetlb,
-                &format!("hugetlb.{size}.rsvd.limit_in_bytes"),
-                &value,
-                &name,
-            )
-            .if_missing(IfMissing::Ignore),
-        );
-    }
+    limits.huge_pages(resources, "limit_in_bytes", "-1");
     if let Some(network) = resources.network() {
         if let Some(class) = network.class_id() {
             limits.writes.push(Write::new(

@@ -28,35 +28,7 @@ pub(super) fn writes(resources: &LinuxResources) -> LimitWrites {
     if let Some(io) = resources.block_io() {
         self::io(io, &mut limits);
     }
-    for page in resources.hugepage_limits().iter().flatten() {
-        let size = page.page_size();
-        let name = format!("limit of {size} huge pages");
-        let value = if page.limit() < 0 {
-            "max".to_owned()
-        } else {
-            page.limit().to_string()
-        };
-        limits.writes.push(
-            Write::new(
-                Controller::Hugetlb,
-                &format!("hugetlb.{size}.max"),
-                &value,
-                &name,
-            )
-            .if_missing(IfMissing::Refuse(
-                "this host has no huge pages of this size",
-            )),
-        );
-        limits.writes.push(
-            Write::new(
-                Controller::Hugetlb,
-                &format!("hugetlb.{size}.rsvd.max"),
-                &value,
-                &name,
-            )
-            .if_missing(IfMissing::Ignore),
-        );
-    }
+    limits.huge_pages(resources, "max", "max");
     // v2 has no controllers for network classes and priorities. `limits` reports that.
     rdma(resources, &mut limits.writes);
     limits
