@@ -37,7 +37,7 @@ pub use progress::{LayerState, NoProgress, Progress, PullEvent};
 pub use pull::{RemoteImage, credentials, look_up, pull};
 pub use reference::{DEFAULT_REGISTRY, Reference, ReferenceError};
 pub use snapshot::Snapshot;
-pub use store::{DiskUsage, Image, ImageSummary, Lease, Removed, Store, StoreError};
+pub use store::{Image, ImageSummary, Lease, Removed, Store, StoreError};
 pub use verify::{Damage, Remedy, VerifyOptions};
 
 /// Entry points for `tests/fuzz`.

@@ -71,15 +71,6 @@ impl Reference {
         }
     }
 
-    /// The image of the same repository with this digest and without a tag.
-    pub fn with_digest(&self, digest: Digest) -> Reference {
-        Reference {
-            tag: None,
-            digest: Some(digest),
-            ..self.clone()
-        }
-    }
-
     fn suffix(&self) -> String {
         let mut suffix = String::new();
         if let Some(tag) = &self.tag {

@@ -49,7 +49,6 @@ pub(crate) use records::{
 };
 pub use staging::StagingDir;
 pub(crate) use staging::is_locked;
-pub use usage::DiskUsage;
 pub(crate) use usage::disk_size;
 
 use crate::digest::Digest;
