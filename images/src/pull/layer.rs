@@ -124,16 +124,7 @@ impl<'scope, 'env> LayerDownloads<'scope, 'env> {
             if wrong && may_restart && (self.client.skip_mirror() || resumed > 0) {
                 return Ok(None);
             }
-            return Err(match error {
-                StoreError::Mismatch {
-                    expected, actual, ..
-                } => Error::DigestMismatch {
-                    object: format!("layer {} of {}", blob.digest, self.client.image()),
-                    expected,
-                    actual,
-                },
-                error => error.into(),
-            });
+            return Err(self.ingest_error(blob, error));
         }
         progress.complete();
         let outcome = unpacker.finish().await?;
@@ -211,16 +202,9 @@ impl<'scope, 'env> LayerDownloads<'scope, 'env> {
                 Ok(None) => return Ok(Some(incoming.ended_early(ingest.offset(), blob.size))),
                 Err(failure) => return Ok(Some(failure)),
             };
-            ingest.write(&bytes).map_err(|error| match error {
-                StoreError::Mismatch {
-                    expected, actual, ..
-                } => Error::DigestMismatch {
-                    object: format!("layer {} of {}", blob.digest, self.client.image()),
-                    expected,
-                    actual,
-                },
-                error => error.into(),
-            })?;
+            ingest
+                .write(&bytes)
+                .map_err(|error| self.ingest_error(blob, error))?;
             progress.downloaded(ingest.offset());
             unpacker
                 .send(bytes, ingest.offset())
@@ -285,6 +269,19 @@ impl<'scope, 'env> LayerDownloads<'scope, 'env> {
                 source,
             }
             .into()),
+        }
+    }
+
+    fn ingest_error(&self, blob: &Blob, error: StoreError) -> Error {
+        match error {
+            StoreError::Mismatch {
+                expected, actual, ..
+            } => Error::DigestMismatch {
+                object: format!("layer {} of {}", blob.digest, self.client.image()),
+                expected,
+                actual,
+            },
+            error => error.into(),
         }
     }
 

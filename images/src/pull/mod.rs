@@ -34,7 +34,7 @@ use crate::options::{CredentialSource, Policy, PullOptions};
 use crate::platform::Platform;
 use crate::progress::{LayerState, Progress, PullEvent};
 use crate::reference::Reference;
-use crate::registry::Client;
+use crate::registry::{Client, async_runtime};
 use crate::store::{Image, ImageCommit, Store, StoreError};
 
 /// Downloads what the store lacks of an image, and tags it.
@@ -71,14 +71,7 @@ pub fn pull(
     )?;
     let lease = store.lease(&format!("pull of {reference}"))?;
     let fetched = Cell::new(false);
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|source| StoreError::Io {
-            operation: "start",
-            object: "async runtime".to_owned(),
-            source,
-        })?;
+    let runtime = async_runtime()?;
     let resolver = Resolver {
         store,
         client: &client,

@@ -38,7 +38,7 @@ use crate::error::{Error, Result};
 use crate::media_type;
 use crate::options::PullOptions;
 use crate::reference::Reference;
-use crate::store::StoreError;
+use crate::store::{StoreError, StoreResult};
 
 /// Largest manifest or index, in bytes.
 const MANIFEST_LIMIT: u64 = 4 << 20;
@@ -119,18 +119,23 @@ pub(crate) async fn check(
 
 /// Runs a request outside of an async runtime.
 pub(crate) fn block_on<T>(requested: impl Future<Output = T>) -> Result<T> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
+    let runtime = async_runtime()?;
+    let answer = runtime.block_on(requested);
+    // A name that the system is still looking up need not be waited for.
+    runtime.shutdown_background();
+    Ok(answer)
+}
+
+/// Creates a runtime for requests, on the calling thread.
+pub(crate) fn async_runtime() -> StoreResult<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|source| StoreError::Io {
             operation: "start",
             object: "async runtime".to_owned(),
             source,
-        })?;
-    let answer = runtime.block_on(requested);
-    // A name that the system is still looking up need not be waited for.
-    runtime.shutdown_background();
-    Ok(answer)
+        })
 }
 
 impl Client {
