@@ -15,6 +15,7 @@ mod gc;
 pub mod layer;
 mod login;
 mod media_type;
+mod options;
 mod platform;
 mod progress;
 mod pull;
@@ -30,12 +31,13 @@ pub use digest::{Digest, DigestError};
 pub use error::{Error, ErrorKind, Result};
 pub use gc::{GcItem, GcKind, GcOptions, GcOutcome, GcReport};
 pub use login::{log_in, log_out, registry_of};
+pub use options::{CredentialSource, Policy, PullOptions};
 pub use platform::{Platform, PlatformError};
 pub use progress::{LayerState, NoProgress, Progress, PullEvent};
-pub use pull::{CredentialSource, Policy, PullOptions, RemoteImage, credentials, look_up, pull};
+pub use pull::{RemoteImage, credentials, look_up, pull};
 pub use reference::{DEFAULT_REGISTRY, Reference, ReferenceError};
 pub use snapshot::Snapshot;
-pub use store::{DiskUsage, Image, ImageSummary, Lease, Removed, Store, StoreError};
+pub use store::{Image, ImageSummary, Lease, Removed, Store, StoreError};
 pub use verify::{Damage, Remedy, VerifyOptions};
 
 /// Entry points for `tests/fuzz`.

@@ -10,7 +10,6 @@ mod layer;
 mod layer_progress;
 mod look_up;
 mod manifest;
-mod options;
 mod resolve;
 #[cfg(test)]
 mod tests;
@@ -25,17 +24,17 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use layer::{LayerDownloads, StagedLayer};
 use layer_progress::LayerProgress;
 pub use look_up::{RemoteImage, look_up};
-pub use options::{CredentialSource, Policy, PullOptions};
 use resolve::{Resolved, Resolver};
 use writeback::Writeback;
 
 use crate::auth::Credentials;
 use crate::config_file;
 use crate::error::{Error, ErrorKind, Result};
+use crate::options::{CredentialSource, Policy, PullOptions};
 use crate::platform::Platform;
 use crate::progress::{LayerState, Progress, PullEvent};
 use crate::reference::Reference;
-use crate::registry::Client;
+use crate::registry::{Client, async_runtime};
 use crate::store::{Image, ImageCommit, Store, StoreError};
 
 /// Downloads what the store lacks of an image, and tags it.
@@ -72,14 +71,7 @@ pub fn pull(
     )?;
     let lease = store.lease(&format!("pull of {reference}"))?;
     let fetched = Cell::new(false);
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|source| StoreError::Io {
-            operation: "start",
-            object: "async runtime".to_owned(),
-            source,
-        })?;
+    let runtime = async_runtime()?;
     let resolver = Resolver {
         store,
         client: &client,
