@@ -1,11 +1,12 @@
-# Everything a developer types. `make` alone says what there is.
+# All commands for developers. `make` without a target lists them.
 
 CARGO      ?= cargo
 DESTDIR    ?=
 PREFIX     ?= /usr/local
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 
-# The binaries of each profile are copied here: what runs in a test is what `make` built, whatever cargo builds beside it.
+# The binaries of each profile are copied here, so tests run what `make` built, even if cargo builds something else
+# meanwhile.
 DEV_BIN    := $(abspath $(TARGET_DIR))/mini/debug
 RELEASE_BIN := $(abspath $(TARGET_DIR))/mini/release
 
@@ -21,13 +22,13 @@ BUILD_PACKAGES := gcc libc6-dev
 TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd
 DEMO_PACKAGES  := $(TEST_PACKAGES)
 BENCH_PACKAGES := $(TEST_PACKAGES) e2fsprogs
-# What is measured beside ours: the command, and the Debian package that brings it where the command is missing.
+# The programs that benchmarks compare us with: the command, and the Debian package to install if it is missing.
 PEERS          := dockerd:docker.io ctr:containerd runc:runc crun:crun
 
 ROOT := $(filter 0,$(shell id -u))
 SUDO := $(if $(ROOT),,sudo)
 
-# What `make deb` packs: release, or debug, which is built much sooner.
+# The profile that `make deb` packages: release, or debug, which builds much faster.
 PROFILE        ?= release
 
 .PHONY: help build dev deb demo shell test test-vm lab-test lab-files lab-tools bench bench-cluster bench-network chaos soak fuzz lint images install uninstall clean build-packages
@@ -95,10 +96,10 @@ ifneq ($(ROOT),)
 	@$(MAKE) --no-print-directory test-vm
 endif
 
-# On Debian 12's own kernel and systemd, cgroup v2 alone: three virtual machines, provisioned as vagrant/README.md tells.
+# On Debian 12's own kernel and systemd, cgroup v2 only: three virtual machines, provisioned as in vagrant/README.md.
 VM_PACKAGES := $(TEST_PACKAGES) e2fsprogs
 
-# Emulated processors take ten times as long for binaries that are not optimised: the long one is worth their build.
+# Unoptimised binaries are ten times slower on emulated CPUs, so the long run is worth a release build.
 test-vm: VM_EXTENT := short
 test-vm: VM_BIN := $(DEV_BIN)
 test-vm: dev
@@ -142,13 +143,13 @@ bench-cluster: build
 	@$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_HOLLOW_AGENTS=$(or $(MINI_HOLLOW_AGENTS),1000) \
 	    $(TARGET_DIR)/release/cluster-bench $(CLUSTER_ROWS)
 
-# What tests in a lab ask beside the binaries: a server and a load generator.
+# Extra tools for tests in a lab: a server and a load generator.
 lab-tools: build
 	$(CARGO) build --release --package load --package tests --bin load --bin probe
 	@install -D -C $(TARGET_DIR)/release/load $(RELEASE_BIN)/load
 	@install -D -C $(TARGET_DIR)/release/probe $(RELEASE_BIN)/probe
 
-# The third part of `bench`: updates and misfortunes under load, and what a published port costs. NETWORK_ROWS='updates hosts programmed throughput',
+# The third part of `bench`: updates and faults under load, and the cost of a published port. NETWORK_ROWS='updates hosts programmed throughput',
 # MINI_BENCH_SECONDS=20 for a quick look (the long phases take 120).
 bench-network: lab-tools
 	@missing=; for peer in node:nodejs npm:npm nginx:nginx-light; do \
@@ -159,8 +160,8 @@ bench-network: lab-tools
 	@$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_BENCH_SECONDS=$(or $(MINI_BENCH_SECONDS),120) \
 	    MINI_AUTOCANNON="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/autocannon)" $(TARGET_DIR)/release/network-bench $(NETWORK_ROWS)
 
-# Misfortunes by a seed, on a lab with services that are asked all the time: what failed that should not have, what came late, and the seed.
-# SEED=17 MINUTES=1 ONLY=drained. The program itself is not of the release profile: a failure there would end it before it takes the lab down.
+# Injects seeded random faults into a lab under constant load. Reports unexpected failures, delays and the seed. SEED=17 MINUTES=1
+# ONLY=drained. The program itself is not a release build, which would abort on a panic before it takes the lab down.
 chaos: lab-tools
 	@tests/setup/packages 'the chaos' $(TEST_PACKAGES)
 	$(CARGO) build --package tests --bin cluster-chaos
@@ -168,7 +169,7 @@ chaos: lab-tools
 	@$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' \
 	    $(TARGET_DIR)/debug/cluster-chaos $(if $(SEED),--seed $(SEED)) --minutes $(or $(MINUTES),10) --only '$(ONLY)'
 
-# One line for each world that went wrong, with its seed: what happens in it is the same whenever it is run.
+# Prints a line for each failed simulation, with its seed. The same seed always gives the same run.
 SEEDS ?= 0..6000
 
 soak: build-packages
@@ -177,7 +178,7 @@ soak: build-packages
 	$(TARGET_DIR)/release/soak --seeds $(SEEDS) || status=1; \
 	$(TARGET_DIR)/release/chaos --seeds $(SEEDS) || status=1; exit $$status
 
-# Programs of libFuzzer, one for each parser that strangers reach. They are compiled as `cargo fuzz --sanitizer none` does it, which needs no nightly
+# One libFuzzer program for each parser of untrusted input. They are compiled as `cargo fuzz --sanitizer none` does it, which needs no nightly
 # compiler: each counts which code an input reaches.
 FUZZ_TARGETS = $(or $(TARGET),$(basename $(notdir $(wildcard tests/fuzz/src/bin/*.rs))))
 FUZZ_FLAGS := -Cpasses=sancov-module -Clink-dead-code \
@@ -190,7 +191,7 @@ fuzz: build-packages tests/fuzz/Cargo.lock
 	        --target-dir $(TARGET_DIR)/fuzz $(FUZZ_TARGETS:%=--bin %) && \
 	    $(SUDO) env INPUT='$(INPUT)' tests/fuzz/run $(TARGET_DIR)/fuzz $$host/release $(or $(SECONDS),60) $(FUZZ_TARGETS)
 
-# What is tried are the versions of crates that ship.
+# Fuzz the same crate versions that we ship.
 tests/fuzz/Cargo.lock: Cargo.lock
 	@cp Cargo.lock $@
 

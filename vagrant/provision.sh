@@ -1,11 +1,10 @@
 #!/bin/sh
-# Makes a machine of the lab a member of its cluster: installs the package that lies in /vagrant/files, starts minid, begins the
-# cluster (node1) or joins it (the others). It needs no Internet. What is there already is left alone: run again it changes nothing,
-# and what was cut off it finishes.
+# Makes a machine of the lab a member of its cluster: installs the package from /vagrant/files, starts minid, creates the cluster
+# (node1) or joins it (the others). It needs no Internet. It is idempotent: another run only finishes steps that were interrupted.
 #
-# LAB_FILES     where the package lies, and the key by which machines are let in: a private key of ssh, the same on all (/vagrant/files)
-# LAB_MANAGER   address of the machine that has the cluster (192.168.56.11)
-# LAB_WAIT      how many seconds it may take until that machine answers (300)
+# LAB_FILES     the folder with the package and the private ssh key that all machines join with (/vagrant/files)
+# LAB_MANAGER   address of the manager (192.168.56.11)
+# LAB_WAIT      seconds to wait for the manager (300)
 # LAB_INIT      more options of `minictl cluster init`
 set -eu
 
@@ -25,7 +24,7 @@ own_address() {
     ip -4 -o address show | sed -n "s|.* inet \(${manager%.*}\.[0-9]*\)/.*|\1|p" | head -n 1
 }
 
-# What minid tells of this host: {{.Swarm.LocalNodeState}} and the like. Where it tells nothing it is still starting.
+# Asks minid about this host: {{.Swarm.LocalNodeState}} and the like. No answer means that it is still starting.
 ask() {
     minictl info --format "{{.Swarm.$1}}"
 }
@@ -52,7 +51,7 @@ install_package() {
     echo "$sum" >/var/lib/mini-lab/package
 }
 
-# Images that lie beside the package are offered by a registry on the loopback of each machine.
+# Serves the images next to the package from a registry on each machine's loopback address.
 offer_images() {
     [ -d "$files/images" ] || return 0
     program=$(command -v docker-registry || echo /usr/local/bin/docker-registry)
@@ -90,12 +89,12 @@ start_daemon() {
     }
 }
 
-# Lets machines ask, by the lab's key, for what lets them in, and for nothing else.
+# Lets machines use the lab's key to get a join token, and for nothing else.
 let_others_ask() {
     cat >"$admit.new" <<'END'
 #!/bin/sh
-# Asked by a machine of the lab that names itself and its node's id, if it has one: answers `member` where the cluster knows the
-# node, else a token. Entries of that name are removed first: the machine has been made anew.
+# A lab machine calls this with its name and its node id, if any. Prints `member` if the cluster knows the node, else a token.
+# Nodes of that name are removed first, because the machine was recreated.
 set -eu
 # shellcheck disable=SC2086
 set -- ${SSH_ORIGINAL_COMMAND:-}
@@ -118,8 +117,8 @@ END
     grep -qsxF "$line" /root/.ssh/authorized_keys || echo "$line" >>/root/.ssh/authorized_keys
 }
 
-# What node1 answers: see above. It may still be starting, and slow: who gives up before its sshd has answered, and asks again, keeps it from
-# ever answering.
+# Prints node1's answer (see above). node1 may still be starting, and slow: if clients time out early and retry, its sshd never gets to
+# answer.
 ask_manager() {
     until answer=$(ssh -i "$1" -o BatchMode=yes -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=ERROR -o ConnectTimeout=60 \
         -o ServerAliveInterval=20 "root@$manager" "$name $(ask NodeID)" 2>/tmp/lab-ssh </dev/null); do
@@ -146,7 +145,7 @@ join_cluster() {
     deadline=$(($(cut -d. -f1 /proc/uptime) + patience))
     answer=$(ask_manager "$1")
     [ "$answer" != member ] || return 0
-    # A cluster that is no more, or that has removed this node.
+    # The old cluster is gone, or has removed this node.
     [ "$(ask LocalNodeState)" = inactive ] || minictl cluster leave --force >/dev/null
     echo "$answer" | minictl cluster join --token-file - --advertise-addr "$address" "$manager:2377" >/dev/null \
         || die "has not joined the cluster at $manager:2377; provision $name again when the reason (above) is gone"
@@ -156,7 +155,7 @@ join_cluster() {
 [ "$(id -u)" = 0 ] || die 'provisioning needs root'
 address=$(own_address)
 [ -n "$address" ] || die "has no address in ${manager%.*}.0/24: see that its second network is there"
-# A shared folder may have made the key readable to others, which ssh does not want.
+# A shared folder may have made the key readable to others, which ssh rejects.
 [ -r "$files/key" ] || die "there is no $files/key: \`vagrant up\` and \`vagrant/lab up\` make it"
 umask 077
 cp "$files/key" /run/lab-key
