@@ -1,5 +1,5 @@
-//! The open connections of a port, counted by client: each client has a share, so that none takes the places of the others. Pure: the caller
-//! accepts the connections and closes them.
+//! The open connections of a port, counted by client: each client has a share, so that none crowds out the others. Pure: the caller accepts
+//! the connections and closes them.
 
 #![forbid(unsafe_code)]
 
@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 use std::net::{IpAddr, Ipv6Addr};
 
-/// Whose connections are counted together: an IPv4 address, or a /64 of IPv6, which a single host has as a whole (RFC 4291, section 2.5.4).
+/// The unit for counting connections: an IPv4 address, or a /64 of IPv6, which a single host can own (RFC 4291, section 2.5.4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Client(IpAddr);
 
@@ -23,7 +23,7 @@ impl From<IpAddr> for Client {
     }
 }
 
-/// Open connections in the order in which they came, each with its client and whatever the caller keeps of it.
+/// Open connections, oldest first, each with its client and the caller's data.
 #[derive(Debug)]
 pub struct Connections<C, T> {
     open: BTreeMap<u64, (C, T)>,
@@ -66,7 +66,7 @@ impl<C: Clone + Eq + Hash, T> Connections<C, T> {
         number
     }
 
-    /// What is kept of a connection.
+    /// The caller's data for a connection.
     pub fn get(&self, number: u64) -> Option<&T> {
         self.open.get(&number).map(|(_, kept)| kept)
     }
@@ -83,7 +83,7 @@ impl<C: Clone + Eq + Hash, T> Connections<C, T> {
         Some(kept)
     }
 
-    /// Removes the connections of which this is false.
+    /// Keeps only the connections that match.
     pub fn retain(&mut self, is_kept: impl Fn(&T) -> bool) {
         let removed = self.open.iter().filter(|(_, (_, kept))| !is_kept(kept));
         for number in removed.map(|(number, _)| *number).collect::<Vec<u64>>() {

@@ -6,8 +6,8 @@ use std::ffi::OsStr;
 use std::path::Path;
 use std::process::ExitCode;
 
-/// A manager makes and drops small things by the hundred thousand, on several threads: this takes a fifth less memory for them than
-/// the C library's, and half the time.
+/// A manager makes hundreds of thousands of small allocations on several threads. mimalloc needs a fifth less memory for them than
+/// libc, and half the time.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

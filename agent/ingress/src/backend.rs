@@ -1,4 +1,4 @@
-//! A task that serves: what it is busy with, and the connections to it that wait for the next request.
+//! A backend task: its requests in flight and its idle connections.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -17,16 +17,16 @@ use crate::config::{self, Protocol};
 use crate::stats::{BackendStats, Counters};
 use crate::upload::Upload;
 
-/// A connection that has waited this long is closed: servers that close theirs after five seconds, as many do, don't get there first.
+/// Idle connections are closed after this time, before the five-second timeout that many servers have.
 const LONGEST_IDLE_MS: u64 = 4_000;
-/// A request that can't be sent twice is sent by a connection that has waited no longer than this, or by a new one.
+/// A request that can't be retried uses a new connection, or one that has been idle for at most this long.
 const FRESH_MS: u64 = 1_000;
-/// How long a task that couldn't be connected to is the last one to be tried.
+/// How long a task is tried last after a failed connect.
 const SUSPECT_MS: u64 = 1_000;
-/// Connections that may wait, for each task and thread.
+/// The maximum of idle connections per task and thread.
 const MOST_IDLE: usize = 256;
 
-/// A task, as long as a configuration names it and requests are with it.
+/// A task. It lives while a configuration or a request refers to it.
 #[derive(Debug)]
 pub(crate) struct Backend {
     pub(crate) id: String,
@@ -38,7 +38,7 @@ pub(crate) struct Backend {
     rate: Mutex<Rate>,
     is_removed: AtomicBool,
     removal: Notify,
-    /// One for each thread: none waits for another.
+    /// One per thread, to avoid contention.
     pools: Box<[Pool]>,
 }
 
@@ -61,7 +61,7 @@ struct Rate {
     per_second: f64,
 }
 
-/// A request that is with a task, for as long as this lives.
+/// Counts a request as in flight until dropped.
 #[derive(Debug)]
 pub(crate) struct Lease(Arc<Backend>);
 
@@ -101,7 +101,7 @@ impl Backend {
         self.ready.load(Relaxed)
     }
 
-    /// Once it isn't, connections to it that wait are closed, and those in use are when they have been used.
+    /// If the task isn't ready, idle connections are closed now, and busy ones after their request.
     pub(crate) fn set_ready(&self, ready: bool) {
         self.ready.store(ready, Relaxed);
         if !ready {
@@ -109,7 +109,7 @@ impl Backend {
         }
     }
 
-    /// No configuration names it any more: it serves nobody.
+    /// Marks the task as removed from the configuration.
     pub(crate) fn remove(&self) {
         self.is_removed.store(true, SeqCst);
         self.set_ready(false);
@@ -130,7 +130,7 @@ impl Backend {
         Lease(self.clone())
     }
 
-    /// It couldn't be connected to.
+    /// Records a failed connect.
     pub(crate) fn connect_failed(&self) {
         self.suspect_until.store(clock::now() + SUSPECT_MS, Relaxed);
     }
@@ -165,7 +165,7 @@ impl Backend {
         None
     }
 
-    /// Takes a connection back whose response has been read. `keep_ms` is how long the task said that it keeps it.
+    /// Takes a connection back whose response has been read. `keep_ms` is the task's keep-alive timeout.
     pub(crate) fn put_idle(
         &self,
         thread: usize,
@@ -216,10 +216,10 @@ impl Backend {
         }
     }
 
-    /// Closes what has waited long enough; to be called every second.
+    /// Closes expired idle connections. Call it every second.
     pub(crate) fn tick(&self) {
         if !self.is_ready() {
-            // One may have come back just when it was said.
+            // A connection may have been returned concurrently.
             self.close_idle();
         }
         let now = clock::now();
@@ -257,8 +257,8 @@ pub(crate) struct Target {
     pub(crate) counters: Arc<Counters>,
 }
 
-/// The task for the next attempt: one not tried yet before one that was, a ready one before one that drains, one that answers before one
-/// that couldn't be connected to, the one with the fewest requests; of equals the first from `start` on.
+/// Picks the task for the next attempt. Prefers, in this order: untried, ready, no recent failed connect, fewest requests. Ties go to
+/// the first from `start` on.
 pub(crate) fn pick<'a>(
     backends: &'a [Arc<Backend>],
     tried: &[Arc<Backend>],

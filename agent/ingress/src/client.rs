@@ -16,7 +16,7 @@ use crate::config::{Config, Problem};
 use crate::protocol::{Applied, Identity, Reply, Request, receive, send};
 use crate::stats::Stats;
 
-/// Why an ingress can't be told.
+/// Why a request to an ingress failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// It doesn't run, or has just ended.
@@ -24,7 +24,7 @@ pub enum Error {
     Talk {
         /// Its control socket.
         socket: PathBuf,
-        /// What happened.
+        /// The cause.
         source: io::Error,
     },
     /// It couldn't be started.
@@ -32,19 +32,19 @@ pub enum Error {
     Start {
         /// The program.
         binary: PathBuf,
-        /// What it said.
+        /// Its error message.
         reason: String,
     },
-    /// It didn't do what it was asked for.
+    /// It refused the request.
     #[error("the ingress refused: {0}")]
     Refused(String),
 }
 
-/// What comes of talking to an ingress.
+/// The result of a request to an ingress.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// A conversation with an ingress. After an error of the kind [`Error::Talk`] it is over: ask [`Client::ensure`] for another one, and
-/// apply the configuration again.
+/// A connection to an ingress. It is unusable after [`Error::Talk`]: get a new one from [`Client::ensure`], and apply the
+/// configuration again.
 #[derive(Debug)]
 pub struct Client {
     socket: PathBuf,
@@ -57,10 +57,10 @@ pub struct Client {
 const PATIENCE: Duration = Duration::from_secs(10);
 
 impl Client {
-    /// Talks to the ingress at this socket, and starts one from this program where none runs: in the background and a session of its own,
-    /// its access log beside the socket, as `ingress.log`. If what runs is another program than the one at `binary` (which was upgraded,
-    /// then), a new process takes its place; no connection is refused or lost. Where that fails the old one serves on, and
-    /// [`Applied::problems`] says why. `launcher` is a command that is given the program and its arguments; it may be empty.
+    /// Connects to the ingress at this socket. If none runs, starts one in the background, in its own session, with the access log
+    /// `ingress.log` beside the socket. If `binary` was upgraded, a new process replaces the running one; no connection is refused or
+    /// lost. If that fails, the old one keeps serving, and [`Applied::problems`] says why. `launcher` is a command that is given the
+    /// program and its arguments; it may be empty.
     pub async fn ensure(launcher: &[OsString], binary: &Path, socket: &Path) -> Result<Self> {
         let running = match Self::connect(socket).await {
             Ok(mut client) => client.hello().await.ok().map(|identity| (client, identity)),
@@ -88,7 +88,7 @@ impl Client {
         }
     }
 
-    /// Talks to an ingress that runs.
+    /// Connects to a running ingress.
     pub async fn connect(socket: &Path) -> Result<Self> {
         let stream = UnixStream::connect(socket)
             .await
@@ -125,7 +125,7 @@ impl Client {
         Ok(self.hello().await?.pid)
     }
 
-    /// Has it serve this, in place of what it served before. When this returns, every request that comes from then on is answered by it.
+    /// Replaces the configuration. Once this returns, all new requests use it.
     pub async fn apply(&mut self, config: &Config) -> Result<Applied> {
         let request = Request::Configure(Box::new(config.clone()));
         match self.ask(&request).await? {
@@ -138,7 +138,7 @@ impl Client {
         }
     }
 
-    /// What it has done.
+    /// Returns its statistics.
     pub async fn stats(&mut self) -> Result<Stats> {
         match self.ask(&Request::Stats).await? {
             Reply::Stats(stats) => Ok(*stats),
@@ -146,7 +146,7 @@ impl Client {
         }
     }
 
-    /// Has it take no more connections. Requests that it is at are finished, for up to 30 seconds; then it ends.
+    /// Stops the ingress. It accepts no more connections, and requests in flight get up to 30 seconds to finish.
     pub async fn stop(mut self) -> Result<()> {
         match self.ask(&Request::Stop).await? {
             Reply::Stopping => Ok(()),

@@ -1,4 +1,4 @@
-//! Milliseconds since the process began to count, for what is compared and never shown.
+//! A monotonic clock in milliseconds, for comparisons only.
 
 use std::sync::OnceLock;
 use std::time::Instant;

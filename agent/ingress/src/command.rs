@@ -71,7 +71,7 @@ fn number(
     .into())
 }
 
-/// The program `mini-ingress`. It is started by `minid`, which tells it what to serve, and outlives it.
+/// The program `mini-ingress`. `minid` starts and configures it, but it outlives `minid`.
 pub fn main() -> ExitCode {
     let arguments = match arguments() {
         Ok(Some(arguments)) => arguments,

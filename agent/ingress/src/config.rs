@@ -1,4 +1,4 @@
-//! What an ingress is told to serve.
+//! The configuration of an ingress.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -7,12 +7,12 @@ use model::HttpRules;
 use model::http::HttpProtocol;
 use serde::{Deserialize, Serialize};
 
-/// All that an ingress serves. It replaces what it was told before, whole.
+/// The full configuration of an ingress. It replaces the previous one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Config {
     /// Comes back in [`Applied`](crate::Applied) and in [`Stats`](crate::Stats): the version that is served.
     pub version: u64,
-    /// A port each. Of two with the same port the second is a [`Problem`].
+    /// One per port. A second listener on a port is a [`Problem`].
     pub listeners: Vec<Listener>,
 }
 
@@ -23,7 +23,7 @@ pub struct Listener {
     pub port: u16,
     /// Which request goes to which service.
     pub routes: Vec<Route>,
-    /// With at least one the port speaks TLS, and nothing but TLS.
+    /// If there are any, the port accepts only TLS.
     #[serde(default)]
     pub certificates: Vec<Certificate>,
 }
@@ -31,19 +31,20 @@ pub struct Listener {
 /// The requests of a port that go to one service; see [`Route::of`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
-    /// Names in lower case, `*.` in front for every name below. None: every name that no other route has.
+    /// Lower-case host names; `*.` matches subdomains. If empty, matches all names that no other route
+    /// has.
     pub hosts: Vec<String>,
     /// The path, and all below it. Begins with `/`.
     pub path_prefix: String,
-    /// The service, as people call it.
+    /// The name of the service.
     pub service: String,
     /// The tasks that serve it.
     pub backends: Vec<Backend>,
     /// How often a request is tried again after the first time.
     pub retries: u32,
-    /// Milliseconds until the head of a response must have come.
+    /// The timeout for the response head, in milliseconds.
     pub timeout_ms: u64,
-    /// What its tasks speak.
+    /// The protocol of its tasks.
     #[serde(default)]
     pub protocol: Protocol,
 }
@@ -66,18 +67,18 @@ impl Route {
     }
 }
 
-/// A task that serves.
+/// A backend task.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backend {
     /// The task's id.
     pub id: String,
     /// Where it is reached.
     pub address: SocketAddr,
-    /// Whether it is given new requests. One that isn't gets some only while no other can be reached.
+    /// Whether it gets new requests. If not, it is used only when no other task is reachable.
     pub ready: bool,
 }
 
-/// What is spoken with a task.
+/// The protocol of a backend.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Protocol {
@@ -88,20 +89,20 @@ pub enum Protocol {
     H2c,
 }
 
-/// Something of a configuration that can't be served.
+/// A part of a configuration that can't be served.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "ProblemFormat")]
 pub struct Problem {
-    /// The port that it is about; none where it is about all.
+    /// The affected port; `None` for all ports.
     pub port: Option<u16>,
-    /// The service that it is about; none where it is about all services of the port.
+    /// The affected service; `None` for all services of the port.
     pub service: Option<String>,
-    /// What is wrong, for people.
+    /// The message for users.
     pub text: String,
 }
 
 impl Problem {
-    /// Something about all that is served.
+    /// A problem that affects all ports.
     pub fn general(text: String) -> Self {
         Problem {
             port: None,
@@ -126,7 +127,7 @@ impl Problem {
     }
 }
 
-/// How a problem is sent: a process of the version before sends the text alone.
+/// The wire format of a problem. The previous version sends only the text.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum ProblemFormat {
@@ -155,12 +156,13 @@ impl From<ProblemFormat> for Problem {
     }
 }
 
-/// A certificate, and the names for which it is shown.
+/// A certificate and the host names that it is used for.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificate {
-    /// As in [`Route::hosts`]. The first certificate of a listener is shown to who names none of any.
+    /// As in [`Route::hosts`]. The first certificate of a listener is the default when no name
+    /// matches.
     pub hosts: Vec<String>,
-    /// The certificate and those that vouch for it, leaf first.
+    /// The certificate chain, leaf first.
     pub certificate_pem: String,
     /// Its private key.
     pub key_pem: String,

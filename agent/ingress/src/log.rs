@@ -1,4 +1,4 @@
-//! The access log: a line of JSON for each request. Lines are gathered by each thread and written by one of their own, so that no
+//! The access log: a line of JSON for each request. Each thread buffers its lines and a separate thread writes them, so that no
 //! request waits for a disk.
 
 use std::cell::RefCell;
@@ -10,11 +10,11 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 
-/// A thread's lines are handed on when they are this many bytes, and four times a second.
+/// A thread flushes its lines at this many bytes, and four times a second.
 const BATCH: usize = 32 << 10;
 /// Batches that may wait to be written.
 const WAITING: usize = 64;
-/// A log file of this size becomes the old one, of which there is one.
+/// The log is rotated at this size. One old file is kept.
 const FULL: u64 = 16 << 20;
 
 static WRITER: OnceLock<SyncSender<Batch>> = OnceLock::new();
@@ -24,7 +24,7 @@ thread_local! {
     static LINES: RefCell<Vec<u8>> = RefCell::new(Vec::with_capacity(BATCH + 1024));
 }
 
-/// Begins to write: to this file, where standard error goes as well from then on, or to standard output.
+/// Starts logging to this file, and redirects standard error to it. The default is standard output.
 pub(crate) fn start(file: Option<&Path>) -> io::Result<()> {
     let target = match file {
         Some(path) => Target::open(path, true)?,
@@ -50,7 +50,7 @@ pub(crate) fn line(write: impl FnOnce(&mut Vec<u8>)) {
     });
 }
 
-/// Hands on what this thread has gathered.
+/// Sends this thread's lines to the writer.
 pub(crate) fn flush() {
     LINES.with_borrow_mut(|lines| {
         if !lines.is_empty() {
@@ -59,7 +59,7 @@ pub(crate) fn flush() {
     });
 }
 
-/// Writes what has been handed on, before the process ends. Lines of the other threads are handed on four times a second.
+/// Writes all flushed lines before the process exits. Other threads flush four times a second.
 pub(crate) fn finish() {
     flush();
     let (sender, written) = sync_channel(1);
@@ -189,7 +189,7 @@ impl<'a> Fields<'a> {
         self.line.extend_from_slice(b"\":");
     }
 
-    /// A text of any bytes: what is no UTF-8 is shown as question marks.
+    /// Adds a text field. Invalid UTF-8 becomes question marks.
     pub(crate) fn text(&mut self, name: &str, value: &[u8]) {
         self.name(name);
         self.line.push(b'"');
@@ -248,7 +248,7 @@ impl<'a> Fields<'a> {
 }
 
 thread_local! {
-    /// The second that was written last, and how.
+    /// The last second written, and its text.
     static SECOND: RefCell<(u64, String)> = const { RefCell::new((0, String::new())) };
 }
 
@@ -294,7 +294,7 @@ mod tests {
         *length = FULL;
         target.write(b"second\n").expect("written");
         assert_eq!(std::fs::read(&path).expect("a log"), b"second\n");
-        // There are addresses and query strings of clients in it.
+        // The log contains clients' addresses and query strings.
         let mode = std::fs::metadata(&path)
             .expect("a log")
             .permissions()

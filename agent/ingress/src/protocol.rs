@@ -1,4 +1,4 @@
-//! What is said on the control socket: JSON, its length in front of it as four bytes, the highest first.
+//! The protocol of the control socket: JSON with a four-byte big-endian length prefix.
 
 use std::io;
 
@@ -9,25 +9,25 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use crate::config::{Config, Problem};
 use crate::stats::Stats;
 
-/// What an ingress is asked for.
+/// A request to an ingress.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Request {
-    /// Who it is.
+    /// Get its identity.
     Hello,
-    /// To serve this from now on.
+    /// Apply this configuration.
     Configure(Box<Config>),
-    /// What it has done.
+    /// Get its statistics.
     Stats,
-    /// To take no more connections, finish those that it has, and end.
+    /// Stop accepting connections, finish the open ones, and exit.
     Stop,
-    /// To hand its listening sockets to the process that asks.
+    /// Pass the listening sockets to the caller.
     TakeOver,
-    /// From a process that has them: that it serves, so that the old one may stop.
+    /// The new process is serving, so the old one may stop.
     Serving,
 }
 
-/// What it answers.
+/// A reply of an ingress.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Reply {
@@ -39,27 +39,27 @@ pub(crate) enum Reply {
     Stats(Box<Stats>),
     /// To `Stop` and `Serving`.
     Stopping,
-    /// To `TakeOver`: what is served, and the ports whose sockets follow, as many to a message as [`SOCKETS_PER_MESSAGE`] says.
+    /// To `TakeOver`: the configuration, and the ports whose sockets follow in batches of [`SOCKETS_PER_MESSAGE`].
     Handed(Box<Handed>),
-    /// The request makes no sense, or not now.
+    /// The request is invalid, or not allowed now.
     Refused(String),
 }
 
 /// How many descriptors one message carries; the kernel takes up to 253.
 pub(crate) const SOCKETS_PER_MESSAGE: usize = 128;
 
-/// What a process hands to the next one.
+/// The state that a process passes to its successor.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Handed {
     pub(crate) config: Config,
     pub(crate) ports: Vec<u16>,
 }
 
-/// Which process it is.
+/// Identifies a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identity {
     pub(crate) pid: u32,
-    /// Device and inode of what it runs.
+    /// Device and inode of its executable.
     pub(crate) executable: (u64, u64),
 }
 
@@ -68,13 +68,13 @@ pub(crate) struct Identity {
 pub struct Applied {
     /// The version that is served now.
     pub version: u64,
-    /// What of it can't be: a port that another process has, a certificate that doesn't fit its key. The rest is served. Ports are tried
-    /// again every second; [`Stats::problems`] has what is left.
+    /// The parts that failed, such as a port in use or a certificate that doesn't match its key. The rest is served. Ports are retried
+    /// every second; [`Stats::problems`] has what is left.
     #[serde(rename = "troubles")]
     pub problems: Vec<Problem>,
 }
 
-/// Configurations of this size are nobody's.
+/// No real configuration is this large.
 const LONGEST: usize = 64 << 20;
 
 pub(crate) async fn send<T: Serialize>(
@@ -91,7 +91,7 @@ pub(crate) async fn send<T: Serialize>(
     stream.write_all(&frame).await
 }
 
-/// The next message; nothing at the end.
+/// Reads the next message; `None` at EOF.
 pub(crate) async fn receive<T: DeserializeOwned>(
     stream: &mut (impl AsyncRead + Unpin),
 ) -> io::Result<Option<T>> {

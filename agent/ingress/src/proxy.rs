@@ -1,4 +1,4 @@
-//! The way of a request: its route, the task that answers it, its answer.
+//! Handles a request: finds its route, forwards it, and responds.
 
 mod download;
 mod exchange;
@@ -33,7 +33,7 @@ use record::Record;
 struct ErrorResponse {
     status: StatusCode,
     text: String,
-    /// What else comes on this connection can't be trusted to be a request.
+    /// Close the connection: further bytes on it may not be a valid request.
     close: bool,
 }
 
@@ -45,10 +45,10 @@ fn error(status: StatusCode, text: impl Into<String>) -> ErrorResponse {
     }
 }
 
-/// What became of a request.
+/// The outcome of a request.
 enum Outcome {
     Answered(Response<Download>),
-    /// What follows the response is another protocol, between these two.
+    /// After the response, both connections switch to another protocol.
     Switched(Response<Download>, OnUpgrade, OnUpgrade),
 }
 
@@ -145,7 +145,7 @@ async fn forward(
         .map_err(|_| failed(&target, &Failure::Stalled))?
         .map_err(|_| failed(&target, &Failure::BadBody))?;
     let next_target = |record: &mut Record| {
-        // The request is written for what the tasks spoke.
+        // The request was built for the tasks' earlier protocol.
         let found = find(&record.client, &host, requested_path.path())
             .ok()
             .filter(|found| found.protocol == target.protocol)
@@ -184,7 +184,7 @@ fn requested(parts: &Parts) -> Result<(HeaderValue, PathAndQuery), ErrorResponse
         (Some(authority), _) => HeaderValue::from_str(authority.as_str())
             .map_err(|_| bad("the Host header is not valid"))?,
         (None, Some(host)) => host.clone(),
-        // It has none to give.
+        // HTTP/1.0 needs no `Host`.
         (None, None) if parts.version == Version::HTTP_10 => HeaderValue::from_static(""),
         (None, None) => return Err(bad("no Host header")),
     };
@@ -195,7 +195,7 @@ fn requested(parts: &Parts) -> Result<(HeaderValue, PathAndQuery), ErrorResponse
     Ok((host, path))
 }
 
-/// The name that is looked for among the routes; empty for who names no host.
+/// The host name to look up in the routes; empty if the request has none.
 fn name_of(host: &HeaderValue) -> Result<Cow<'_, str>, ErrorResponse> {
     let name = match host.to_str() {
         Ok("") => Some(Cow::Borrowed("")),
@@ -208,7 +208,7 @@ fn name_of(host: &HeaderValue) -> Result<Cow<'_, str>, ErrorResponse> {
     })
 }
 
-/// The route of a request. Who names no host gets what has every host.
+/// Finds the route. A request without a host gets the catch-all route.
 fn find(
     client: &ClientConnection,
     host: &HeaderValue,
@@ -223,7 +223,7 @@ fn find(
     })
 }
 
-/// What a task is asked for: the path alone, or all of it where there is no `Host`.
+/// The URI for the task: only the path, or the full URI if there is no `Host`.
 fn uri(protocol: Protocol, host: &HeaderValue, path: PathAndQuery) -> Result<Uri, ErrorResponse> {
     let mut parts = http::uri::Parts::default();
     if protocol == Protocol::H2c {
@@ -247,7 +247,7 @@ fn pass_on(answer: Answer) -> Response<Download> {
     Response::from_parts(parts, Download::from_backend(body, connection))
 }
 
-/// From here on bytes are passed on both ways, whatever they mean.
+/// Turns the connection into a tunnel for raw bytes.
 fn switch(
     answer: Answer,
     client: Option<OnUpgrade>,

@@ -1,4 +1,4 @@
-//! The process: it holds the ports, is told what to serve, and makes way for its successor.
+//! The server process: it holds the ports, applies configurations, and hands over to its successor.
 
 pub(crate) mod client_connection;
 pub(crate) mod connection;
@@ -26,26 +26,26 @@ use control::{Control, Event};
 use state::State;
 use worker::Workers;
 
-/// Each thread hands on its lines of the access log once in this time.
+/// Every thread flushes its access log lines within this time.
 const LAST_LINES: Duration = Duration::from_millis(300);
 
 /// How a process is started.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Options {
-    /// Where it is told what to serve.
+    /// The control socket.
     pub(crate) socket: PathBuf,
-    /// Where the access log goes; standard output without.
+    /// The access log; the default is standard output.
     pub(crate) log: Option<PathBuf>,
     /// Threads that serve connections.
     pub(crate) threads: usize,
-    /// Connections of clients at once. For one more the client that has the most loses one.
+    /// The connection limit. At the limit, the client with the most connections loses one.
     pub(crate) connections: usize,
-    /// Takes the place of the process at the same socket, and serves what that one does.
+    /// Replace the process at the same socket, and keep its configuration.
     pub(crate) take_over: bool,
 }
 
 impl Options {
-    /// The usual ones.
+    /// The defaults.
     pub(crate) fn new(socket: PathBuf) -> Self {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         Self {
@@ -58,8 +58,8 @@ impl Options {
     }
 }
 
-/// Serves until it is told to stop, or another process has taken its place, and what it had begun is finished. `detached`: as a process
-/// [in the background](sys::background), whose starter waits until it serves.
+/// Serves until it is stopped or replaced, and has finished its open requests. `detached`: as a process [in the
+/// background](sys::background), whose starter waits until it serves.
 pub(crate) fn run(options: &Options, detached: bool) -> io::Result<()> {
     if detached {
         background::detach()?;
@@ -125,13 +125,13 @@ async fn serve(options: &Options, detached: bool) -> io::Result<()> {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
     }
-    // The threads hand on their last lines.
+    // The threads flush their last lines.
     tokio::time::sleep(LAST_LINES).await;
     log::finish();
     Ok(())
 }
 
-/// Does what somebody wants. Whether this process is to end.
+/// Handles an event. Returns whether the process should exit.
 async fn answer(event: Event, state: &mut State, identity: Identity) -> bool {
     let (request, answer) = match event {
         Event::TakeOver(stream) => return takeover::hand(stream, state).await.is_ok(),
@@ -145,7 +145,7 @@ async fn answer(event: Event, state: &mut State, identity: Identity) -> bool {
         Request::TakeOver | Request::Serving => Reply::Refused("not now".to_owned()),
     };
     let ends = matches!(reply, Reply::Stopping);
-    // Who has asked may be gone.
+    // The caller may be gone.
     let _ = answer.send(reply);
     ends
 }
@@ -163,6 +163,6 @@ fn raise_limit() {
     use rustix::process::{Resource, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
-    // As many as there were will do as well.
+    // The old limit works too.
     let _ = setrlimit(Resource::Nofile, limit);
 }

@@ -1,4 +1,4 @@
-//! What was served: counters that are added to on the way of a request, and what is told of them.
+//! Request counters, and the statistics that are reported from them.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::Problem;
 
-/// Upper ends of the classes of latency, in seconds.
+/// Upper bounds of the latency buckets, in seconds.
 pub const LATENCY_CLASSES: [f64; 11] = [
     0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
 ];
@@ -18,14 +18,14 @@ const CLASSES_US: [u64; 11] = [
     10_000_000,
 ];
 
-/// What an ingress has done since its process was started.
+/// The statistics of an ingress since its process started.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Stats {
     /// Version of the configuration that is served.
     pub version: u64,
     /// Connections of clients that are open.
     pub connections: u64,
-    /// What of the configuration can't be served.
+    /// The parts of the configuration that can't be served.
     #[serde(rename = "troubles")]
     pub problems: Vec<Problem>,
     /// Lines of the access log that were lost because the disk was too slow.
@@ -34,19 +34,19 @@ pub struct Stats {
     pub services: Vec<ServiceStats>,
 }
 
-/// What was served for a service.
+/// The statistics of a service.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ServiceStats {
     /// Its name.
     pub service: String,
-    /// Requests that were answered, by whomever.
+    /// Requests answered by a task or the ingress.
     pub requests: u64,
-    /// Those of them answered with 500 or more.
+    /// Responses with status 500 or above.
     pub errors: u64,
-    /// Times that a request was tried again.
+    /// The number of retries.
     pub retries: u64,
-    /// How many were answered within each of [`LATENCY_CLASSES`] and not the one before, and how many later than all. Until the head of
-    /// the response.
+    /// Requests per bucket of [`LATENCY_CLASSES`] (not cumulative), plus an overflow bucket. Latency is measured up to the response
+    /// head.
     pub latency: Vec<u64>,
     /// The sum of all latencies, in seconds.
     pub latency_sum: f64,
@@ -54,7 +54,7 @@ pub struct ServiceStats {
     pub backends: Vec<BackendStats>,
 }
 
-/// What a task was given.
+/// The statistics of a task.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct BackendStats {
     /// The task's id.
@@ -63,9 +63,9 @@ pub struct BackendStats {
     pub ready: bool,
     /// Requests that it was given.
     pub requests: u64,
-    /// Those that it is at now.
+    /// Requests in flight.
     pub in_flight: u32,
-    /// New ones in a second, smoothed over about five.
+    /// Requests per second, smoothed over about 5 s.
     pub requests_per_second: f64,
 }
 
@@ -112,7 +112,7 @@ impl Counters {
 }
 
 impl Stats {
-    /// New requests in a second that each task is given, by task, whatever the service or port.
+    /// Requests per second by task, across all services and ports.
     pub fn requests_per_second(&self) -> BTreeMap<String, f64> {
         let mut rates = BTreeMap::new();
         for backend in self.services.iter().flat_map(|service| &service.backends) {
@@ -121,7 +121,7 @@ impl Stats {
         rates
     }
 
-    /// The text that Prometheus reads.
+    /// Formats them for Prometheus.
     pub fn prometheus(&self) -> String {
         let mut text = String::new();
         let mut family = |name: &str, kind: &str, help: &str, lines: &dyn Fn(&mut String)| {

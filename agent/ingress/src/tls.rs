@@ -1,4 +1,4 @@
-//! Certificates: which is shown to which client.
+//! Selects the certificate for a client.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use rustls::sign::CertifiedKey;
 
 use crate::config::Certificate;
 
-/// What a port with these certificates shows, and what is wrong with some of them. Nothing if none is right.
+/// Builds the TLS configuration, and lists the certificates' problems. `None` if no certificate is valid.
 pub(crate) fn server(certificates: &[Certificate]) -> (Option<Arc<ServerConfig>>, Vec<String>) {
     let mut usable = Certificates::default();
     let mut errors = Vec::new();
@@ -76,7 +76,7 @@ fn read(certificate: &Certificate) -> Result<Arc<CertifiedKey>, String> {
 #[derive(Debug, Default)]
 struct Certificates {
     exact: BTreeMap<String, Arc<CertifiedKey>>,
-    /// By what follows the `*.`.
+    /// Keyed by the suffix after `*.`.
     below: BTreeMap<String, Arc<CertifiedKey>>,
     first: Option<Arc<CertifiedKey>>,
 }

@@ -17,13 +17,13 @@ const KEPT: u64 = 64 << 10;
 #[derive(Debug)]
 pub(crate) enum Upload {
     Empty,
-    /// All of it.
+    /// Buffered.
     Whole(Option<Bytes>),
-    /// As it comes.
+    /// Streamed.
     Stream(Incoming, Arc<Progress>),
 }
 
-/// How far the body of a request has come.
+/// The progress of a request body.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     moved: AtomicU64,
@@ -32,24 +32,24 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// When the last of it was passed on; none before the first.
+    /// When data was last forwarded; `None` if never.
     pub(crate) fn moved(&self) -> Option<u64> {
         Some(self.moved.load(Relaxed)).filter(|moved| *moved > 0)
     }
 
-    /// Whether all of it was.
+    /// Whether all data was forwarded.
     pub(crate) fn done(&self) -> bool {
         self.done.load(Relaxed)
     }
 
-    /// Whether it has ended before its end, or not as the client said that it would come.
+    /// Whether the body was truncated or wrongly framed.
     pub(crate) fn broken(&self) -> bool {
         self.broken.load(Relaxed)
     }
 }
 
 impl Upload {
-    /// Takes a body over: a short one whole if it may be sent twice. A body that breaks off is the client's fault.
+    /// Takes a body, and buffers it if it is short and may be resent. A truncated body is the client's fault.
     pub(crate) async fn take(body: Incoming, twice: bool) -> Result<Self, hyper::Error> {
         if body.is_end_stream() {
             return Ok(Self::Empty);
@@ -69,7 +69,7 @@ impl Upload {
         Ok(Self::Whole(Some(whole.into())))
     }
 
-    /// The same body once more, if there can be.
+    /// Copies the body for a retry, if possible.
     pub(crate) fn again(&self) -> Option<Self> {
         match self {
             Self::Empty => Some(Self::Empty),
@@ -98,7 +98,7 @@ impl Body for Upload {
             Self::Empty => Poll::Ready(None),
             Self::Whole(whole) => Poll::Ready(whole.take().map(|whole| Ok(Frame::data(whole)))),
             Self::Stream(body, progress) => {
-                // Trailers end here: there are servers that add them to the headers, and nobody has looked through them.
+                // Drop trailers: they are not filtered, and some servers merge them into the headers.
                 let frame = ready!(Pin::new(&mut *body).poll_frame(context))
                     .filter(|frame| !frame.as_ref().is_ok_and(Frame::is_trailers));
                 progress.moved.store(clock::now(), Relaxed);

@@ -244,7 +244,7 @@ async fn nodes_follow_another_heartbeat_at_once() {
         .update_cluster(request_id(request, "beat"))
         .await
         .expect("another heartbeat");
-    // Who went on speaking every five seconds would be silent too long by then.
+    // A node that kept its five-second heartbeat would have timed out by then.
     tokio::time::sleep(std::time::Duration::from_millis(4500)).await;
     let nodes = all.nodes("m1").await;
     assert!(nodes.iter().all(is_ready), "{nodes:?}");

@@ -1,4 +1,4 @@
-//! What a daemon tells of itself: numbers for who watches, and whose request it was in its log.
+//! A daemon's metrics, and the request ids in its log.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -94,7 +94,7 @@ async fn a_daemon_tells_numbers_and_whose_request_it_was() {
         "a name is described once: {names:?}"
     );
 
-    // Asked of the one that follows, done by the one that leads: both logs tell the same id.
+    // The follower forwards the request to the leader: both log the same id.
     let leader = all.leader("m1").await;
     let follower = if leader == "m1" { "m2" } else { "m1" };
     let asked = CreateConfigRequest {

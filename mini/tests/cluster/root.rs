@@ -1,4 +1,4 @@
-//! The root is replaced while everything goes on.
+//! Rotating the root while the cluster runs.
 
 use crate::daemons::{Daemons, is_ready};
 use api::v1::host_reply::State;

@@ -1,4 +1,4 @@
-//! What an application is given of a request by the server before it, which knows headers as variables.
+//! The headers that an application sees when its server turns them into variables.
 
 use std::process::Stdio;
 
@@ -26,7 +26,7 @@ server.serve_forever()
 async fn python_believes_nothing_that_a_client_makes_up() {
     let started = Command::new("python3")
         .args(["-c", APPLICATION])
-        // Variables of its environment are among those that it answers with.
+        // Its response includes its environment variables.
         .env_remove("HTTP_PROXY")
         .stdout(Stdio::piped())
         .stderr(Stdio::null())

@@ -1,4 +1,4 @@
-//! Clients that mean no good, or know no better.
+//! Malicious and broken clients.
 
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::rig::{App, Browser, Ingress, PATIENCE, Wire, connect, free_port};
 
-/// What is sent, and the status that comes back; 0 for a connection that is closed without one.
+/// Sends a request and checks the status; 0 means that the connection closed without one.
 async fn check(port: u16, request: &[u8], status: u16) {
     let mut wire = connect(port).await.expect("a connection");
     let _ = wire.send(request).await;
@@ -20,7 +20,7 @@ async fn check(port: u16, request: &[u8], status: u16) {
             .expect("a status"),
         None => 0,
     };
-    // What is closed with something unread may be reset before the answer is read.
+    // A connection closed with unread data may be reset before the answer is read.
     let cut = answered == 0 && request.len() > 64 << 10;
     let shown = String::from_utf8_lossy(&request[..request.len().min(100)]);
     assert!(cut || answered == status, "{answered}: {shown}");
@@ -213,7 +213,7 @@ async fn no_forward_proxy() {
         .await
         .expect("a page");
     assert_eq!(page.status, 405);
-    // All of the address in the request: the host is in there.
+    // An absolute URI, which includes the host.
     let page = Browser::new(port)
         .ask("GET http://example.org/head HTTP/1.1\r\nhost: other\r\n\r\n")
         .await

@@ -1,4 +1,4 @@
-//! What is told, and what can't be done of it.
+//! Configurations and their problems.
 
 use ingress::{Certificate, Client, Config, Route};
 use model::HttpRules;
@@ -54,10 +54,10 @@ async fn what_cant_be_served_is_told_and_the_rest_is_served() {
     }
     assert_eq!(applied.problems.len(), 5, "{:#?}", applied.problems);
     assert_eq!(Browser::new(port).get("/").await.expect("a page").body, "a");
-    // Without its certificate nothing is said in clear text.
+    // Without its certificate, the port doesn't use clear text.
     assert!(Browser::new(tls_port).get("/").await.is_err());
 
-    // A port that comes free is taken without a word.
+    // A port that becomes free is bound automatically.
     drop(taken);
     let deadline = tokio::time::Instant::now() + PATIENCE;
     while Browser::new(taken_port).get("/").await.is_err() {
@@ -215,7 +215,7 @@ async fn it_is_started_in_the_background_once() {
     );
 }
 
-/// Not a zombie: what isn't our child may wait for whoever inherits it.
+/// Zombies count as dead: a process that isn't our child may be reaped late.
 fn alive(pid: u32) -> bool {
     std::fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "))
 }

@@ -1,4 +1,5 @@
-//! What clients and tasks speak: HTTP/1 with its corners, WebSocket, HTTP/2, gRPC's trailers, TLS.
+//! Protocols of clients and tasks: HTTP/1 and its edge cases, WebSocket, HTTP/2, gRPC's trailers,
+//! TLS.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -174,7 +175,7 @@ async fn websocket_passes_both_ways() {
     drop(wire);
     tokio::time::sleep(Duration::from_millis(300)).await;
     assert_eq!(app.open(), 0);
-    // Going over to HTTP/2 is not for a client to ask of a task.
+    // A client can't ask a task to upgrade to HTTP/2.
     let page = Browser::new(port)
         .ask("GET /head HTTP/1.1\r\nhost: a\r\nconnection: upgrade, http2-settings\r\nupgrade: h2c\r\nhttp2-settings: x\r\n\r\n")
         .await
@@ -244,7 +245,7 @@ async fn http2_without_tls() {
     assert_eq!(app.requests(), 21);
 }
 
-/// A body as gRPC sends it: a message, and how it went.
+/// A body as gRPC sends it: a message, and a status.
 struct Message(u8);
 
 impl Body for Message {
@@ -414,7 +415,7 @@ async fn tls_with_names_and_a_certificate_that_is_renewed() {
     let body = String::from_utf8_lossy(&body).into_owned();
     assert!(body.contains("x-forwarded-proto: https\r\n"), "{body}");
 
-    // Another certificate: who is there stays, who comes sees the new one.
+    // Open connections survive a renewal; new ones get the new certificate.
     let (renewed, renewed_root) = certificate(&["a.org"]);
     told.version = 2;
     told.listeners[0].certificates = vec![renewed, b.clone()];
@@ -424,7 +425,7 @@ async fn tls_with_names_and_a_certificate_that_is_renewed() {
     assert!(tls(port, "a.org", &[&a_root], "h2").await.is_err());
     assert!(tls(port, "a.org", &[&renewed_root], "h2").await.is_ok());
 
-    // A key that doesn't fit: the old certificates stay, and somebody is told.
+    // A mismatched key is reported, and the old certificates stay.
     told.version = 3;
     told.listeners[0].certificates = vec![Certificate {
         key_pem: b.key_pem,
@@ -441,7 +442,7 @@ async fn tls_with_names_and_a_certificate_that_is_renewed() {
     );
     assert!(tls(port, "a.org", &[&renewed_root], "h2").await.is_ok());
 
-    // Clear text is told what it is.
+    // Plain HTTP gets an explanation.
     let stream = TcpStream::connect(("127.0.0.1", port))
         .await
         .expect("connected");

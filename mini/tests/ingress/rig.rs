@@ -1,4 +1,4 @@
-//! What a test is made of: the process, tasks that do as they are told, clients that notice everything.
+//! Test fixtures: the ingress process, scripted tasks, and strict clients.
 
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
@@ -98,7 +98,7 @@ async fn spawn(socket: &Path, arguments: &[&str]) -> (Child, Client) {
     spawn_until(socket, arguments, None).await
 }
 
-/// Starts a process, and returns when who answers at the socket isn't `before` any more.
+/// Starts a process, and waits until one other than `before` answers at the socket.
 async fn spawn_until(socket: &Path, arguments: &[&str], before: Option<u32>) -> (Child, Client) {
     let mut child = Command::new(env!("CARGO_BIN_EXE_mini"))
         .arg0("mini-ingress")
@@ -130,7 +130,7 @@ async fn spawn_until(socket: &Path, arguments: &[&str], before: Option<u32>) -> 
     }
 }
 
-/// A port that nobody has.
+/// An unused port.
 pub(crate) fn free_port() -> u16 {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     listener.local_addr().expect("an address").port()
@@ -212,7 +212,7 @@ impl App {
         }
     }
 
-    /// As `kill -9` does: every connection is reset, whatever is on it, and nobody listens.
+    /// Acts like `kill -9`: resets all connections and stops listening.
     pub(crate) async fn kill(self) {
         self.serving.abort();
         let _ = self.serving.await;
@@ -331,7 +331,7 @@ impl Wire {
         (count > 0).then_some(())
     }
 
-    /// Whatever has come.
+    /// Reads the available bytes.
     pub(crate) async fn some(&mut self) -> Option<Vec<u8>> {
         if self.pending.is_empty() {
             self.fill().await?;
@@ -339,7 +339,7 @@ impl Wire {
         Some(std::mem::take(&mut self.pending))
     }
 
-    /// To the empty line.
+    /// Reads up to the empty line.
     pub(crate) async fn head(&mut self) -> Option<String> {
         loop {
             if let Some(at) = find(&self.pending, b"\r\n\r\n") {
@@ -367,7 +367,7 @@ impl Wire {
         }
     }
 
-    /// As the head says.
+    /// Reads the body that `head` announces.
     pub(crate) async fn body(&mut self, head: &str) -> Option<Vec<u8>> {
         let lower = head.to_ascii_lowercase();
         if lower.contains("transfer-encoding: chunked") {
@@ -403,7 +403,7 @@ fn find(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
         .position(|window| window == wanted)
 }
 
-/// A client with one connection, made anew only when the other side has said that it closes it.
+/// A client with one connection. It reconnects only if the server announced the close.
 pub(crate) struct Browser {
     port: u16,
     wire: Option<Wire>,
@@ -467,7 +467,7 @@ pub(crate) async fn connect(port: u16) -> Result<Wire, String> {
         .map_err(|error| format!("connect: {error}"))
 }
 
-/// So many clients that ask without a pause.
+/// Clients that send requests continuously.
 pub(crate) struct Load {
     stop: Arc<AtomicBool>,
     clients: JoinSet<(usize, Vec<String>)>,

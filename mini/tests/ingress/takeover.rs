@@ -14,7 +14,7 @@ async fn a_takeover_under_load_loses_nothing() {
     let both = vec![a.backend(true), b.backend(true)];
     old.serve(4, port, both).await;
     let load = Load::start(port, 25);
-    // And some that connect anew each time.
+    // Some clients reconnect for each request.
     let fresh: Vec<_> = (0..4)
         .map(|_| {
             tokio::spawn(async move {

@@ -58,7 +58,7 @@ async fn rolling_replacement_under_load_loses_nothing() {
     let mut version = 1;
     for round in 0..6 {
         sleep(Duration::from_millis(150)).await;
-        // The sequence of an update: the new one serves, the old one drains, the old one dies without a word.
+        // The sequence of an update: the new one serves, the old one drains, the old one dies abruptly.
         tasks.push(App::start(&format!("new-{round}")).await);
         version += 1;
         ingress.serve(version, port, ready(&tasks)).await;
@@ -105,7 +105,7 @@ async fn who_drains_finishes_and_gets_nothing_new() {
     sleep(Duration::from_millis(100)).await;
     assert_eq!(a.open(), 0, "connections to a task that drains are closed");
     assert_eq!(a.requests(), 2);
-    // Without a ready one, who drains is better than nobody.
+    // If no task is ready, a draining one is used.
     ingress.serve(3, port, vec![a.backend(false)]).await;
     assert_eq!(browser.get("/").await.expect("a page").body, "a");
 }
@@ -237,7 +237,7 @@ async fn a_body_that_stops_to_come_is_not_waited_for() {
     quick.timeout_ms = 300;
     told.listeners[0].routes = vec![quick];
     ingress.client.apply(&told).await.expect("applied");
-    // One that is kept whole, and one that is passed on as it comes.
+    // One body is buffered, the other is streamed.
     for method in ["PUT", "POST"] {
         let mut wire = crate::rig::connect(port).await.expect("a connection");
         let request =
@@ -247,7 +247,7 @@ async fn a_body_that_stops_to_come_is_not_waited_for() {
         assert!(head.starts_with("HTTP/1.1 408"), "{method}: {head}");
         assert!(wire.closed(Duration::from_secs(2)).await, "{method}");
     }
-    // One that comes slowly takes longer than that, and passes.
+    // A slow upload takes longer than that, and succeeds.
     let mut wire = crate::rig::connect(port).await.expect("a connection");
     wire.send(b"POST /length HTTP/1.1\r\nhost: a\r\ncontent-length: 8\r\n\r\n")
         .await

@@ -28,18 +28,18 @@ enum Content {
     },
 }
 
-/// The connection by which a response comes.
+/// The connection that carries a response.
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(crate) sender: http1::SendRequest<Upload>,
-    /// How long the task said that it keeps it, in milliseconds.
+    /// The task's keep-alive timeout, in milliseconds.
     pub(crate) keep_ms: Option<u64>,
     /// The request's body, if it may still be on its way.
     pub(crate) upload: Option<Arc<Progress>>,
 }
 
 impl Download {
-    /// A text of the ingress itself.
+    /// A body from the ingress itself.
     pub(crate) fn text(text: impl Into<Bytes>) -> Self {
         Self {
             content: Content::Text(Some(text.into())),
@@ -47,7 +47,7 @@ impl Download {
         }
     }
 
-    /// What a task answers.
+    /// A body from a task.
     pub(crate) fn from_backend(body: Incoming, connection: Option<Connection>) -> Self {
         Self {
             content: Content::Backend {
@@ -59,7 +59,7 @@ impl Download {
         }
     }
 
-    /// Nothing, and no end either: what follows is no HTTP any more.
+    /// No body and no end marker: another protocol follows.
     pub(crate) fn nothing() -> Self {
         Self {
             content: Content::Text(None),
@@ -137,7 +137,7 @@ impl Drop for Download {
             }
         };
         if let Some(record) = &mut self.record {
-            // To a HEAD there is a length, and no body.
+            // A HEAD response has a length but no body.
             record.broken |= !ended && record.wants_body();
         }
     }

@@ -1,4 +1,4 @@
-//! A request and its tasks: which one is asked, and whether another one is when it doesn't answer.
+//! Sends a request to a task, and decides whether to retry with another one.
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -17,7 +17,7 @@ use crate::backend::{Backend, Target, pick};
 use crate::clock;
 use crate::upload::{Progress, Upload};
 
-/// A response, and the connection by which it comes if no other request shares that.
+/// A response, and its connection unless other requests share it.
 pub(crate) struct Answer {
     pub(crate) response: Response<Incoming>,
     pub(crate) sender: Option<http1::SendRequest<Upload>>,
@@ -27,29 +27,29 @@ pub(crate) struct Answer {
 /// Why there is no response.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// No task serves.
+    /// There are no tasks.
     NoTask,
-    /// None can be connected to.
+    /// No task is reachable.
     Unreachable,
-    /// The connection broke before a response came, and the request may not be sent again, or was as often as it may.
+    /// The connection broke before a response came, and the request can't be retried or has no retries left.
     Broken,
     /// No response in time.
     Late,
-    /// The client has stopped to send the body.
+    /// The client has stopped sending the body.
     Stalled,
-    /// The body that the client sends is incomplete, or not in the chunks that it announced.
+    /// The request body is incomplete or wrongly chunked.
     BadBody,
-    /// The response is in a coding that nobody asked for.
+    /// The response has an unsupported transfer coding.
     Coded,
 }
 
 thread_local! {
-    /// Equal tasks are taken in turn.
+    /// Round robin among equal tasks.
     static TURN: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Asks one task after the other until one answers, within the time that the route allows. `next_target` returns where the request goes by
-/// now: the tasks may have changed since the first try.
+/// Tries tasks in turn until one answers or the route's timeout expires. `next_target` returns the current target, because the tasks may
+/// have changed since the first try.
 pub(crate) async fn exchange(
     target: &Arc<Target>,
     next_target: impl Fn(&mut Record) -> Arc<Target>,
@@ -68,7 +68,7 @@ pub(crate) async fn exchange(
                 return answer.map(|(response, sender)| Answer { response, sender, upload });
             }
             () = &mut end => {
-                // The time runs from the last of the body: an upload takes as long as it takes.
+                // The timeout restarts with each part of the body, so long uploads can finish.
                 let moved = upload.as_ref().and_then(|upload| upload.moved());
                 let quiet = moved.map(|moved| Duration::from_millis(clock::now().saturating_sub(moved)));
                 match quiet {
@@ -139,7 +139,7 @@ async fn attempts(
                             (Some(unsent), _) => {
                                 request = unsent;
                                 if used {
-                                    // It had been closed while it waited: as if it had never been there.
+                                    // The connection was closed while idle, so this try doesn't count.
                                     record.tries -= 1;
                                     continue;
                                 }
@@ -168,7 +168,7 @@ async fn attempts(
         retries_left -= 1;
         tried.push(backend.clone());
         if tried.len() >= target.backends.len() {
-            // All were tried: one of them may be about to come back, or another one to come.
+            // All tasks were tried, but one may recover soon, or a new one may start.
             let round = u32::try_from(tried.len() / target.backends.len()).unwrap_or(1);
             sleep(Duration::from_millis(20) * round).await;
         }
@@ -176,7 +176,7 @@ async fn attempts(
     }
 }
 
-/// The same request once more, if its body is here.
+/// Copies the request if its body is buffered.
 fn copy(request: &Request<Upload>) -> Option<Request<Upload>> {
     let mut copy = Request::new(request.body().again()?);
     copy.method_mut().clone_from(request.method());

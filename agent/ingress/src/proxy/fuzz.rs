@@ -1,4 +1,4 @@
-//! What `tests/fuzz` tries with requests that it makes up.
+//! The entry point for `tests/fuzz`.
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -22,13 +22,13 @@ use super::{name_of, requested, uri};
 use crate::config::Protocol;
 use crate::server::connection::reader;
 
-/// The address that the client has.
+/// The client's address.
 const CLIENT: &str = "192.0.2.7";
 
-/// Reads what a client sends, as a published port does. Returns whether a task would be asked for any of it.
+/// Reads what a client sends, as a published port does. Returns whether any request would be forwarded.
 ///
 /// # Panics
-/// When the task would be told by the client what only a proxy knows, or something that is not one request.
+/// If a client could send a task headers that only a proxy may set, or smuggle a request.
 pub fn requests(data: &[u8]) -> bool {
     let passed = Arc::new(AtomicBool::new(false));
     let seen = passed.clone();
@@ -43,13 +43,13 @@ pub fn requests(data: &[u8]) -> bool {
     let runtime = Builder::new_current_thread().enable_time().build();
     runtime.expect("a runtime").block_on(async {
         let stream = TokioIo::new(join(client, sink()));
-        // What can't be read ends the connection.
+        // A parse error closes the connection.
         let _ = reader().serve_connection(stream, service).await;
     });
     passed.load(Relaxed)
 }
 
-/// Sends everything and leaves a little later: of one who leaves at once HTTP/2 reads no request.
+/// Sends everything, then waits before closing: HTTP/2 drops requests on an immediate close.
 struct Client {
     sends: Cursor<Vec<u8>>,
     waits: u8,
@@ -71,7 +71,7 @@ impl AsyncRead for Client {
     }
 }
 
-/// Whether a task would be asked.
+/// Whether the request would be forwarded.
 fn judge(request: Request<Incoming>) -> bool {
     let (mut parts, _) = request.into_parts();
     if let Some(wanted) = headers::upgrade(parts.version, &parts.headers) {
@@ -125,7 +125,7 @@ fn check(told: &HeaderMap, host: &HeaderValue) {
     assert!(chain.len() == 1 && ends_well(chain[0]), "{told:?}");
 
     for name in told.keys() {
-        // The variable that a CGI program has it in.
+        // The header's CGI variable.
         let variable = name
             .as_str()
             .replace(|letter: char| !letter.is_ascii_alphanumeric(), "_");

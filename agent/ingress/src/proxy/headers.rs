@@ -1,4 +1,4 @@
-//! What of the head of a message is passed on.
+//! Decides which headers are forwarded.
 
 use http::header::{CONNECTION, CONTENT_LENGTH, COOKIE, HOST, TE, TRANSFER_ENCODING, UPGRADE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Version};
@@ -17,7 +17,7 @@ pub(crate) fn is_idempotent(method: &Method) -> bool {
     )
 }
 
-/// What a request wants to go over to, if it does. Not to HTTP/2: the rules of a route hold for one request alone then.
+/// The protocol that a request upgrades to, if any. Never HTTP/2: later requests would bypass the route's rules.
 pub(crate) fn upgrade(version: Version, headers: &HeaderMap) -> Option<HeaderValue> {
     if version != Version::HTTP_11 || !lists(headers, "upgrade") {
         return None;
@@ -43,7 +43,7 @@ fn lists(headers: &HeaderMap, wanted: &str) -> bool {
 }
 
 /// Whether a body has a transfer coding besides `chunked`, or that one twice (RFC 9112, 6.1). `Transfer-Encoding` is not passed on, so
-/// nobody could read such a body.
+/// the receiver couldn't decode such a body.
 pub(crate) fn is_coded(headers: &HeaderMap) -> bool {
     let mut codings = headers.get_all(TRANSFER_ENCODING).iter();
     codings
@@ -52,11 +52,11 @@ pub(crate) fn is_coded(headers: &HeaderMap) -> bool {
         || codings.next().is_some()
 }
 
-/// Takes out what is meant for the next hop alone, and what `Connection` lists. These are not taken out on its word: a client could
-/// have us hide from a task whom it talks to.
+/// Removes hop-by-hop headers and those that `Connection` lists, except a few that a client must not be able to hide from a
+/// task.
 fn strip_hop(headers: &mut HeaderMap) {
     if let Some(listed) = headers.get(CONNECTION) {
-        // A single `close` or `keep-alive` is what nearly all say.
+        // Nearly all messages have just `close` or `keep-alive`.
         let usual = matches!(
             listed.as_bytes(),
             b"close" | b"keep-alive" | b"Keep-Alive" | b"Close"
@@ -96,7 +96,7 @@ pub(crate) struct Origin<'a> {
     pub(crate) host: &'a HeaderValue,
 }
 
-/// Makes of a client's headers those of the request to a task. `trailers`: whether the task may send some.
+/// Rewrites a client's headers for the request to a task. `trailers`: whether the task may send some.
 pub(crate) fn to_backend(headers: &mut HeaderMap, origin: &Origin<'_>, trailers: bool) {
     strip_hop(headers);
     let wants_trailers = headers.remove(TE).is_some_and(|te| {
@@ -130,8 +130,8 @@ pub(crate) fn to_backend(headers: &mut HeaderMap, origin: &Origin<'_>, trailers:
     headers.insert(HOST, origin.host.clone());
 }
 
-/// Whether a task may be told this by a client. CGI, WSGI, Rack and PHP make the same variable of `x-real-ip`, `x_real_ip` and `x.real.ip`:
-/// what is kept back under one of these names is under all.
+/// Whether a client's header may be forwarded. CGI, WSGI, Rack and PHP map `x-real-ip`, `x_real_ip` and `x.real.ip` to one variable, so all
+/// spellings are blocked together.
 fn may_pass(name: &str) -> bool {
     let is_odd = |letter: char| !letter.is_ascii_alphanumeric() && letter != '-';
     if name.contains(is_odd) {
@@ -145,9 +145,10 @@ fn may_pass(name: &str) -> bool {
     match name {
         // The ingress adds the client to it.
         "x-forwarded-for" => true,
-        // Said to the ingress. `expect` is answered when the task asks for the body, and trailers are not passed on.
+        // Meant for the ingress. `expect` is answered when the task asks for the body, and trailers are not passed
+        // on.
         "expect" | "http2-settings" | "proxy-authorization" | "trailer" => false,
-        // What a proxy knows of a client, or wants of an application. Many believe it, whoever says it.
+        // Headers that proxies set. Many applications trust them from any sender.
         "client-ip"
         | "forwarded"
         | "forwarded-for"
@@ -162,13 +163,13 @@ fn may_pass(name: &str) -> bool {
         | "x-scheme"
         | "x-script-name"
         | "x-url-scheme" => false,
-        // As the variable HTTP_PROXY it would say through which proxy a CGI program asks others (https://httpoxy.org).
+        // It would become HTTP_PROXY, which sets a CGI program's outgoing proxy (https://httpoxy.org).
         "proxy" => false,
         _ => !name.starts_with("x-forwarded"),
     }
 }
 
-/// Those that a client names, and itself behind them.
+/// The addresses that a client sent, then its own.
 fn chained(headers: &HeaderMap, client: &HeaderValue) -> HeaderValue {
     let mut chain = Vec::new();
     for before in headers.get_all(&FORWARDED_FOR) {
@@ -194,7 +195,7 @@ fn join_cookies(headers: &mut HeaderMap) {
     }
 }
 
-/// Makes of a task's headers those of the response to a client. How long the task keeps the connection, in milliseconds, if it says so.
+/// Rewrites a task's headers for the response to a client. Returns the task's keep-alive timeout in milliseconds, if it sent one.
 pub(crate) fn to_client(headers: &mut HeaderMap) -> Option<u64> {
     let keep = headers
         .get(KEEP_ALIVE)
@@ -340,7 +341,7 @@ mod tests {
             "x-real-ip",
             "x-rewrite-url",
         ] {
-            // All make the same variable of `_`, PHP of `.` too, lighttpd of whatever is no letter or digit.
+            // All servers treat `_` like `-`; PHP also `.`, and lighttpd any non-alphanumeric character.
             for hyphen in ["-", "_", ".", "~"] {
                 let name = name.replace('-', hyphen);
                 assert!(!may_pass(&name), "{name}");

@@ -1,4 +1,4 @@
-//! One request from its head to the end of its response: what is counted, and its line in the log.
+//! The metrics and the log line of one request, from its head to the end of its response.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use crate::log::{self, Fields};
 use crate::server::client_connection::ClientConnection;
 use crate::upload::Upload;
 
-/// A request that is being answered. When it is dropped, it has been.
+/// A request in flight. Dropping it marks the request as done.
 #[derive(Debug)]
 pub(crate) struct Record {
     pub(crate) client: Arc<ClientConnection>,
@@ -28,7 +28,7 @@ pub(crate) struct Record {
     status: u16,
     head: Duration,
     pub(crate) bytes: u64,
-    /// The response ended before its end.
+    /// The response was truncated.
     pub(crate) broken: bool,
 }
 
@@ -52,7 +52,7 @@ impl Record {
         }
     }
 
-    /// The head of the response is there.
+    /// Records the response head.
     pub(crate) fn answered(&mut self, status: u16) {
         self.status = status;
         self.head = self.started.elapsed();
@@ -62,7 +62,7 @@ impl Record {
         self.method != Method::HEAD && self.status != 304
     }
 
-    /// Gives back the connection to the task by which the response came.
+    /// Returns the response's connection to the task's pool.
     pub(crate) fn return_connection(
         &self,
         sender: http1::SendRequest<Upload>,
@@ -118,7 +118,7 @@ impl Drop for Record {
     fn drop(&mut self) {
         self.client.activity().end_request();
         if self.status == 0 {
-            // Nobody waited for the answer.
+            // The client left before the response.
             self.answered(499);
             self.broken = true;
         }

@@ -1,4 +1,4 @@
-//! A connection that has gone over to another protocol.
+//! A connection that has switched to another protocol.
 
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;

@@ -15,9 +15,9 @@ use crate::backend::Backend;
 use crate::config::Protocol;
 use crate::upload::Upload;
 
-/// Time to connect: the first segment may be lost once.
+/// The connect timeout; it allows for one lost SYN.
 const CONNECT: Duration = Duration::from_millis(1500);
-/// A host that has acknowledged nothing for this long is gone, if nobody has said so before.
+/// A host that acknowledges nothing for this long counts as down, even if it is still configured.
 const SILENT: Duration = Duration::from_secs(15);
 
 /// A connection that takes a request.
@@ -94,7 +94,7 @@ pub(crate) fn set_timeouts(stream: &TcpStream, silent: Duration) -> io::Result<(
 }
 
 impl Sender {
-    /// Sends a request. What comes back with an error was not sent.
+    /// Sends a request. If an error returns the request, it was not sent.
     pub(crate) async fn send(
         &mut self,
         request: Request<Upload>,

@@ -17,7 +17,7 @@ pub(crate) struct ClientConnection {
     port: Arc<PortContext>,
     /// The thread that serves it.
     pub(crate) thread: usize,
-    /// The client's address, as it is told to tasks.
+    /// The client's address, as sent to tasks.
     pub(crate) address: HeaderValue,
     pub(crate) secure: bool,
     served: AtomicBool,
@@ -83,7 +83,7 @@ impl ClientConnection {
         }
     }
 
-    /// Whether no more requests are wanted on it.
+    /// Whether it accepts no more requests.
     pub(crate) fn is_closing(&self) -> bool {
         self.port.is_closing()
     }

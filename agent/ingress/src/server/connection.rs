@@ -21,21 +21,21 @@ use super::permits::Permit;
 use super::port::PortContext;
 use crate::proxy::{self, upstream};
 
-/// Time for the first request, and for TLS before it.
+/// The timeout for the TLS handshake and the first request.
 const FIRST: Duration = Duration::from_secs(10);
-/// Time from one request to the next, to its last header.
+/// The timeout from one request to the last header of the next.
 const NEXT: Duration = Duration::from_secs(60);
 /// The same while the port closes.
 const CLOSING: Duration = Duration::from_secs(5);
 /// Time to finish when the port closes.
 pub(crate) const FINISH: Duration = Duration::from_secs(30);
-/// Time to take leave.
+/// Time for a graceful close.
 const LEAVE: Duration = Duration::from_secs(1);
-/// A client that takes nothing for this long is gone.
+/// A client that reads nothing for this long is gone.
 const SILENT: Duration = Duration::from_secs(60);
 /// The head of a request is no longer than this.
 const LONGEST_HEAD: usize = 64 << 10;
-/// Requests at once on one connection.
+/// Concurrent requests per connection.
 const STREAMS: u32 = 250;
 
 /// A client that has connected.
@@ -57,7 +57,7 @@ pub(crate) async fn serve(thread: usize, accepted: Accepted, counted: Counted) {
     let Ok(stream) = TcpStream::from_std(stream) else {
         return;
     };
-    // Without it the connection is as good, only not noticed when it is dead.
+    // On failure the connection still works, but a dead peer goes unnoticed.
     let _ = upstream::set_timeouts(&stream, SILENT);
     let address = client.ip().to_canonical().to_string();
     let Ok(address) = HeaderValue::try_from(address) else {
@@ -99,11 +99,11 @@ async fn shake_hands(
     shaken.await.ok()?
 }
 
-/// To who speaks HTTP where TLS is spoken.
+/// The reply to plain HTTP on a TLS port.
 const CLEAR_TEXT: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\n\
     content-length: 28\r\nconnection: close\r\n\r\nthis port serves https only\n";
 
-/// What reads requests, in either version of HTTP.
+/// The request parser for HTTP/1 and HTTP/2.
 pub(crate) fn reader() -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder.http1().max_buf_size(LONGEST_HEAD);
@@ -133,7 +133,7 @@ where
     let mut closing = port.closing();
     let mut warned = false;
     let mut end = None;
-    // TLS has taken some of it.
+    // The TLS handshake used part of the time.
     let mut wait = next_look(client.activity().idle_ms(), FIRST).unwrap_or_default();
     loop {
         tokio::select! {
@@ -159,7 +159,7 @@ where
                 match next_look(client.activity().idle_ms(), allowed) {
                     Some(next) if !late => wait = next,
                     _ if late || client.has_served() => {
-                        // HTTP/1 that waits ends here; HTTP/2 says farewell.
+                        // Idle HTTP/1 closes here; HTTP/2 sends GOAWAY.
                         warned = true;
                         wait = LEAVE;
                         connection.as_mut().graceful_shutdown();
@@ -171,7 +171,7 @@ where
     }
 }
 
-/// When to look again whether a connection has been idle for as long as it may; nothing if it has.
+/// The time until the next idle check; `None` if the idle timeout has expired.
 fn next_look(idle_ms: Option<u64>, allowed: Duration) -> Option<Duration> {
     match idle_ms {
         None => Some(allowed),

@@ -1,4 +1,4 @@
-//! The control socket: who connects may say what is served.
+//! The control socket. Any client of it can configure the ingress.
 
 use std::fs::Permissions;
 use std::io;
@@ -23,19 +23,19 @@ pub(crate) struct Control {
     sender: mpsc::Sender<Event>,
 }
 
-/// What somebody wants.
+/// A control request.
 pub(crate) enum Event {
-    /// An answer.
+    /// A request that needs a reply.
     Ask(Request, oneshot::Sender<Reply>),
-    /// The place of this process: all that is said from here on is said on this stream.
+    /// A new process takes over. The handover continues on this stream.
     TakeOver(UnixStream),
 }
 
-/// How long the old process may take to let go of the lock.
+/// How long the old process may take to release the lock.
 const LETTING_GO: Duration = Duration::from_secs(5);
 
 impl Control {
-    /// Where no other process serves.
+    /// Opens the socket if no other process has it.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         let Some(lock) = lock(path)? else {
             return Err(io::Error::other(format!(
@@ -48,7 +48,7 @@ impl Control {
         Ok(control)
     }
 
-    /// In place of the process that serves there, which still holds the lock.
+    /// Takes the socket from the running process, which still holds the lock.
     pub(crate) fn replace(path: &Path) -> io::Result<Self> {
         let (sender, events) = mpsc::channel(16);
         let (inode, accepting) = bind(path, &sender)?;
@@ -80,7 +80,7 @@ impl Control {
         }
     }
 
-    /// What somebody wants next.
+    /// Waits for the next event.
     pub(crate) async fn next(&mut self) -> Event {
         match self.events.recv().await {
             Some(event) => event,
@@ -89,7 +89,7 @@ impl Control {
         }
     }
 
-    /// Makes the socket anew if somebody has removed it; to be called every second.
+    /// Recreates the socket if it was removed. Call it every second.
     pub(crate) fn mend(&mut self) {
         if inode(&self.path) != Some(self.inode)
             && let Ok((inode, accepting)) = bind(&self.path, &self.sender)
@@ -100,7 +100,7 @@ impl Control {
         }
     }
 
-    /// Lets go of the socket, and removes it unless it is another process's by now.
+    /// Closes the socket, and removes it unless another process owns it now.
     pub(crate) fn close(self) {
         self.accepting.abort();
         if inode(&self.path) == Some(self.inode) {
@@ -120,7 +120,7 @@ fn inode(path: &Path) -> Option<u64> {
     Some(std::fs::symlink_metadata(path).ok()?.ino())
 }
 
-/// Listens at a path, for root alone from the first moment: the socket gets its name when it is ready.
+/// Listens at a path. The socket is renamed into place when ready, so only root can ever open it.
 fn bind(path: &Path, events: &mpsc::Sender<Event>) -> io::Result<(u64, JoinHandle<()>)> {
     if let Some(directory) = path.parent() {
         std::fs::create_dir_all(directory)?;
@@ -147,7 +147,7 @@ fn bind(path: &Path, events: &mpsc::Sender<Event>) -> io::Result<(u64, JoinHandl
     Ok((inode, accepting))
 }
 
-/// Answers one client until it ends or says what makes no sense.
+/// Serves one client until it disconnects or sends an invalid message.
 async fn converse(mut stream: UnixStream, events: mpsc::Sender<Event>) {
     loop {
         let reply = match receive(&mut stream).await {

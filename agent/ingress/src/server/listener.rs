@@ -11,7 +11,7 @@ use super::connection::Accepted;
 use super::port::PortContext;
 use super::worker::Workers;
 
-/// A port that is listened on. Dropped, it takes no more connections.
+/// A listening port. Dropping it stops accepting connections.
 #[derive(Debug)]
 pub(crate) struct OpenPort {
     socket: TcpListener,
@@ -20,7 +20,7 @@ pub(crate) struct OpenPort {
 
 /// How many connections may wait to be accepted.
 const BACKLOG: i32 = 4096;
-/// How many are accepted before something else has its turn.
+/// How many connections are accepted before yielding.
 const BATCH: usize = 64;
 /// How long to wait when there are no more descriptors, or the threads are behind.
 const FULL: Duration = Duration::from_millis(20);
@@ -85,7 +85,7 @@ async fn accept(socket: &tokio::net::TcpListener, port: &Arc<PortContext>, worke
             }
             match socket.accept().await {
                 Ok((stream, client)) => {
-                    // Who serves it is another thread.
+                    // Another thread serves it.
                     if let Some(permit) = workers.permits.acquire(client.ip())
                         && let Ok(stream) = stream.into_std()
                         && stream.set_nodelay(true).is_ok()

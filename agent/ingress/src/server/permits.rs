@@ -1,7 +1,7 @@
 //! The limit on connections of clients. When it is reached, the client that has the most loses one: no client can keep others out.
 //!
-//! A client is an address here. Behind one may be many people (a proxy, an office), so it may use every permit that nobody else wants. But it
-//! can't fill them with connections on which nothing happens: each takes some 25 KB.
+//! A client is an IP address. Many users may share one (a proxy, an office), so it may use all spare permits, but not for idle connections:
+//! each takes about 25 KB.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
@@ -13,7 +13,7 @@ use tokio::task::AbortHandle;
 use crate::backend::lock;
 use crate::clock;
 
-/// How many connections are compared to find the one that ends: enough to meet one of a client that has many.
+/// The sample size for an eviction: large enough to include a client with many connections.
 const COMPARED: usize = 64;
 /// A client that has more connections than this loses an idle one for each new one.
 const SHARE: usize = 500;
@@ -49,7 +49,7 @@ struct Service {
     is_over: bool,
 }
 
-/// The permit of a connection, for as long as this lives.
+/// The permit of a connection, released on drop.
 #[derive(Debug)]
 pub(crate) struct Permit {
     permits: Arc<Permits>,
@@ -71,9 +71,9 @@ impl Permits {
         lock(&self.open).connections.len()
     }
 
-    /// A permit for a connection from this address. If there is none left, another connection ends for it: of the client that has the most,
-    /// the one that has been idle for longest. Nothing if none may end for this client: no one loses to a client that has more. If the
-    /// client has more than its share, an idle connection of its own ends.
+    /// Acquires a permit for this address. If none is left, evicts the longest idle connection of the client with the most. Returns `None`
+    /// if nothing can be evicted: a client never evicts one that has fewer connections. A client over its share loses one of its own idle
+    /// connections.
     pub(crate) fn acquire(self: &Arc<Self>, address: IpAddr) -> Option<Permit> {
         let client = Client::from(address);
         let mut open = lock(&self.open);
@@ -105,10 +105,10 @@ impl Permits {
 }
 
 impl OpenConnections {
-    /// The connection that ends for another one of this client. An idle one may if its client has as many, one in use only if its client
-    /// has more; idle ones go first.
+    /// Finds a connection to evict for this client: preferably an idle one whose client has at least as many, else a busy one whose
+    /// client has more.
     fn find_evictable(&mut self, client: Client) -> Option<u64> {
-        // With the new one.
+        // Count the new one too.
         let own = self.connections.count(&client) + 1;
         self.pick(|holder, activity, count| {
             let count = if holder == client { own } else { count };
@@ -126,8 +126,8 @@ impl OpenConnections {
         })
     }
 
-    /// The connection with the highest rank among the next ones that are compared; none that has no rank. `rank` gets the connection's
-    /// client, what the connection is doing, and how many its client has.
+    /// The connection with the highest rank in the next sample, skipping those without a rank. `rank` gets the connection's client,
+    /// what the connection is doing, and how many its client has.
     fn pick<R: Ord>(
         &mut self,
         rank: impl Fn(Client, &Activity, usize) -> Option<R>,
@@ -157,13 +157,13 @@ impl Activity {
         self.requests.fetch_sub(1, Relaxed);
     }
 
-    /// For how many milliseconds there has been no request; nothing while there is one.
+    /// The idle time in milliseconds; `None` during a request.
     pub(crate) fn idle_ms(&self) -> Option<u64> {
         let idle = clock::now().saturating_sub(self.since.load(Relaxed));
         (self.requests.load(Relaxed) == 0).then_some(idle)
     }
 
-    /// This task serves the connection from now on: it is ended when its permit is given to another one.
+    /// Sets the task that serves the connection. An eviction aborts it.
     pub(crate) fn served_by(&self, task: AbortHandle) {
         let mut service = lock(&self.service);
         if service.is_over {
@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn who_has_the_most_gives_a_place_up() {
-        /// These clients have all permits when another connection comes. Which one ends for it: `None` if it gets no permit.
+        /// Checks which connection is evicted when `held` has all permits. `None` means the new one is refused.
         fn check(held: &[(u8, State)], comes: u8, expected: Option<usize>) {
             let permits = Arc::new(Permits::new(held.len()));
             let take = |client: u8| permits.acquire([192, 0, 2, client].into());
@@ -230,13 +230,13 @@ mod tests {
         check(&[(1, InUse), (1, InUse)], 2, Some(1));
         check(&[(1, InUse), (1, Quiet)], 1, Some(1));
         check(&[(1, InUse), (1, InUse)], 1, None);
-        // It gets none of those that others have.
+        // It can't evict other clients.
         check(&[(1, InUse), (1, InUse), (2, LongQuiet)], 1, None);
         check(&[(1, InUse), (2, LongQuiet), (1, Quiet)], 1, Some(2));
-        // What is in use ends last.
+        // Busy connections go last.
         check(&[(1, InUse), (2, Quiet), (1, InUse)], 3, Some(1));
         check(&[(1, Quiet), (2, LongQuiet), (1, InUse)], 3, Some(0));
-        // All have as many.
+        // All clients are tied.
         check(&[(1, Quiet), (2, LongQuiet), (3, InUse)], 4, Some(1));
         check(&[(1, InUse), (2, InUse)], 3, None);
     }
@@ -258,7 +258,7 @@ mod tests {
         let third = take(1);
         third.activity.begin_request();
         assert!(is_over(&idle));
-        // All that it has is in use.
+        // All its connections are busy.
         let fourth = take(1);
         assert!(
             ![&other, &busy, &third, &fourth]

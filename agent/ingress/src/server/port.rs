@@ -1,4 +1,4 @@
-//! What the connections of a port have in common: its routes, its certificates, and whether it closes.
+//! The shared state of a port: its routes, its certificates, and whether it is closing.
 
 use std::sync::Arc;
 use std::sync::atomic::{
@@ -13,12 +13,13 @@ use tokio::sync::watch;
 use crate::backend::Target;
 use crate::table::Table;
 
-/// What the connections of a port have in common.
+/// The state that a port's connections share.
 #[derive(Debug)]
 pub(crate) struct PortContext {
     pub(crate) table: ArcSwap<Table<Arc<Target>>>,
     pub(crate) tls: ArcSwapOption<ServerConfig>,
-    /// Certificates were given: without a usable one the port serves nobody, rather than in clear text.
+    /// Certificates are configured. If none is usable, the port refuses clients instead of using clear
+    /// text.
     pub(crate) secure: AtomicBool,
     closed: AtomicBool,
     closing: watch::Sender<bool>,
@@ -43,13 +44,13 @@ impl PortContext {
         self.closing.subscribe()
     }
 
-    /// No more requests are wanted on the connections that are open.
+    /// Stops accepting requests on open connections.
     pub(crate) fn close(&self) {
         self.closed.store(true, Relaxed);
         self.closing.send_replace(true);
     }
 
-    /// Sets what is shown. A port with certificates of which none can be used speaks to nobody.
+    /// Sets the TLS configuration. A TLS port without a usable certificate refuses all clients.
     pub(crate) fn set_tls(&self, wanted: bool, tls: Option<Arc<ServerConfig>>) {
         self.tls.store(tls);
         self.secure.store(wanted, SeqCst);

@@ -1,4 +1,4 @@
-//! What is served, and how another configuration is applied.
+//! The running configuration, and how a new one is applied.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -19,27 +19,27 @@ use crate::stats::{Counters, Stats};
 use crate::table::Table;
 use crate::tls;
 
-/// A task of a service, under one address and spoken to in one way.
+/// Identifies a backend by service, task, address and protocol.
 type Key = (String, String, SocketAddr, bool);
 
-/// All that is served.
+/// The running configuration.
 pub(crate) struct State {
     workers: Arc<Workers>,
     config: Config,
     ports: BTreeMap<u16, Port>,
     backends: HashMap<Key, Arc<Backend>>,
     counters: BTreeMap<String, Arc<Counters>>,
-    /// Sockets of the process whose place this one takes.
+    /// Sockets inherited from the previous process.
     inherited: BTreeMap<u16, TcpListener>,
-    /// What is wrong with the configuration itself.
+    /// Errors in the configuration itself.
     mistakes: Vec<Problem>,
 }
 
 struct Port {
     context: Arc<PortContext>,
-    /// Or why it isn't.
+    /// The open port, or why opening failed.
     open: Result<OpenPort, Problem>,
-    /// Those that the configuration gives it, and what is wrong with them.
+    /// The configured certificates, and their problems.
     certificates: Vec<Certificate>,
     problems: Vec<Problem>,
 }
@@ -73,10 +73,10 @@ impl State {
             .collect()
     }
 
-    /// Serves this from now on. Returns what of it can't be served; the rest is.
+    /// Applies a configuration as far as possible, and returns the problems.
     pub(crate) fn apply(&mut self, config: Config) -> Applied {
         self.mistakes.clear();
-        // Tasks first: no table names one whose state is old.
+        // Update tasks first, so that no table sees stale state.
         let mut backends = HashMap::new();
         for route in config
             .listeners
@@ -111,7 +111,7 @@ impl State {
                 }
             }
         }
-        // A port that is lost is closed before another one might want it.
+        // Close removed ports before opening new ones.
         let lost: Vec<u16> = self
             .ports
             .keys()
@@ -128,7 +128,7 @@ impl State {
         }
         self.inherited.clear();
 
-        // Tasks that nobody names any more; requests that wait for them go elsewhere.
+        // Remove unused tasks; requests that wait for them go elsewhere.
         for (key, backend) in before {
             if !self.backends.contains_key(&key) {
                 backend.remove();
@@ -152,7 +152,7 @@ impl State {
         let table = Arc::new(self.table(listener));
         match self.ports.get_mut(&port) {
             Some(known) => {
-                // Certificates that stay are not set up anew: who has a session with them resumes it.
+                // Don't reload unchanged certificates, so that clients can resume TLS sessions.
                 if known.certificates != listener.certificates {
                     known.problems = show(&known.context, port, &listener.certificates);
                     known.certificates.clone_from(&listener.certificates);
@@ -180,7 +180,7 @@ impl State {
 
     fn table(&mut self, listener: &Listener) -> Table<Arc<Target>> {
         let mut routes: Vec<&Route> = listener.routes.iter().collect();
-        // Of two that want the same the first by name has it, on every node.
+        // If two routes conflict, the first by name wins on every node.
         routes.sort_by(|a, b| (&a.service, &a.path_prefix).cmp(&(&b.service, &b.path_prefix)));
         let mut table = Table::default();
         for route in routes {
@@ -286,7 +286,7 @@ impl State {
         }
     }
 
-    /// Takes no more connections, and has those that are open end.
+    /// Stops accepting connections, and drains the open ones.
     pub(crate) fn close(&mut self) {
         for (_, port) in std::mem::take(&mut self.ports) {
             port.context.close();
@@ -294,7 +294,7 @@ impl State {
     }
 }
 
-/// Has a port show these certificates. What is wrong with them; if none is right it goes on with those that it has.
+/// Sets a port's certificates and returns their problems. If none is valid, the port keeps its old ones.
 fn show(context: &PortContext, port: u16, certificates: &[Certificate]) -> Vec<Problem> {
     let (tls, errors) = tls::server(certificates);
     let mut problems: Vec<Problem> = errors

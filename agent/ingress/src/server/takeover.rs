@@ -23,7 +23,7 @@ use crate::protocol::{Handed, Reply, Request, SOCKETS_PER_MESSAGE, receive, send
 /// How long either side waits for the other.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What the old process hands over.
+/// The state that the old process hands over.
 pub(crate) struct Inheritance {
     pub(crate) config: Config,
     pub(crate) sockets: BTreeMap<u16, TcpListener>,
@@ -33,7 +33,7 @@ pub(crate) struct Inheritance {
 /// The old process, which serves until it is told that the new one does.
 pub(crate) struct Old(UnixStream);
 
-/// Asks the process that serves there for its place.
+/// Asks the process at this socket to hand over.
 pub(crate) async fn ask(socket: &Path) -> io::Result<Inheritance> {
     let exchange = async {
         let mut stream = UnixStream::connect(socket).await?;

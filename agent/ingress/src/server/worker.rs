@@ -14,7 +14,7 @@ use super::connection::{self, Accepted};
 use super::permits::Permits;
 use crate::log;
 
-/// Connections that had to end for others, and haven't yet: with more of them the threads are behind.
+/// With more evicted connections than this still open, the threads are overloaded.
 const ENDING: usize = 256;
 
 /// The threads.
@@ -31,7 +31,7 @@ struct Thread {
 }
 
 impl Workers {
-    /// Starts so many threads for at most so many connections.
+    /// Starts `count` threads for at most `most` connections.
     pub(crate) fn start(count: usize, most: usize) -> io::Result<Self> {
         let mut threads = Vec::new();
         for number in 0..count {
@@ -64,7 +64,7 @@ impl Workers {
             .sum()
     }
 
-    /// Whether they keep up with what they are given.
+    /// Whether the threads keep up with the load.
     pub(crate) fn can_keep_up(&self) -> bool {
         self.connections() < self.permits.in_use() + ENDING
     }
@@ -77,7 +77,7 @@ impl Workers {
             .min_by_key(|thread| thread.connections.load(Relaxed));
         if let Some(thread) = thread {
             let counted = Counted::new(&thread.connections);
-            // A thread ends with the process alone.
+            // Threads only end with the process.
             let _ = thread.queue.send((accepted, counted));
         }
     }

@@ -21,7 +21,7 @@ pub(crate) struct Daemons {
     directory: tempfile::TempDir,
     running: BTreeMap<String, Child>,
     ports: BTreeMap<String, u16>,
-    /// Where metrics are told.
+    /// The metrics ports.
     metrics: BTreeMap<String, u16>,
 }
 
@@ -112,7 +112,7 @@ impl Daemons {
         child.wait().expect("reaped");
     }
 
-    /// What it keeps of its place in the cluster.
+    /// The daemon's saved node state.
     pub(crate) fn state(&self, name: &str) -> serde_json::Value {
         let kept = std::fs::read(self.home(name).join("data/cluster/state.json"));
         serde_json::from_slice(&kept.expect("a state")).expect("JSON")
@@ -319,7 +319,7 @@ impl Daemons {
             .map(Response::into_inner)
     }
 
-    /// Waits until it holds; prints every log when it does not.
+    /// Waits for a condition; prints all logs on a timeout.
     pub(crate) async fn until(&self, what: &str, holds: impl AsyncFn(&Daemons) -> bool) {
         let deadline = Instant::now() + PATIENCE;
         while !holds(self).await {
