@@ -1,4 +1,4 @@
-//! The tasks of this node: what is wanted of each, how far it has come, and what is being done about it.
+//! The tasks of this node: their desired state, their current state, and running actions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ pub(crate) struct Actor {
     state: Arc<WorkerState>,
     assignments: Assignments,
     entries: BTreeMap<String, Entry>,
-    /// Containers that were there before, of tasks that the managers have not spoken of yet.
+    /// Existing containers of tasks that the managers have not mentioned yet.
     found: BTreeMap<String, Container>,
     jobs: JoinSet<Event>,
     leaving: Option<oneshot::Sender<()>>,
@@ -81,7 +81,7 @@ impl Actor {
                 && let Some(done) = self.leaving.take()
             {
                 self.unprogram().await;
-                // Who asked may have lost patience.
+                // The caller may have timed out.
                 let _ = done.send(());
                 return;
             }
@@ -115,7 +115,7 @@ impl Actor {
                 for entry in self.entries.values() {
                     *tasks.entry(entry.status.state()).or_default() += 1;
                 }
-                // Who asked may have lost patience.
+                // The caller may have timed out.
                 let _ = answer.send(tasks);
             }
             Event::Draining(task, flows) => self.draining(&task, flows),
@@ -183,7 +183,7 @@ impl Actor {
         }
         let (known, now) = (task.status.state(), entry.status.state());
         if known.is_final() && !now.is_final() {
-            // Given up by the managers, who have replaced it.
+            // The managers gave up on it and replaced it.
             entry.status.set_state(known);
         } else if complete && known != now && self.state.is_acknowledged(&task.id) {
             self.state.report(&task.id, &entry.status);
@@ -218,7 +218,7 @@ impl Actor {
         self.drive(task);
     }
 
-    /// Sees to it that nobody is sent to a task that has served and does not any more.
+    /// Stops routing to a task that no longer serves.
     fn withdraw(&mut self, task: &str) {
         let entry = self.entries.get_mut(task);
         if !entry.is_some_and(|entry| entry.stops_serving() && !entry.was_taken_out()) {
@@ -232,7 +232,7 @@ impl Actor {
         });
     }
 
-    /// Notes how many connections are open to a task that is to end.
+    /// Records the number of open connections of a draining task.
     fn draining(&mut self, task: &str, flows: usize) {
         let Some(entry) = self.entries.get_mut(task) else {
             return;
@@ -243,7 +243,7 @@ impl Actor {
         }
     }
 
-    /// The node has left: nothing is programmed any more, and what was goes.
+    /// Removes the network state after the node has left.
     async fn unprogram(&mut self) {
         if let Some(network_updater) = self.network_updater.take() {
             network_updater.end().await;
@@ -255,7 +255,7 @@ impl Actor {
         .await;
     }
 
-    /// Does what is to be done for a task now.
+    /// Takes a task's next steps.
     fn drive(&mut self, task: &str) {
         self.withdraw(task);
         loop {
@@ -350,7 +350,7 @@ impl Actor {
         entry.busy = Some(action);
     }
 
-    /// Sees to it that a living container is watched.
+    /// Ensures that a running container is watched.
     fn watch(&mut self, task: &str) {
         let Some(entry) = self.entries.get_mut(task) else {
             return;
@@ -376,7 +376,7 @@ impl Actor {
     }
 }
 
-/// What a node is told that is to run nothing.
+/// An empty set of assignments.
 fn nothing() -> AssignmentsMessage {
     AssignmentsMessage {
         complete: true,

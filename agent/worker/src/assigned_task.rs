@@ -27,13 +27,13 @@ pub(crate) fn is_of_every_node(attachment: &NetworkAttachment) -> bool {
     )
 }
 
-/// Whether a network is meant by this name or id.
+/// Whether a network has this name or id.
 pub(crate) fn is_named(network: &Network, name: &str) -> bool {
     network.spec.name == name || network.id == name
 }
 
 impl AssignedTask {
-    /// The cluster's network that is meant.
+    /// Looks up a cluster network.
     pub fn network(&self, name: &str) -> Option<&Network> {
         self.networks
             .iter()

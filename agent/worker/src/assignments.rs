@@ -1,4 +1,4 @@
-//! What the managers have assigned to this node, and what belongs to it. Pure.
+//! The tasks assigned to this node, and the objects they need. Pure.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,7 +13,7 @@ use model::{Config, Network, Revision, Slice, Task};
 use crate::assigned_task::{AssignedTask, is_named, is_of_every_node};
 use crate::fabric::AssignedState;
 
-/// How long a task that is taken out may keep its open connections where nothing else was said.
+/// The default time for which a draining task keeps its connections.
 const USUAL_DRAIN: Duration = Duration::from_secs(10);
 
 /// What the managers have assigned to this node.
@@ -27,7 +27,7 @@ pub(crate) struct Assignments {
     has_changed: bool,
 }
 
-/// Something that a task needs and that has not come yet.
+/// A dependency of a task that has not arrived yet.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Missing {
     what: &'static str,
@@ -45,7 +45,7 @@ impl fmt::Display for Missing {
 }
 
 impl Assignments {
-    /// Takes in what was sent; `complete` when what is not named is to go.
+    /// Applies assignments. With `complete`, removes all others.
     pub(crate) fn apply(
         &mut self,
         complete: bool,
@@ -109,12 +109,12 @@ impl Assignments {
         }
     }
 
-    /// What matters to the node's network; none when it has not changed since it was taken last.
+    /// The assignments that affect the network; `None` if unchanged since the last call.
     pub(crate) fn take_changed_state(&mut self) -> Option<AssignedState> {
         std::mem::take(&mut self.has_changed).then(|| self.assigned_state.clone())
     }
 
-    /// How long a task that is taken out may keep its open connections.
+    /// How long a draining task may keep its open connections.
     pub(crate) fn drain(&self, task: &Task) -> Duration {
         let service = self.assigned_state.endpoints.get(&task.service_id);
         let wanted = service.and_then(|service| service.drain_ms);
@@ -125,19 +125,19 @@ impl Assignments {
         &self.tasks
     }
 
-    /// A task that the managers don't know after all.
+    /// Forgets a task that the managers don't know.
     pub(crate) fn forget(&mut self, task: &str) {
         self.tasks.remove(task);
     }
 
-    /// How long a task may take to end, if that was said.
+    /// A task's stop grace period, if set.
     pub(crate) fn grace(&self, task: &Task) -> Option<Duration> {
         let id = Revision::id_of(&task.service_id, task.revision);
         let grace = self.revisions.get(&id)?.task.container.stop_grace_ms?;
         Some(Duration::from_millis(grace))
     }
 
-    /// All that is needed to run a task, or what of it has not come yet.
+    /// Everything needed to run a task, or the missing dependency.
     pub(crate) fn assigned_task(&self, task: &Task) -> Result<AssignedTask, Missing> {
         let id = Revision::id_of(&task.service_id, task.revision);
         let revision = self.revisions.get(&id).ok_or(Missing {
@@ -183,7 +183,7 @@ impl Assignments {
     }
 }
 
-/// Whether that makes a difference.
+/// Returns whether it changed.
 fn put_in<T: PartialEq>(all: &mut BTreeMap<String, Arc<T>>, id: String, object: T) -> bool {
     let is_same = all.get(&id).is_some_and(|known| **known == object);
     if !is_same {

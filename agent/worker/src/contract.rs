@@ -1,4 +1,5 @@
-//! What every executor keeps. Run against the fake here, and against the engine's where there is root and a runtime.
+//! The contract of all executors. Run against the fake here, and against the engine's where there is root and a
+//! runtime.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use crate::executor::{Container, Executor, LogOptions, NetworkReport};
 use crate::fake::{FakeExecutor, ended};
 use crate::step::Observed;
 
-/// Longer than any of this takes.
+/// A generous timeout.
 const PATIENCE: Duration = Duration::from_secs(30);
 const SLEEPS: &str = "echo hello; exec sleep 300";
 
@@ -51,7 +52,7 @@ pub(crate) fn assigned_task(
     }
 }
 
-/// Holds an executor to its word. `change` makes a task one that it can run, `spoil` one that it cannot prepare.
+/// Checks an executor's contract. `change` makes a task one that it can run, `spoil` one that it cannot prepare.
 pub(crate) async fn check(
     executor: &dyn Executor,
     change: &dyn Fn(&mut Revision),

@@ -1,4 +1,4 @@
-//! A task that was taken out keeps the connections that it has until they are closed, or its time is over.
+//! A draining task keeps its connections until they close or the drain times out.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -11,13 +11,13 @@ use tokio::time::{Instant, sleep};
 use crate::event::Event;
 use crate::executor::Executor;
 
-/// How often it is looked who is still connected, at most; where there are so many that it takes long, for a part of the time.
+/// The minimum interval between connection counts. It grows if counting is slow.
 const LOOK: Duration = Duration::from_millis(200);
 const PART: u32 = 10;
 /// How often the number of connections is reported, at most: the managers keep each report on their disks.
 const REPORT: Duration = Duration::from_secs(2);
 
-/// The status message of a task that is to end and still has so many connections.
+/// The status message of a draining task with `flows` open connections.
 pub(crate) fn message(flows: usize) -> String {
     match flows {
         0 => "shutting down".to_owned(),
@@ -32,16 +32,16 @@ pub(crate) struct Drain {
     pub(crate) task: String,
     /// Its addresses.
     pub(crate) addresses: Vec<IpAddr>,
-    /// How long it is waited at most.
+    /// The drain timeout.
     pub(crate) patience: Duration,
-    /// Set when nobody waits any more.
+    /// Set to cancel the wait.
     pub(crate) is_cancelled: Arc<AtomicBool>,
     /// The worker, which reports the number of connections; not kept alive by this.
     pub(crate) events: mpsc::WeakUnboundedSender<Event>,
 }
 
 impl Drain {
-    /// Waits until no connection is left, the time is over, or nobody waits any more.
+    /// Waits until no connection is left, or the drain times out or is cancelled.
     pub(crate) async fn wait(&self, executor: &dyn Executor) {
         if self.watch(executor).await {
             self.report(0);

@@ -1,4 +1,4 @@
-//! A task of this node: what is wanted of it, and what is seen.
+//! A task of this node: its desired and observed state.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,19 +17,19 @@ use crate::step::{Action, Desired, Observed};
 pub(crate) struct Entry {
     pub(crate) wanted: Desired,
     pub(crate) status: TaskStatus,
-    /// How long it may take to end; none for what its container says.
+    /// The stop grace period; `None` uses the container's.
     pub(crate) grace: Option<Duration>,
-    /// How long it may keep open connections before that; none where it was not taken out first.
+    /// The drain timeout before that; `None` if it isn't drained.
     pub(crate) drain: Option<Duration>,
-    /// Whether it ends without regard to connections.
+    /// Whether it stops without draining.
     skips_drain: Arc<AtomicBool>,
-    /// Whether nobody is sent to it any more from here.
+    /// Whether this node has stopped routing to it.
     withdrawn: bool,
     pub(crate) container: Option<String>,
     pub(crate) observed: Observed,
-    /// What is being done.
+    /// The running action.
     pub(crate) busy: Option<Action>,
-    /// Whether something may have been made for it.
+    /// Whether it may have resources to clean up.
     pub(crate) touched: bool,
     pub(crate) watched: bool,
 }
@@ -68,12 +68,12 @@ impl Entry {
         self.container = Some(container.id);
     }
 
-    /// It ends without regard to connections.
+    /// Makes it stop without draining.
     pub(crate) fn skip_drain(&self) {
         self.skips_drain.store(true, Ordering::Relaxed);
     }
 
-    /// Whether it has served, does so no more, and others may still be sent to it. Says so once.
+    /// Returns true once, when it has stopped serving but may still get traffic.
     pub(crate) fn stops_serving(&mut self) -> bool {
         let health = self.observed.health();
         let serves = health.is_some_and(|health| health != Health::Unhealthy);
@@ -86,12 +86,12 @@ impl Entry {
         true
     }
 
-    /// Whether nobody new is sent to it any more, and it is to end. The last bytes for those who were connected may be on their way.
+    /// Whether it gets no new connections and is about to stop. Its last bytes may still be in flight.
     pub(crate) fn was_taken_out(&self) -> bool {
         self.wanted.draining && self.wanted.desired > TaskState::Running
     }
 
-    /// What is waited for before it is told to end; none when it does its work no more, or was not taken out.
+    /// The drain to wait for before stopping it; `None` if it no longer works or isn't being drained.
     pub(crate) fn drain(
         &self,
         task: &str,

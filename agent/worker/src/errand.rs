@@ -1,4 +1,4 @@
-//! Things that a manager wants done once: a log read, a process run in a container.
+//! One-off requests from a manager: read a log, or run a process in a container.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,12 +19,12 @@ use crate::executor::{Executor, LogLine, LogOptions, Logs};
 use crate::failure::Failure;
 use crate::worker::Worker;
 
-/// Most lines, and about most bytes, of one message.
+/// Limits per message: lines, and (roughly) bytes.
 const LINES: usize = 256;
 const BYTES: usize = 256 << 10;
 /// Messages that wait to be sent.
 const AHEAD: usize = 4;
-/// How long a manager may take to hear the end of a process.
+/// How long a manager may take to receive an exit status.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The errands of one session; they end with it.
@@ -83,7 +83,7 @@ impl Errands {
         self.running.insert(id, running);
     }
 
-    /// Waits for the end of an errand and forgets it; for ever while there is none.
+    /// Waits for an errand to end and removes it. Never returns if there is none.
     pub(crate) async fn tidy(&mut self) {
         match self.jobs.join_next().await {
             Some(Ok(errand)) => drop(self.running.remove(&errand)),
@@ -118,7 +118,7 @@ async fn logs(
     let call = dispatcher.send_logs(ReceiverStream::new(rx));
     tokio::pin!(call);
     let answer = tokio::select! {
-        // Nobody wants more.
+        // The manager ended the call.
         answer = &mut call => answer,
         () = send_lines(tx, first, opened) => call.as_mut().await,
     };
@@ -127,7 +127,7 @@ async fn logs(
     }
 }
 
-/// Sends a log, as many lines at once as there are.
+/// Sends a log, batching the available lines.
 async fn send_lines(
     tx: mpsc::Sender<NodeLogs>,
     mut message: NodeLogs,
@@ -186,7 +186,7 @@ async fn exec(
         errand: errand.to_owned(),
         ..NodeExec::default()
     };
-    // The receiver is in hand.
+    // We hold the receiver.
     let _ = tx.send(first).await;
     let mut input_stream = match dispatcher.send_exec(ReceiverStream::new(rx)).await {
         Ok(answer) => answer.into_inner(),
@@ -201,7 +201,7 @@ async fn exec(
     };
     let (input, inputs) = mpsc::channel::<ExecInput>(AHEAD);
     let (output, mut outputs) = mpsc::channel::<ExecOutput>(AHEAD);
-    // The end of the input is not the end of the process; a broken connection is.
+    // EOF on the input doesn't end the process; a broken connection does.
     let receiving = async {
         while let Some(message) = input_stream.message().await.map_err(|_| Gone)? {
             if input.send(message).await.is_err() {
@@ -249,7 +249,7 @@ async fn exec(
         // The caller may have gone.
         let _ = tx.send(last).await;
     }
-    // To let go of the call now would take back what is on its way.
+    // Dropping the call now would cancel messages in flight.
     drop(tx);
     let over = async { while let Ok(Some(_)) = input_stream.message().await {} };
     let _ = timeout(PATIENCE, over).await;

@@ -1,4 +1,4 @@
-//! What happens to a worker.
+//! The events of a worker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,25 +10,25 @@ use crate::executor::Container;
 use crate::failure::Failure;
 use crate::step::Action;
 
-/// What a worker reacts to.
+/// An event for a worker.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// From the managers: what is to run.
+    /// Assignments from the managers.
     Assigned(AssignmentsMessage),
-    /// From the managers: they don't know these tasks, or not here.
+    /// These tasks are unknown to the managers, or not assigned here.
     Unknown(Vec<String>),
-    /// From the neighbours: they do not hear these nodes.
+    /// Gossip suspects these nodes.
     Suspected(BTreeSet<String>),
     /// The managers have removed the node.
     Removed,
     /// The node leaves its cluster.
     Leave(oneshot::Sender<()>),
-    /// Somebody wants to know how many tasks are in which state.
+    /// A request to count tasks by state.
     Count(oneshot::Sender<BTreeMap<TaskState, u64>>),
-    /// Something was done for a task.
+    /// An action for a task finished.
     Done(String, Action, Result<Option<Container>, Failure>),
-    /// That many connections are open to a task that is to end.
+    /// The number of open connections of a draining task.
     Draining(String, usize),
-    /// A container is seen otherwise than before.
+    /// A container's state has changed.
     Observed(String, Container),
 }

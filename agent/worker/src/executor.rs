@@ -1,4 +1,4 @@
-//! Who does what was decided: the trait that a worker drives. `contract` holds what every implementation keeps.
+//! The trait through which a worker runs containers. `contract` tests every implementation.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -21,7 +21,7 @@ use crate::step::Observed;
 pub struct Container {
     /// Its id.
     pub id: String,
-    /// What it does.
+    /// Its state.
     pub observed: Observed,
     /// Its addresses; known while it lives.
     pub addresses: Vec<TaskAddress>,
@@ -31,34 +31,35 @@ pub struct Container {
 /// it. A container goes on when the executor is dropped.
 #[tonic::async_trait]
 pub trait Executor: Send + Sync + 'static {
-    /// The containers of tasks that are on this node, whoever has made them, by task.
+    /// All task containers on this node, by task, including those of an earlier daemon.
     async fn find(&self) -> Result<BTreeMap<String, Container>, Failure>;
 
-    /// Pulls the image, makes networks and files, and makes the container; does not start it. The one that the task has already
-    /// is returned as it is.
+    /// Pulls the image and creates networks, files and the container, without starting it. If the task already has a container,
+    /// returns that.
     async fn prepare(&self, assigned: &AssignedTask) -> Result<Container, Failure>;
 
-    /// Starts a container that was made. Returns when its process has been executed; one that lives is left as it is.
+    /// Starts a created container, and returns after the exec. Does nothing if it is already running.
     async fn start(&self, assigned: &AssignedTask, container: &str) -> Result<Container, Failure>;
 
-    /// Waits until a container is no longer as `observed`, and returns how it is. One that is not there any more is [`Observed::Missing`].
+    /// Waits until a container's state differs from `observed`, and returns it. A removed container is [`Observed::Missing`].
     async fn next(&self, container: &str, observed: &Observed) -> Result<Container, Failure>;
 
-    /// Ends a container: the stop signal, after `grace` SIGKILL; none for the container's own. Returns when it has ended.
+    /// Sends the stop signal, then SIGKILL after `grace` (`None`: the container's default). Returns when the container
+    /// has exited.
     async fn stop(&self, container: &str, grace: Option<Duration>) -> Result<Container, Failure>;
 
-    /// Removes what there is of a task: its container (whatever it does), its files, networks that nobody else uses.
+    /// Removes a task's container (in any state), its files, and networks that are now unused.
     async fn remove(&self, task: &str, container: Option<&str>) -> Result<(), Failure>;
 
-    /// What living containers have used; those that cannot be measured are left out.
+    /// The usage of running containers; those that cannot be measured are left out.
     async fn usage(&self, containers: Vec<String>) -> BTreeMap<String, Reading>;
 
-    /// What the proxy of this node has served since its process began; none while it serves nothing.
+    /// The statistics of this node's proxy since it started; `None` while it serves nothing.
     async fn served(&self) -> Option<ingress::Stats> {
         None
     }
 
-    /// What it has pulled since it began.
+    /// Statistics of its image pulls.
     fn pulled(&self) -> Pulled {
         Pulled::default()
     }
@@ -66,7 +67,7 @@ pub trait Executor: Send + Sync + 'static {
     /// Reads a container's log.
     async fn logs(&self, container: &str, options: LogOptions) -> Result<Logs, Failure>;
 
-    /// Runs a further process in a container until it ends. Ends it when dropped, as far as it lets itself be ended.
+    /// Runs a process in a container until it exits. Dropping the future tries to stop the process.
     async fn exec(
         &self,
         container: &str,
@@ -75,74 +76,74 @@ pub trait Executor: Send + Sync + 'static {
         output: mpsc::Sender<ExecOutput>,
     ) -> Result<(), Failure>;
 
-    /// Makes kernel, resolver and proxy of this node know this, in place of all that they knew. Returns when they do. What was
-    /// withdrawn stays so.
+    /// Replaces the state of this node's kernel, resolver and proxy, and returns when it is applied. Withdrawn tasks stay
+    /// withdrawn.
     async fn program(
         &self,
         network_state: Arc<DesiredNetworkState>,
     ) -> Result<NetworkReport, Failure>;
 
-    /// Looks whether they still know what was programmed last, be it before a restart, and mends what somebody else has changed.
+    /// Checks them against the last programmed state, even from before a restart, and repairs external changes.
     async fn resync(&self) -> Result<NetworkReport, Failure>;
 
-    /// Returns when somebody may have changed what was programmed; for ever where nobody tells.
+    /// Returns when the state may have been changed externally; never, if that can't be detected.
     async fn network_changed(&self) {
         std::future::pending().await
     }
 
-    /// Nobody is sent to a task any more, for good: it has ended, or does not do its work.
+    /// Permanently stops routing to a task that has ended or doesn't work.
     async fn withdraw(&self, task: &str) -> Result<(), Failure>;
 
     /// How many connections there are to addresses.
     async fn open_flows(&self, addresses: &[IpAddr]) -> Result<usize, Failure>;
 
-    /// Takes away all that was ever programmed: the node belongs to no cluster any more.
+    /// Removes all programmed state after the node has left its cluster.
     async fn unprogram(&self) -> Result<(), Failure>;
 }
 
-/// What became of a programme.
+/// The result of programming the network.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NetworkReport {
-    /// What a person should know though it is done, one sentence each.
+    /// Warnings for the user, one sentence each.
     pub warnings: Vec<String>,
-    /// What could not be done, while everything else was. The managers are told.
+    /// The parts that failed, to report to the managers. The rest was applied.
     pub problems: Vec<Problem>,
     /// Published ports that something else on this node holds.
     pub ports_taken: u64,
 }
 
-/// Pulls of images, counted.
+/// Counters of image pulls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Pulled {
-    /// Those that went well.
+    /// Successful pulls.
     pub done: u64,
-    /// Those that failed.
+    /// Failed pulls.
     pub failed: u64,
     /// Time spent on both.
     pub took: Duration,
 }
 
-/// What a container has used up to one moment.
+/// A sample of a container's resource usage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reading {
     /// Nanoseconds of processor time since its start.
     pub cpu_nanoseconds: u64,
-    /// Nanoseconds on a clock that only goes forward.
+    /// Nanoseconds on a monotonic clock.
     pub at_nanoseconds: u64,
     /// Bytes of memory.
     pub memory_bytes: u64,
 }
 
-/// What of a log to read.
+/// Options for reading a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogOptions {
-    /// Go on with what comes, until the container ends.
+    /// Follow the log until the container exits.
     pub follow: bool,
     /// The last lines only.
     pub tail: Option<u64>,
-    /// Nothing before this: milliseconds since 1970 (UTC); 0 for from the beginning.
+    /// The start, in milliseconds since 1970 (UTC); 0 for no limit.
     pub since_ms: i64,
-    /// Nothing after this; 0 for to the end.
+    /// The end; 0 for no limit.
     pub until_ms: i64,
 }
 

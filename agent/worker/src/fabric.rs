@@ -1,5 +1,4 @@
-//! How tasks are reached from this node: what its kernel, its resolver and its proxy shall know, out of what the managers have
-//! assigned. Pure.
+//! Computes the desired state of this node's kernel, resolver and proxy from its assignments. Pure.
 
 mod conflicts;
 mod names;
@@ -22,29 +21,29 @@ use network::{Ipv4Net, Protocol, overlay_bridge};
 /// Numbers of nodes that fit into the marks of packets.
 const NUMBERS: std::ops::Range<u32> = 1..1 << 20;
 
-/// What a node shall know so that tasks are reached from it.
+/// The state that a node needs to reach tasks.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DesiredNetworkState {
-    /// What its kernel shall know; none while there is nothing to share with other nodes.
+    /// The kernel's state; none while there is nothing to share with other nodes.
     pub fabric: Option<Fabric>,
-    /// The networks that containers of this node may join which are no tasks: attachable ones that have a part here.
+    /// The attachable networks that have a slice here. Standalone containers may join them.
     pub attachable: Vec<Arc<Network>>,
     /// The names of services and tasks.
     pub names: SharedNames,
     /// What its HTTP proxy serves.
     pub proxy: ingress::Config,
-    /// What had to be left out of what the managers want.
+    /// Assignments that had to be left out.
     pub problems: Vec<Problem>,
 }
 
-/// What has been assigned that matters to how tasks are reached. Each by its id; a peer by that of its node.
+/// The assignments that affect the network, by id. Peers use their node's id.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AssignedState {
     pub(crate) peers: BTreeMap<String, Arc<Peer>>,
     pub(crate) networks: BTreeMap<String, Arc<Network>>,
     pub(crate) endpoints: BTreeMap<String, Arc<ServiceEndpoints>>,
     pub(crate) secrets: BTreeMap<String, Arc<Secret>>,
-    /// Nodes that their neighbours do not hear, by id: no manager says so, the gossip does.
+    /// The ids of nodes that gossip suspects. They don't come from the managers.
     pub(crate) silent: BTreeSet<String>,
 }
 
@@ -54,7 +53,7 @@ pub(crate) struct AssignedState {
 pub(crate) struct MissingNodeNumber;
 
 impl AssignedState {
-    /// What the node of that id shall know.
+    /// The desired state of a node.
     pub(crate) fn network_state(
         &self,
         own_id: &str,
@@ -183,7 +182,7 @@ impl AssignedState {
     }
 }
 
-/// A service as the kernel balances it. What it knows nothing of is left out: networks that are not here, nodes that it can't reach.
+/// A service as the kernel balances it. Leaves out absent networks and unreachable nodes.
 fn balanced(
     service: &ServiceEndpoints,
     networks: &BTreeMap<String, Overlay>,
@@ -202,7 +201,7 @@ fn balanced(
                 .contains_key(&on.network_id)
                 .then(|| (on.network_id.clone(), address))
         });
-        // What it is follows from that of IPv4; that there is one is its node's to say.
+        // The IPv6 address derives from the IPv4 one; the task's node says whether it exists.
         let ipv6 = endpoint.addresses.iter().filter(|on| is_ipv6(&on.address));
         let backend = Backend {
             host: hosts.get(&endpoint.node_id)?.number,

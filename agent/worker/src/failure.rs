@@ -1,31 +1,31 @@
-//! Why something could not be done with a container.
+//! Errors of container operations.
 
 use std::io;
 
 use sys::error::chain;
 
-/// Why something could not be done with a container. Its text is for people, with all causes.
+/// A failed container operation. The message is for users, and includes all causes.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Failure {
-    /// The engine could not.
+    /// An engine error.
     #[error("{}", chain(.0))]
     Engine(#[from] engine::Error),
-    /// The network could not.
+    /// A network error.
     #[error("{}", chain(.0))]
     Network(#[from] network::Error),
-    /// The HTTP proxy could not.
+    /// An HTTP proxy error.
     #[error("{}", chain(.0))]
     Ingress(#[from] ingress::Error),
-    /// What is asked for makes no sense here.
+    /// The request is invalid on this node.
     #[error("{0}")]
     Invalid(String),
     /// The kernel refused.
     #[error("{operation} {object}: {source}")]
     Io {
-        /// The verb.
+        /// The operation.
         operation: &'static str,
-        /// On what.
+        /// Its object.
         object: String,
         /// The kernel's answer.
         source: io::Error,

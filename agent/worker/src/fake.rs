@@ -60,13 +60,13 @@ impl FakeExecutor {
         self.state.lock().unwrap()
     }
 
-    /// The container of a task is so from now on.
+    /// Sets the state of a task's container.
     pub(crate) fn set(&self, task: &str, observed: Observed) {
         self.state().containers.insert(task.to_owned(), observed);
         self.changed.send_replace(());
     }
 
-    /// Containers are said to have this health when they are started.
+    /// Sets the health that containers start with.
     pub(crate) fn set_health(&self, health: Health) {
         self.state().health = health;
     }
@@ -76,12 +76,12 @@ impl FakeExecutor {
         self.state().refused.insert(task.to_owned(), why.to_owned());
     }
 
-    /// That many connections are open to every task.
+    /// Sets each task's number of open connections.
     pub(crate) fn set_flows(&self, flows: usize) {
         self.state().flows = flows;
     }
 
-    /// Nothing can be programmed, for this reason; or it can again.
+    /// Makes programming fail with this reason; `None` resets it.
     pub(crate) fn spoil(&self, why: Option<&str>) {
         self.state().unprogrammable = why.map(str::to_owned);
     }

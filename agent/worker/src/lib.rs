@@ -1,9 +1,9 @@
 #![forbid(unsafe_code)]
-//! What a node does for its cluster: it carries out the tasks that the managers assign to it, and reports what becomes of them.
+//! The worker of a node: it runs the tasks that the managers assign to it, and reports their status.
 //!
-//! [`step`](mod@step) decides, purely, what a task does next. [`Worker`] does it: it remembers every task of this node, has an
-//! [`Executor`] do what was decided, and notes what is to be reported. [`Worker::serve`] is its conversation with a manager.
-//! [`EngineExecutor`] is the executor that runs containers.
+//! [`step`](mod@step) is a pure function that decides what a task does next. [`Worker`] tracks the tasks of this node, has an
+//! [`Executor`] carry out each step, and queues reports. [`Worker::serve`] talks to a manager. [`EngineExecutor`] is the
+//! executor that runs containers.
 //!
 //! A worker decides nothing about which tasks there are. It never ends a container because a session, a manager or the daemon was
 //! lost: only because the managers said so, or because the container says that it is unhealthy. Secrets are in memory, here and in

@@ -1,5 +1,4 @@
-//! Programs this node's kernel, resolver and proxy as the managers want it: one change after the other, and of several that wait only the
-//! newest.
+//! Programs this node's kernel, resolver and proxy, one change at a time. If several are waiting, only the newest is applied.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,13 +17,13 @@ use crate::state::WorkerState;
 /// The pause before something that failed is tried again: doubled each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
-/// The managers are told of a failure when the pause has become so long: a node that has just joined has no number for a moment.
+/// A failure is reported once the backoff reaches this, because a new node briefly has no number.
 const LASTING: Duration = Duration::from_secs(1);
-/// How often it is looked whether all is still as it was programmed, at least and at most, and how soon after somebody was busy there.
+/// The longest and shortest interval between resyncs, and the delay after an external change.
 const RESYNC: Duration = Duration::from_secs(30);
 const CALM: Duration = Duration::from_secs(1);
 const SOON: Duration = Duration::from_millis(50);
-/// For how long after a change the kernel is to let go of flows whose backends went with it, and how often it is looked for those.
+/// How long after a change, and how often, the flows of removed backends are cleaned up.
 const AFTERMATH: Duration = Duration::from_secs(6);
 const LETTING_GO: Duration = Duration::from_millis(2100);
 
@@ -42,7 +41,7 @@ pub(crate) struct NetworkUpdater {
 }
 
 impl NetworkUpdater {
-    /// Begins with nothing: until the managers have spoken, what was programmed before stays.
+    /// Starts the task. The previous state stays until assignments arrive.
     pub(crate) fn begin(
         executor: Arc<dyn Executor>,
         state: Arc<WorkerState>,
@@ -91,7 +90,7 @@ impl NetworkUpdater {
         });
     }
 
-    /// Returns when nothing is programmed any more.
+    /// Waits until programming has stopped.
     pub(crate) async fn end(self) {
         drop(self.assigned);
         if let Err(error) = self.running.await {
@@ -104,7 +103,7 @@ struct Updater {
     executor: Arc<dyn Executor>,
     state: Arc<WorkerState>,
     node_id: String,
-    /// What was programmed last: out of these surroundings.
+    /// The last programmed state, with its assignments.
     done: Option<(Arc<AssignedState>, Arc<DesiredNetworkState>)>,
     /// Warnings that were logged and still hold.
     logged: BTreeSet<String>,
@@ -118,7 +117,7 @@ impl Updater {
         let mut calm = Instant::now();
         let mut aftermath = calm;
         let executor = self.executor.clone();
-        // What an earlier life has left goes on until the managers have spoken.
+        // Maintain an earlier daemon's state until assignments arrive.
         self.resync().await;
         loop {
             let at = again.unwrap_or(resync).min(resync);
@@ -182,7 +181,7 @@ impl Updater {
         if !known.is_some_and(|(_, known)| *known == network_state) {
             let programmed = self.executor.program(network_state.clone()).await;
             let mut programmed = programmed.map_err(|failure| {
-                // Who knows how far it came: all of it is done anew.
+                // It may be half applied, so redo everything.
                 self.done = None;
                 failure.to_string()
             })?;
@@ -216,7 +215,7 @@ impl Updater {
     fn fail(&mut self, failure: &Failure) {
         self.state.programming_failed();
         let text = format!("what was programmed can't be mended: {failure}");
-        // It has failed before: the managers are told when it lasts.
+        // Report a repeated failure to the managers.
         if self.logged.contains(&text) {
             let known = self.done.iter();
             let known = known.flat_map(|(_, network_state)| network_state.problems.iter().cloned());
@@ -229,7 +228,7 @@ impl Updater {
         self.say(text);
     }
 
-    /// Tells the managers of problems, logs what was not logged before, and forgets what is not so any more.
+    /// Reports problems to the managers, logs new ones, and forgets resolved ones.
     fn note(&mut self, programmed: NetworkReport) {
         self.state.set_ports_taken(programmed.ports_taken);
         let texts = programmed.problems.iter().map(|it| it.text.clone());

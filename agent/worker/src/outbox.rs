@@ -8,10 +8,10 @@ use model::TaskStatus;
 
 /// A status is not held back for longer than this while another call is under way.
 pub(crate) const LONGEST_WAIT: Duration = Duration::from_millis(100);
-/// Most statuses of one call.
+/// Maximum statuses per call.
 const BATCH: usize = 1000;
 
-/// What is to be reported. Two calls under way never report the same task, so that none overtakes another.
+/// Pending reports. Two calls under way never report the same task, so that none overtakes another.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     waiting: BTreeMap<String, TaskStatus>,
@@ -70,14 +70,14 @@ impl Outbox {
         (self.waiting.len() + under_way) as u64
     }
 
-    /// The session is over: what was not answered is reported again.
+    /// Requeues unacknowledged reports after a session ends.
     pub(crate) fn rewind(&mut self) {
         for (task, status) in std::mem::take(&mut self.under_way).into_values().flatten() {
             self.waiting.entry(task).or_insert(status);
         }
     }
 
-    /// Nothing is to be reported of this task any more.
+    /// Drops a task's pending reports.
     pub(crate) fn forget(&mut self, task: &str) {
         self.waiting.remove(task);
     }

@@ -1,4 +1,4 @@
-//! A worker's streams with a manager, beside a session: it receives what is to run, reports what became of it, and does errands.
+//! A worker's streams with a manager, beside a session: it receives assignments, reports task statuses, and does errands.
 
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ impl Worker {
         }
     }
 
-    /// Reports what becomes of tasks: at once while no call is under way, else together with what happens meanwhile.
+    /// Reports task statuses: at once if no call is in flight, otherwise in a batch.
     async fn report(&self, dispatcher: DispatcherClient<Channel>, session_id: &str) -> Status {
         let state = self.state();
         let mut calls: JoinSet<(u64, Result<UpdateTasksReply, Status>)> = JoinSet::new();

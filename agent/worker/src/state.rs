@@ -1,4 +1,4 @@
-//! What the parts of a worker share: reports that are to be sent, containers, usage, and how far the network is programmed.
+//! The shared state of a worker: pending reports, containers, usage, and how far the network is programmed.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use crate::outbox::Outbox;
 
-/// What the worker's parts have in common.
+/// The shared state of a worker.
 pub(crate) struct WorkerState {
     outbox: Mutex<Outbox>,
     /// Notified when there may be something to report.
@@ -22,7 +22,7 @@ pub(crate) struct WorkerState {
     sessions: AtomicUsize,
     /// Container of each task, and whether it lives.
     containers: Mutex<BTreeMap<String, (String, bool)>>,
-    /// What tasks have used, and was not reported yet.
+    /// Task usage that was not reported yet.
     measured: Mutex<Vec<TaskUsage>>,
     network: NetworkStatus,
 }
@@ -30,7 +30,7 @@ pub(crate) struct WorkerState {
 /// How far the network of this node is programmed.
 #[derive(Default)]
 struct NetworkStatus {
-    /// The version of what the managers know that is programmed.
+    /// The programmed version of the cluster's state.
     programmed: AtomicU64,
     /// How often something could not be programmed.
     failures: AtomicU64,
@@ -89,7 +89,7 @@ impl WorkerState {
         self.changed.notify_one();
     }
 
-    /// The network is programmed as that version of the cluster's state wants it.
+    /// Records the version of the cluster's state that is programmed.
     pub(crate) fn set_programmed(&self, version: u64) {
         self.network.programmed.store(version, Ordering::Release);
         self.changed.notify_one();
@@ -105,7 +105,7 @@ impl WorkerState {
         self.network.failures.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Reports what had to be left out of what the managers want.
+    /// Reports the assignments that had to be left out.
     pub(crate) fn set_problems(&self, all: Vec<Problem>) {
         let mut known = self.network.problems();
         if known.all != all {
@@ -120,7 +120,7 @@ impl WorkerState {
         self.network.problems().clone()
     }
 
-    /// That many published ports are held by something else.
+    /// Sets the number of published ports that others hold.
     pub(crate) fn set_ports_taken(&self, count: u64) {
         self.network.ports_taken.store(count, Ordering::Relaxed);
     }
@@ -137,7 +137,7 @@ impl WorkerState {
         (read(programmed), read(failures), read(ports_taken))
     }
 
-    /// Nothing is to be reported of this task any more.
+    /// Drops a task's pending reports.
     pub(crate) fn forget(&self, task: &str) {
         self.outbox().forget(task);
     }
@@ -147,7 +147,7 @@ impl WorkerState {
         self.outbox().is_acknowledged(task)
     }
 
-    /// Waits until they are, while there is a session, and not for long.
+    /// Waits for that until the session ends or `patience` runs out.
     pub(crate) async fn wait_acknowledged(&self, task: &str, patience: Duration) {
         let mut acknowledged = self.acknowledged.subscribe();
         let all = async {
@@ -169,14 +169,14 @@ impl WorkerState {
         }
     }
 
-    /// Keeps what was measured, in place of what was measured before.
+    /// Replaces the last measurement.
     pub(crate) fn measured(&self, usage: Vec<TaskUsage>) {
         if !usage.is_empty() {
             *self.measured.lock().unwrap_or_else(PoisonError::into_inner) = usage;
         }
     }
 
-    /// What was measured last, once.
+    /// Takes the last measurement.
     pub(crate) fn take_measured(&self) -> Vec<TaskUsage> {
         let mut measured = self.measured.lock().unwrap_or_else(PoisonError::into_inner);
         std::mem::take(&mut measured)
@@ -188,7 +188,7 @@ impl WorkerState {
         (outbox.acknowledged, outbox.unacknowledged())
     }
 
-    /// A session begins; it lasts as long as what this returns.
+    /// Marks a session as open until the guard is dropped.
     pub(crate) fn connect(self: &Arc<Self>) -> Connected {
         self.sessions.fetch_add(1, Ordering::Relaxed);
         Connected(self.clone())
@@ -199,7 +199,7 @@ impl WorkerState {
         self.containers().get(task).map(|(id, _)| id.clone())
     }
 
-    /// The containers that live, by task.
+    /// The running containers, by task.
     pub(crate) fn living(&self) -> BTreeMap<String, String> {
         self.containers()
             .iter()

@@ -1,58 +1,58 @@
-//! What a task does next: decided from what is wanted of it, how far it has come, and what is seen of its container. No clock,
-//! no container, no session: one step at a time, and forward only.
+//! Decides a task's next step from its desired state, its status and its container's state. Pure; a task only moves forward,
+//! one step at a time.
 
 #[cfg(test)]
 mod tests;
 
 use model::{HEALTH_CHECK_FAILED, Health, TaskState, TaskStatus};
 
-/// What the managers want of a task.
+/// The desired state of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Desired {
     /// The state it shall reach.
     pub desired: TaskState,
     /// Whether it is assigned to this node still. One that isn't is ended, and its container removed.
     pub assigned: bool,
-    /// Whether it is being taken out: nobody new is sent to it, and who is connected stays so until it has ended.
+    /// Whether it is draining: it gets no new connections, and open ones last until it exits.
     pub draining: bool,
 }
 
-/// What is seen of the container of a task.
+/// The observed state of a task's container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Observed {
     /// There is none.
     Missing,
-    /// It is made, and was never started.
+    /// It was created but never started.
     Created,
-    /// Its process lives.
+    /// Its process runs.
     Running(Health),
-    /// Its process lives, and its last health check failed.
+    /// Its process runs, and its last health check failed.
     CheckFailed {
-        /// What that makes of its health.
+        /// The resulting health.
         health: Health,
         /// What the check printed, in one line.
         output: String,
     },
     /// Its process has ended.
     Exited {
-        /// As a shell would tell it: 137 after SIGKILL.
+        /// As a shell reports it: 137 after SIGKILL.
         exit_code: i32,
-        /// Whether the kernel killed it for want of memory.
+        /// Whether it was OOM-killed.
         out_of_memory: bool,
         /// Why it could not be started, or its end was not seen; empty otherwise.
         error: String,
     },
-    /// It cannot be made or started: why.
+    /// Why it can't be created or started.
     Failed(String),
 }
 
 impl Observed {
-    /// Whether its process lives.
+    /// Whether its process runs.
     pub fn is_live(&self) -> bool {
         self.health().is_some()
     }
 
-    /// The health of a process that lives.
+    /// The health of a running process.
     pub fn health(&self) -> Option<Health> {
         match self {
             Observed::Running(health) | Observed::CheckFailed { health, .. } => Some(*health),
@@ -61,25 +61,25 @@ impl Observed {
     }
 }
 
-/// What is done with the container of a task.
+/// An action on a task's container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Action {
-    /// Its image is pulled and it is made.
+    /// Pull its image and create it.
     Prepare,
-    /// It is started.
+    /// Start it.
     Start,
-    /// It is told to end, and made to when its time is over.
+    /// Stop it, and kill it after the grace period.
     Stop,
-    /// It is removed, with all that was made for it.
+    /// Remove it and its resources.
     Remove,
 }
 
 /// The next step of a task.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
-    /// Its status becomes this; `at_ms` is left to whoever has a clock.
+    /// Set this status; the caller fills in `at_ms`.
     Become(TaskStatus),
-    /// This is done, and then looked again.
+    /// Do this, then decide again.
     Do(Action),
     /// Nothing until something changes.
     Rest,
@@ -106,7 +106,7 @@ fn ends(wanted: Desired) -> bool {
     !wanted.assigned || wanted.desired > TaskState::Running
 }
 
-/// Whether others may be sent to it as long as it serves. Once it isn't, connections that it still has are forgotten everywhere.
+/// Whether it may get traffic while it serves. Once it may not, all nodes forget its remaining connections.
 fn is_sent_to(wanted: Desired) -> bool {
     let is_taken_out = wanted.draining && wanted.desired == TaskState::Shutdown;
     wanted.assigned && (wanted.desired == TaskState::Running || is_taken_out)
@@ -115,7 +115,7 @@ fn is_sent_to(wanted: Desired) -> bool {
 fn next(wanted: Desired, status: &TaskStatus, observed: &Observed) -> TaskStatus {
     let mut next = status.clone();
     if !status.state().is_final() {
-        // Who was once unhealthy is ended for it: to recover meanwhile comes too late.
+        // An unhealthy container is stopped even if it recovers meanwhile.
         if let Some(health) = observed.health()
             && status.health() != Health::Unhealthy
         {
@@ -171,14 +171,14 @@ fn onwards(next: &mut TaskStatus, observed: &Observed) {
     }
 }
 
-/// A process that lives and is to go on.
+/// A process that should keep running.
 fn live(next: &mut TaskStatus, observed: &Observed) {
     let output = match observed {
         Observed::CheckFailed { output, .. } => output.as_str(),
         _ => "",
     };
     match (next.state(), next.health()) {
-        // The check that made it unhealthy is the one to know of: those that follow see a container that is being stopped.
+        // Keep the check that made it unhealthy: later ones see a container that is being stopped.
         (_, Health::Unhealthy) if next.error.is_empty() => {
             next.error = told(UNHEALTHY, output);
             UNHEALTHY.clone_into(&mut next.message);

@@ -13,14 +13,14 @@ const LEAST_NANOSECONDS: u64 = 500_000_000;
 #[derive(Debug, Default)]
 pub(crate) struct Meter {
     last: BTreeMap<String, Reading>,
-    /// Tasks of other nodes that were given requests when it was told last.
+    /// Tasks of other nodes that had requests in the last report.
     asked: BTreeSet<String>,
 }
 
 impl Meter {
-    /// Takes in readings of own tasks, and the requests a second that each task is given from here; returns what was used since the
-    /// last ones. A task is told of from its second reading on, and one without a reading is forgotten; those of other nodes are told
-    /// of while they are given requests, and once after.
+    /// Takes readings of local tasks and this proxy's request rate per task; returns the usage since the last call. A task is
+    /// reported from its second reading on, and forgotten when it has none. Remote tasks are reported while they get requests, and
+    /// once more.
     pub(crate) fn read(
         &mut self,
         now: &BTreeMap<String, Reading>,

@@ -1,4 +1,4 @@
-//! The handle of a worker, by which others give it something to do and ask what it does.
+//! The handle for controlling and querying a worker.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use crate::executor::{Executor, Pulled};
 use crate::state::WorkerState;
 use crate::usage::Meter;
 
-/// How long tasks may take to be counted.
+/// The timeout for counting tasks.
 const COUNTING: Duration = Duration::from_secs(1);
 
-/// A worker; clones are the same one. When the last one is dropped nothing is done any more: containers go on.
+/// A worker; clones share its state. It stops when the last one is dropped, but containers keep running.
 #[derive(Clone)]
 pub struct Worker(Arc<Inner>);
 
@@ -38,8 +38,7 @@ impl Drop for Inner {
 }
 
 impl Worker {
-    /// The worker of the node of that id. Looks which containers of tasks there are; ends none before the managers have said which
-    /// are wanted.
+    /// Starts a node's worker. It finds existing task containers, and stops none before assignments arrive.
     pub fn start(executor: Arc<dyn Executor>, node_id: &str) -> Worker {
         let (events, received) = mpsc::unbounded_channel();
         let state = Arc::<WorkerState>::default();
@@ -53,12 +52,12 @@ impl Worker {
         }))
     }
 
-    /// Takes in what a manager says that this node is to run.
+    /// Applies assignments from a manager.
     pub fn assign(&self, message: AssignmentsMessage) {
         self.send(Event::Assigned(message));
     }
 
-    /// What the tasks that run have used, as it was measured last; begins to measure anew. Never waits.
+    /// Returns the last measured usage of running tasks, and starts a new measurement. Never blocks.
     pub fn usage(&self) -> Vec<TaskUsage> {
         let (executor, state) = (self.0.executor.clone(), self.0.state.clone());
         if let Ok(mut meter) = self.0.meter.clone().try_lock_owned() {
@@ -75,7 +74,7 @@ impl Worker {
                 for (task, container) in living {
                     match readings.get(&container) {
                         Some(reading) => drop(by_task.insert(task, *reading)),
-                        // Half of what it uses would look like all.
+                        // Partial usage would look like the total.
                         None => drop(requests.remove(&task)),
                     }
                 }
@@ -85,7 +84,7 @@ impl Worker {
         self.0.state.take_measured()
     }
 
-    /// What is going on here, counted. Of a worker that does not know yet which containers there are: no tasks.
+    /// The worker's statistics. They show no tasks until it has found its containers.
     pub async fn stats(&self) -> WorkerStats {
         let (answer, counted) = oneshot::channel();
         self.send(Event::Count(answer));
@@ -104,7 +103,7 @@ impl Worker {
         }
     }
 
-    /// What the proxy of this node has served, as Prometheus reads it; empty while it serves nothing.
+    /// The proxy's metrics in Prometheus format; empty while it serves nothing.
     pub async fn served(&self) -> String {
         let served = tokio::time::timeout(COUNTING, self.0.executor.served()).await;
         let served = served.ok().flatten();
@@ -116,8 +115,7 @@ impl Worker {
         self.0.state.living()
     }
 
-    /// The node leaves its cluster: ends and removes all tasks that are here, and what others were reached by. Returns when that is
-    /// done.
+    /// Stops and removes all tasks and the network state when the node leaves its cluster. Returns when done.
     pub async fn leave(&self) {
         let (done, all) = oneshot::channel();
         self.send(Event::Leave(done));
@@ -125,13 +123,13 @@ impl Worker {
         let _ = all.await;
     }
 
-    /// The managers have removed this node: all tasks that are here end, and it shares no networks any more, unless they take it in again.
+    /// The managers have removed this node: all tasks that are here end, and it shares no networks any more, unless they readmit it.
     pub fn removed(&self) {
         self.send(Event::Removed);
     }
 
-    /// Neighbours do not hear these nodes, whatever the managers know by now: new connections go to tasks of other nodes while there are
-    /// any. What is said replaces what was said before.
+    /// Replaces the set of nodes that gossip suspects. New connections go to tasks on other nodes if there are any, whatever the
+    /// managers say.
     pub fn avoid(&self, silent: BTreeSet<String>) {
         self.send(Event::Suspected(silent));
     }
@@ -145,17 +143,17 @@ impl Worker {
     }
 
     pub(crate) fn send(&self, event: Event) {
-        // The actor ends with the last handle, so somebody listens.
+        // The actor runs until the last handle is dropped.
         let _ = self.0.events.send(event);
     }
 }
 
-/// What is going on at a worker, counted.
+/// The statistics of a worker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WorkerStats {
     /// Tasks by the state that they have reached.
     pub tasks: BTreeMap<TaskState, u64>,
-    /// Containers that live.
+    /// Running containers.
     pub containers: u64,
     /// Statuses that the managers have acknowledged since it began.
     pub reports_acknowledged: u64,
@@ -163,9 +161,9 @@ pub struct WorkerStats {
     pub reports_waiting: u64,
     /// Images that were pulled since it began.
     pub pulled: Pulled,
-    /// The version of what the managers know that kernel, resolver and proxy know; 0 for none.
+    /// The state version that kernel, resolver and proxy have applied; 0 for none.
     pub programmed: u64,
-    /// How often they could not be told since it began.
+    /// Programming failures since it started.
     pub programming_failures: u64,
     /// Published ports that something else on this node holds.
     pub ports_taken: u64,

@@ -283,7 +283,7 @@ impl Bench {
         panic!("never: {what}; told {told:?}, done {:?}", self.fake.done());
     }
 
-    /// Waits until the managers have heard that a task is so.
+    /// Waits until a task is reported in this state.
     async fn until_told(&self, id: &str, state: TaskState) -> TaskStatus {
         let last = |bench: &Bench| bench.told(id).last().cloned().unwrap_or_default();
         self.until(&format!("{id} is {state}"), |bench| {

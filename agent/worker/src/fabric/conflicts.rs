@@ -1,5 +1,5 @@
-//! What cannot be programmed together. The kernel would refuse it, and everything else with it, or take what it hears last: so one of
-//! both is left out here, and that is told. Managers see to it that this does not happen; earlier versions of them did not.
+//! Resolves conflicting assignments. The kernel would reject the whole update or keep the last entry, so one side is left out here
+//! and reported. Current managers prevent such conflicts; earlier versions did not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -11,8 +11,7 @@ use network::Ipv4Net;
 use super::AssignedState;
 
 impl AssignedState {
-    /// Of several nodes that have one address, this node or else the one with the highest number is reached: numbers are given in the
-    /// order in which nodes join.
+    /// If nodes share an address, this node wins, or else the one with the highest number, which joined last.
     pub(super) fn settle_addresses(
         &self,
         own_id: &str,
@@ -41,7 +40,7 @@ impl AssignedState {
         }
     }
 
-    /// Of several nodes that have one key, only one is reached by encrypted networks.
+    /// If nodes share a key, encrypted networks reach only one of them.
     pub(super) fn settle_keys(
         &self,
         own_id: &str,
@@ -71,7 +70,7 @@ impl AssignedState {
         }
     }
 
-    /// Of networks whose ranges overlap, the one that was made first is shared.
+    /// If ranges overlap, only the oldest network is shared.
     pub(super) fn settle_ranges(
         &self,
         overlays: &mut BTreeMap<String, Overlay>,

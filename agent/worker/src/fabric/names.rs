@@ -9,7 +9,7 @@ use network::resolver::{NetworkNames, SharedNames};
 
 use super::{AssignedState, is_ipv6};
 
-/// Before a name: the tasks that serve it, whatever address it has itself.
+/// With this prefix, a service's name resolves to its tasks.
 const TASKS: &str = "tasks.";
 
 impl AssignedState {
@@ -31,7 +31,7 @@ impl AssignedState {
             }
             Some((id.clone(), names))
         };
-        // Nobody asks for names of a network that has no endpoint here.
+        // A network without local endpoints gets no queries.
         let here = networks
             .iter()
             .filter(|(_, overlay)| overlay.bridge.is_some());
@@ -68,7 +68,7 @@ fn add(all: &mut NetworkNames, network: &Network, service: &ServiceEndpoints, on
         let long = format!("{name}.{}", all.network).to_ascii_lowercase();
         all.addresses.insert(vip, long);
     }
-    // Where all tasks have IPv4 alone, nobody is to try the other first.
+    // If all tasks have only IPv4, clients must not try IPv6 first.
     let mut served = ready.iter().chain(&draining);
     if let Some(vip) = vip
         && (ready.is_empty() && draining.is_empty()
@@ -78,7 +78,7 @@ fn add(all: &mut NetworkNames, network: &Network, service: &ServiceEndpoints, on
     }
     let own = match (service.mode(), vip) {
         (EndpointMode::Vip, Some(vip)) => BTreeSet::from([vip]),
-        // What drains answers still: better than nobody.
+        // Draining tasks are better than none.
         _ if ready.is_empty() => draining,
         _ => ready.clone(),
     };

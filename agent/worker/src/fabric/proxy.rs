@@ -1,4 +1,4 @@
-//! What the proxy serves: the published ports of services that are spoken to in HTTP.
+//! The proxy's configuration: the published ports of HTTP services.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -11,8 +11,8 @@ use model::{EndpointState, HttpRules, PortSpec, PublishMode, ServiceEndpoints};
 use super::AssignedState;
 
 impl AssignedState {
-    /// What the proxy serves. A service whose labels make no sense, or whose certificate is not here, is left out, which is a problem:
-    /// nothing that is to be encrypted is served in the clear.
+    /// The proxy's configuration. A service with invalid labels or a missing certificate is left out and reported, so that it is never
+    /// served in clear text by mistake.
     pub(super) fn proxy(&self, problems: &mut Vec<Problem>) -> Config {
         let mut listeners = BTreeMap::new();
         for service in self.endpoints.values() {

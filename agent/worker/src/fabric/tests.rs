@@ -418,7 +418,7 @@ fn what_cannot_be_programmed_together_is_left_out_and_told() {
             assert_eq!(fabric.peers.keys().copied().collect::<Vec<_>>(), peers);
             let keyed = fabric.peers.values().filter(|peer| peer.key.is_some());
             assert_eq!(keyed.map(|peer| peer.number).collect::<Vec<_>>(), keys);
-            // Whoever is left out has no part of a network, and serves nothing.
+            // A node that is left out has no slices and no backends.
             let networks = fabric.networks.values();
             let slices = networks.flat_map(|network| network.slices.values());
             let services = fabric.services.values();
@@ -435,7 +435,7 @@ fn what_cannot_be_programmed_together_is_left_out_and_told() {
         all.peers.insert(id.to_owned(), peer.into());
     };
     check(&|_| {}, &[2], &[], &[]);
-    // It came back as another node, whose entry of before is still there.
+    // It rejoined as a new node, and its old entry still exists.
     check(
         &|all| join(all, "again", 3, "192.0.2.2", 1),
         &[3],

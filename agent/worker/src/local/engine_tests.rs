@@ -1,5 +1,5 @@
-//! The contract, kept with real containers: of an image that a registry of our own serves to whoever shows its password. Needs root
-//! and a built runtime.
+//! Tests the contract with real containers, using an image from our own password-protected registry. Needs root and a built
+//! runtime.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -73,11 +73,11 @@ fn registry() -> SocketAddr {
 }
 
 fn serve(mut stream: TcpStream, blobs: &[Vec<u8>], manifest: &[u8]) {
-    /// What a client that speaks TLS begins with.
+    /// The first byte of a TLS handshake.
     const HANDSHAKE: u8 = 22;
     let mut first = [0];
     if stream.peek(&mut first).is_err() || first == [HANDSHAKE] {
-        // Whoever asked may have hung up.
+        // The client may have hung up.
         let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n");
         return;
     }
@@ -111,7 +111,7 @@ fn serve(mut stream: TcpStream, blobs: &[Vec<u8>], manifest: &[u8]) {
         body.len()
     );
     let body = if is_head { &[][..] } else { body };
-    // Whoever asked may have hung up.
+    // The client may have hung up.
     let _ = stream
         .write_all(head.as_bytes())
         .and_then(|()| stream.write_all(body));
@@ -177,7 +177,7 @@ impl Bench {
             run_root: self.dir.path().join("run"),
             cgroup_parent: PARENT.to_owned(),
             minirun: self.runtime.clone(),
-            // What tidies up is killed before it begins: the engine does its work.
+            // The cleanup command does nothing, so the engine has to clean up.
             minictl: "/bin/true".into(),
             insecure_registries: Vec::new(),
         };
@@ -336,7 +336,7 @@ async fn networks_are_there_as_long_as_a_task_needs_them() {
     networks.release(engine, "t2").unwrap();
     assert!(engine.network("blog_front").is_err());
 
-    // What an earlier daemon has left, and what is not ours.
+    // Leftovers of an earlier daemon, and a foreign network.
     networks.ensure(engine, &first).unwrap();
     super::networks::Networks::default().sweep(engine).unwrap();
     assert!(engine.network("blog_front").is_err());
@@ -358,7 +358,7 @@ async fn networks_are_there_as_long_as_a_task_needs_them() {
     assert!(engine.network("blog_front").is_ok(), "a person's stays");
     engine.remove_network("blog_front").unwrap();
 
-    // A range that this node has in use: the task is told of it.
+    // A range that this node has in use: the task gets an error.
     let taken = engine::NetworkSpec {
         name: "taken".to_owned(),
         subnet: "10.213.77.0/24".parse().ok(),
@@ -374,7 +374,7 @@ async fn networks_are_there_as_long_as_a_task_needs_them() {
     engine.remove_network("taken").unwrap();
     networks.ensure(engine, &assigned).unwrap();
 
-    // Who may join without being a task does so as long as the network is offered.
+    // Standalone containers can join while the network is offered.
     networks.release(engine, "t4").unwrap();
     assert!(engine.network("blog_front").is_err());
     let mut offered = (*assigned.networks[0]).clone();

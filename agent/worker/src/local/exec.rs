@@ -1,4 +1,4 @@
-//! A further process in a container, its streams in messages.
+//! Runs a process in a container, with its streams as messages.
 
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -23,7 +23,7 @@ use crate::failure::Failure;
 
 /// Bytes of one message.
 const PIECE: usize = 16 << 10;
-/// How long the streams of a process that has ended are read on.
+/// How long to keep reading after the process has exited.
 const LEFT_BEHIND: Duration = Duration::from_secs(5);
 
 /// Runs the command with pipes, or with a terminal of this size, until it ends.
@@ -36,7 +36,7 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     use std::os::unix::process::CommandExt;
     let failed = || Failure::io("start", "a process in the container");
-    // What the daemon is sent by a terminal of its own is not for it.
+    // Signals from the daemon's own terminal must not reach it.
     command.process_group(0);
     let master = match terminal {
         Some(size) => {
@@ -56,7 +56,7 @@ pub(super) async fn run(
     };
     let mut command = tokio::process::Command::from(command);
     let mut child = Running(command.spawn().map_err(failed())?);
-    // With the command goes our copy of the terminal's other side: reading ends when the process has closed its own.
+    // This closes our copy of the pty slave, so that reading ends when the process closes its own.
     drop(command);
     let pid = child.pid();
     let stdin = child.0.stdin.take();
@@ -79,7 +79,7 @@ pub(super) async fn run(
             status = child.0.wait() => status,
             () = &mut showing => return child.0.wait().await,
         };
-        // Whoever it has left behind may keep its streams open.
+        // Its children may keep the streams open.
         let _ = timeout(LEFT_BEHIND, showing).await;
         status
     };
@@ -92,18 +92,18 @@ pub(super) async fn run(
         exit_code: Some(exit_code(status)),
         ..ExecOutput::default()
     };
-    // Who asked may have gone.
+    // The caller may have gone.
     let _ = output.send(last).await;
     Ok(())
 }
 
-/// As a shell would tell it.
+/// As a shell reports it.
 fn exit_code(status: ExitStatus) -> i32 {
     let signalled = || status.signal().map(|signal| 128 + signal);
     status.code().or_else(signalled).unwrap_or(1)
 }
 
-/// A process that is told to end when nobody waits for it any more.
+/// A process that is told to stop when this is dropped.
 struct Running(Child);
 
 impl Running {
@@ -174,7 +174,7 @@ async fn show(
     }
 }
 
-/// The same of a terminal, which is closed when the last process on it is gone.
+/// The same for a terminal, which is closed when the last process on it is gone.
 async fn show_terminal(master: &AsyncFd<OwnedFd>, output: &mpsc::Sender<ExecOutput>) {
     let mut buffer = vec![0; PIECE];
     loop {
@@ -194,14 +194,14 @@ async fn show_terminal(master: &AsyncFd<OwnedFd>, output: &mpsc::Sender<ExecOutp
     }
 }
 
-/// Does what is typed: data, the end of data, another size, a signal.
+/// Forwards input: data, EOF, a resize, or a signal.
 async fn type_in(
     input: &mut mpsc::Receiver<ExecInput>,
     mut stdin: Option<ChildStdin>,
     master: Option<&AsyncFd<OwnedFd>>,
     pid: Option<Pid>,
 ) {
-    /// End of input as a terminal says it: control D.
+    /// EOF on a terminal: Ctrl-D.
     const END: &[u8] = &[4];
     while let Some(message) = input.recv().await {
         if !message.stdin.is_empty() {
@@ -234,7 +234,7 @@ async fn type_in(
             }
         }
     }
-    // Nothing more is typed; a terminal is not closed by that.
+    // The input has ended. This doesn't close a terminal.
     drop(stdin);
 }
 
@@ -247,7 +247,7 @@ async fn write(master: &AsyncFd<OwnedFd>, mut data: &[u8]) {
             .await;
         match written {
             Ok(length) => data = &data[length..],
-            // Nobody reads any more.
+            // The reader is gone.
             Err(_) => return,
         }
     }

@@ -7,10 +7,10 @@ use model::Health;
 
 use crate::step::Observed;
 
-/// Characters of a health check's output that managers are told: the last ones, which tend to say what went wrong.
+/// How many characters of a health check's output are reported: the last ones, which usually show the error.
 const TOLD: usize = 300;
 
-/// What the engine says of a container that runs.
+/// The observed state of a running container.
 pub(super) fn of(state: &State) -> Observed {
     let Some(known) = &state.health else {
         return Observed::Running(Health::Unprobed);

@@ -1,4 +1,4 @@
-//! What the host of this node uses itself, for the managers: networks of the cluster keep away from it.
+//! The address ranges that this host uses. The managers keep cluster networks out of them.
 
 use std::path::Path;
 

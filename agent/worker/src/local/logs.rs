@@ -1,4 +1,4 @@
-//! Logs, read on a thread of their own: whoever follows one sleeps in the kernel, and must not take the place of others' work.
+//! Reads each log on its own thread, because following a log blocks and must not hold up other work.
 
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
@@ -50,7 +50,7 @@ pub(super) fn read(
             sends.blocking_send(Ok(line)).is_ok()
         });
         if let Err(error) = read {
-            // Nobody reads any more, perhaps.
+            // The reader may be gone.
             let _ = sends.blocking_send(Err(error.into()));
         }
     };

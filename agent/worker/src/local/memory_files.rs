@@ -20,9 +20,9 @@ const MODE: u32 = 0o444;
 /// A file for a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct MemoryFile {
-    /// Where it lies, in memory.
+    /// Its path on the tmpfs.
     pub(super) source: PathBuf,
-    /// Where the container has it.
+    /// Its path in the container.
     pub(super) target: PathBuf,
 }
 
@@ -77,7 +77,7 @@ impl MemoryFiles {
         Ok(())
     }
 
-    /// Removes the files of all tasks but those of which `keep` says that they are there.
+    /// Removes the files of all tasks that `keep` rejects.
     pub(super) fn sweep(&self, keep: impl Fn(&str) -> bool) -> Result<(), Failure> {
         let _changing = self.change();
         for name in names(&self.root).map_err(Failure::io("list", self.root.display()))? {
@@ -147,7 +147,7 @@ impl MemoryFiles {
 
     fn unmount_if_empty(&self) {
         if names(&self.root).is_ok_and(|names| names.is_empty()) {
-            // What cannot be undone now is used again, or undone by the last task after this one.
+            // If this fails, the mount is reused, or a later task cleans it up.
             if self.is_mounted().unwrap_or(false) {
                 let _ = umount2(&self.root, MntFlags::MNT_DETACH);
             }
@@ -225,7 +225,7 @@ fn planned<'a>(
     })
 }
 
-/// Writes a file that appears whole or not at all, and belongs to nobody else meanwhile.
+/// Writes a file atomically. No other user has access meanwhile.
 fn write(path: &Path, planned: &Planned<'_>) -> io::Result<()> {
     if path.exists() {
         return Ok(());

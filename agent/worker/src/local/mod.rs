@@ -1,4 +1,4 @@
-//! The executor that runs containers, with the engine of this node. Whatever blocks is done on few threads at once.
+//! The executor that runs containers, with the engine of this node. Blocking work uses a few threads.
 
 #[cfg(test)]
 mod engine_tests;
@@ -56,7 +56,7 @@ use watch::{Process, Replacements};
 
 /// How many containers are made, started or removed at once.
 const AT_ONCE: usize = 8;
-/// Seconds that a container may take to end where nothing else was said, as in Docker.
+/// The default stop grace period in seconds, as in Docker.
 const GRACE: u64 = 10;
 
 /// Runs containers.
@@ -90,8 +90,7 @@ pub fn running_tasks(config: Config) -> Result<Vec<String>, Failure> {
 }
 
 impl EngineExecutor {
-    /// Opens the engine, and puts in order what a `kill -9` or a reboot has left. Needs root. `ingress` is the program of the HTTP
-    /// proxy.
+    /// Opens the engine, and cleans up after a `kill -9` or a reboot. Needs root. `ingress` is the program of the HTTP proxy.
     pub fn open(
         config: Config,
         node: impl Fn() -> NodeInfo + Send + Sync + 'static,
@@ -126,7 +125,7 @@ impl EngineExecutor {
         })))
     }
 
-    /// Does what blocks, when it is its turn.
+    /// Queues and runs blocking work.
     async fn blocking<T: Send + 'static>(
         &self,
         what: &'static str,
@@ -156,8 +155,7 @@ impl EngineExecutor {
         done.map_err(|_| Failure::Interrupted(what))?
     }
 
-    /// Reports what of the proxy's configuration can't be served: mostly another process has a port. The proxy's own ports are opened in
-    /// other firewalls.
+    /// Reports the proxy's problems, usually a port that another process holds. The proxy's own ports are opened in other firewalls.
     async fn report_proxy(
         &self,
         programmed: &mut NetworkReport,
@@ -177,8 +175,8 @@ impl EngineExecutor {
         Ok(())
     }
 
-    /// The process of a container has ended: nobody is sent to it, before anything else is looked at. One that was told to end has no
-    /// new connections any more, and the last bytes of the others may still be on their way.
+    /// Withdraws a container as soon as its process has exited. One that we stopped already gets no new connections, and its last
+    /// bytes may still be in flight.
     async fn ended(&self, container: &str) {
         if self.0.stopping().contains(container) {
             return;
@@ -207,7 +205,7 @@ impl EngineExecutor {
             .transpose()
     }
 
-    /// Waits until all is noted of a container that has ended, and says what.
+    /// Waits until a container's exit is recorded, and returns its state.
     async fn end_of(&self, container: &str) -> Result<Container, Failure> {
         let id = container.to_owned();
         let wait = move |inner: &Inner| {
@@ -239,7 +237,7 @@ impl Inner {
         }
     }
 
-    /// What has ended needs its files in memory no more: who starts it writes them again.
+    /// Removes an exited container's in-memory files; a start writes them again.
     fn forget_files(&self, container: &str) -> Result<(), Failure> {
         let found = absent(self.engine.container(container))?;
         let labels = found.as_ref().map(|found| &found.record.labels);
@@ -249,7 +247,7 @@ impl Inner {
         }
     }
 
-    /// Between the end of a process and the note of it a container looks as if it was never started: waits for the note.
+    /// Waits until an exit is recorded. Before that, the container looks as if it was never started.
     fn settled(&self, container: Container) -> Result<Container, Failure> {
         if container.observed != Observed::Created {
             return Ok(container);
@@ -264,7 +262,7 @@ impl Inner {
         })
     }
 
-    /// The container that a task has already: its name is its own.
+    /// Finds a task's existing container by its unique name.
     fn known(&self, assigned: &AssignedTask) -> Result<Option<Container>, Failure> {
         let found = absent(self.engine.container(&assigned.container_name()))?;
         let own =
@@ -348,7 +346,7 @@ impl Executor for EngineExecutor {
             let Some((process, place)) = self.process(container).await? else {
                 return self.end_of(container).await;
             };
-            // Watched before it is looked at, so that nothing comes between.
+            // Watch before reading, so that no change is missed.
             let health = place.and_then(|path| self.0.replacements.watch(&path).ok());
             let id = container.to_owned();
             let look = move |inner: &Inner| inner.look(&id);
@@ -481,11 +479,11 @@ impl Executor for EngineExecutor {
         let own = network_state.clone();
         let program = move |programmer: &NetworkProgrammer| programmer.program(&own);
         let done = self.with_programmer(WHAT, program).await;
-        // Whatever the kernel refuses, the proxy sends no requests to tasks that are gone.
+        // Even if the kernel update fails, the proxy must stop using removed tasks.
         let unserved = self.0.proxy.serve(&network_state.proxy).await;
         let mut programmed = done?;
         if programmed.ports_taken > 0 {
-            // By the proxy, perhaps, which has let go of them meanwhile.
+            // The proxy may have held these ports until now.
             programmed = self
                 .with_programmer(WHAT, NetworkProgrammer::resync)
                 .await?;
@@ -570,7 +568,7 @@ fn observed(found: &engine::Container) -> Container {
     }
 }
 
-/// None for what is not there.
+/// Maps "not found" to `None`.
 fn absent<T>(result: engine::Result<T>) -> Result<Option<T>, Failure> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),

@@ -1,4 +1,4 @@
-//! Whoever changes the tables or the links of this node is noticed at once.
+//! Detects changes to this node's tables and links at once.
 
 use network::netlink::Monitor;
 use tokio::io::unix::AsyncFd;
@@ -7,12 +7,12 @@ use tokio::sync::OnceCell;
 use super::watch::registered;
 use crate::failure::Failure;
 
-/// Hears of changes from the first time on that somebody waits for one.
+/// Subscribes to changes on the first wait.
 #[derive(Debug, Default)]
 pub(super) struct NetworkChanges(OnceCell<Option<[AsyncFd<Monitor>; 3]>>);
 
 impl NetworkChanges {
-    /// Waits for a change, whoever makes it; for ever where the kernel doesn't tell.
+    /// Waits for any change. Never returns if the kernel can't report them.
     pub(super) async fn next(&self) {
         let opened = self.0.get_or_init(|| async {
             open()
@@ -32,12 +32,12 @@ impl NetworkChanges {
     }
 }
 
-/// Tells when an address of this host comes or goes.
+/// Reports added and removed host addresses.
 #[derive(Debug)]
 pub struct AddressChanges(Option<AsyncFd<Monitor>>);
 
 impl AddressChanges {
-    /// From now on.
+    /// Starts watching.
     pub fn watch() -> Self {
         let register = |changes| registered(changes).map_err(Failure::io("watch", "addresses"));
         let opened = Monitor::addresses().map_err(Failure::from);
@@ -48,7 +48,7 @@ impl AddressChanges {
         AddressChanges(opened.ok())
     }
 
-    /// Waits for the next change; for ever where the kernel doesn't tell.
+    /// Waits for a change. Never returns if the kernel can't report them.
     pub async fn changed(&self) {
         match &self.0 {
             Some(changes) => changed(changes).await,

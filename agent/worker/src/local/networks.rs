@@ -1,5 +1,5 @@
-//! The cluster's networks as networks of this node: made known when the first task needs them, forgotten with the last one. What
-//! the managers say of them later on comes with what is programmed.
+//! Local copies of the cluster's networks: created for the first task, removed with the last. Later changes arrive when the node
+//! is programmed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,7 +12,7 @@ use crate::failure::Failure;
 
 /// Marks a network that is one of the cluster's, and says which.
 pub(super) const NETWORK_LABEL: &str = "mini.network.id";
-/// Options that say how large packets may be.
+/// Options that set the MTU.
 const OPTIONS: [&str; 2] = ["mtu", "com.docker.network.driver.mtu"];
 
 /// Which tasks use which networks.
@@ -25,7 +25,7 @@ pub(super) struct Networks {
 struct Users {
     /// Tasks, by name of the network.
     tasks: BTreeMap<String, BTreeSet<String>>,
-    /// Names of networks that are here for containers that are no tasks.
+    /// Names of networks that are kept for standalone containers.
     offered: BTreeSet<String>,
 }
 
@@ -49,7 +49,7 @@ impl Networks {
         }
     }
 
-    /// Makes what is missing of a task's networks.
+    /// Creates a task's missing networks.
     pub(super) fn ensure(&self, engine: &Engine, assigned: &AssignedTask) -> Result<(), Failure> {
         // One at a time: tasks of one service come together.
         let mut users = self.users();
@@ -60,8 +60,8 @@ impl Networks {
         Ok(())
     }
 
-    /// Has these networks on this node, whether tasks use them or not, and those that were offered before no longer. Returns what
-    /// a person should know of those that this node cannot have, one sentence each.
+    /// Keeps these networks on this node even without tasks, replacing the previous set. Returns a one-sentence warning for each
+    /// network that this node can't have.
     pub(super) fn offer(
         &self,
         engine: &Engine,
@@ -126,9 +126,9 @@ fn ensure(engine: &Engine, network: &Network, node_id: &str) -> Result<(), Failu
                 "this node and the cluster both have a network {name}; remove one of them"
             )));
         }
-        // Of a network of this name that the cluster had before; in use still, it says so.
+        // An earlier network had this name. Removing it fails if it is in use.
         Some(known) if known.id != network.id => engine.remove_network(name)?,
-        // What was programmed is newer than what came with a task whose image had to be pulled.
+        // The programmed slices are newer than those of a task that waited for a pull.
         Some(known) => spec.slices = known.slices,
         None => {}
     }
@@ -195,7 +195,7 @@ fn remove(engine: &Engine, name: &str) -> Result<(), Failure> {
         _ => return Ok(()),
     }
     match engine.remove_network(name) {
-        // A container that is no task is on it; or somebody was faster.
+        // A standalone container uses it, or it is already gone.
         Err(error) if matches!(error.kind(), ErrorKind::Conflict | ErrorKind::NotFound) => Ok(()),
         other => other.map_err(Failure::from),
     }

@@ -1,4 +1,4 @@
-//! What kernel and resolver of this node are told, one thing after the other.
+//! Programs this node's kernel and resolver, one change at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,7 +16,7 @@ use crate::executor::NetworkReport;
 use crate::fabric::DesiredNetworkState;
 use crate::failure::Failure;
 
-/// What was programmed; blocking.
+/// The programmed state. Calls block.
 pub(super) struct NetworkProgrammer {
     engine: Arc<Engine>,
     tunnel: Tunnel,
@@ -27,10 +27,10 @@ pub(super) struct NetworkProgrammer {
 struct State {
     dataplane: Option<Dataplane>,
     network_state: Option<Arc<DesiredNetworkState>>,
-    /// What of it names are known; none when nobody has written any in this life.
+    /// The programmed names; `None` until this process has written any.
     names: Option<SharedNames>,
     reservations: Reservations,
-    /// Ports that something else keeps, and who.
+    /// Ports that something else keeps, with the holder.
     foreign: BTreeMap<Port, String>,
 }
 
@@ -56,7 +56,7 @@ impl NetworkProgrammer {
     ) -> Result<NetworkReport, Failure> {
         let mut state = self.state();
         let Some(fabric) = &network_state.fabric else {
-            // Of an earlier life there may be something.
+            // An earlier daemon may have left state.
             if state.dataplane.is_some() || state.network_state.is_none() {
                 state.unprogram(&self.engine, &self.tunnel)?;
             }
@@ -90,14 +90,14 @@ impl NetworkProgrammer {
         Ok(programmed)
     }
 
-    /// Opens the proxy's ports in other firewalls. Returns those that another process has, which stay as they are, and which process;
-    /// where all are served nobody else has any.
+    /// Opens the proxy's ports in other firewalls. Skips and returns those that another process holds, with the holder; there are
+    /// none if the proxy serves all.
     pub(super) fn open_for_proxy(
         &self,
         mut ports: BTreeSet<u16>,
         all_served: bool,
     ) -> Result<BTreeMap<u16, String>, Failure> {
-        // What an earlier life has opened stays until the managers have spoken.
+        // Keep an earlier daemon's ports open until assignments arrive.
         if self.state().network_state.is_none() {
             return Ok(BTreeMap::new());
         }
@@ -120,7 +120,7 @@ impl NetworkProgrammer {
         }
     }
 
-    /// See [`Executor::open_flows`](crate::Executor::open_flows). Whoever programs does not wait for this: a busy host has a hundred
+    /// See [`Executor::open_flows`](crate::Executor::open_flows). Programming does not wait for this: a busy host has a hundred
     /// thousand flows.
     pub(super) fn open_flows(&self, addresses: &[IpAddr]) -> Result<usize, Failure> {
         let is_programmed = self.state().dataplane.is_some();
@@ -141,7 +141,7 @@ impl NetworkProgrammer {
 }
 
 impl State {
-    /// Holds the published ports; those that are not published any more are let go.
+    /// Reserves the published ports, and releases all others.
     fn take_ports(&mut self, engine: &Engine, fabric: &Fabric) -> PortConflicts {
         let services = fabric.services.values();
         let wanted: BTreeSet<Port> = services
@@ -151,8 +151,8 @@ impl State {
         self.reservations.hold(engine.node_networks(), &wanted)
     }
 
-    /// Tells the kernel first: a name that leads nowhere is worse than one that is not there yet. Where the kernel refuses all of it,
-    /// names are told nevertheless: those of before would lead to where nobody is any more.
+    /// Programs the kernel first, because a name that leads nowhere is worse than a missing one. Updates the names even if that
+    /// fails, since the old ones would point to removed tasks.
     fn apply(
         &mut self,
         programmer: &NetworkProgrammer,
@@ -179,7 +179,7 @@ impl State {
         Ok(programmed)
     }
 
-    /// Keeps up what was programmed in an earlier life, until the managers say what is to be.
+    /// Maintains an earlier daemon's state until assignments arrive.
     fn keep_up(&mut self, engine: &Engine, tunnel: &Tunnel) -> Result<NetworkReport, Failure> {
         let networks = engine.node_networks();
         let warnings = match &mut self.dataplane {
@@ -230,7 +230,7 @@ fn programmed(taken: PortConflicts, fabric: &Fabric) -> NetworkReport {
     }
 }
 
-/// What the kernel does without.
+/// The parts missing in the kernel.
 fn left_out(dataplane: &Dataplane) -> Vec<Problem> {
     let left_out = dataplane.problems().into_iter();
     let problems = left_out.map(|it| Problem {
@@ -241,7 +241,7 @@ fn left_out(dataplane: &Dataplane) -> Vec<Problem> {
     problems.collect()
 }
 
-/// What the kernel is told: without ports that are somebody else's.
+/// The fabric without ports that others hold.
 fn effective(fabric: &Fabric, foreign: &BTreeMap<Port, String>) -> Fabric {
     let mut fabric = fabric.clone();
     for service in fabric.services.values_mut() {

@@ -1,4 +1,4 @@
-//! The plane on a host of its own: a network namespace, with directories that nobody else uses. Needs root.
+//! Tests the programmer in its own network namespace and directories. Needs root.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, TcpListener};
@@ -122,7 +122,7 @@ fn network_state() -> Arc<DesiredNetworkState> {
     })
 }
 
-/// What the kernel says of our table; nothing where there is none.
+/// Our table as the kernel lists it; empty if it is missing.
 fn table() -> String {
     let words = ["list", "table", "ip", "mini-cluster"];
     let listed = Command::new("nft").args(words).output().unwrap();
@@ -163,7 +163,7 @@ fn what_is_programmed_is_in_the_kernel_until_the_node_leaves() {
         programmer.resync().unwrap();
         assert!(table().contains("10.9.2.2"));
 
-        // Another life, before the managers have spoken.
+        // A restarted daemon, before assignments arrive.
         drop(programmer);
         assert!(table().contains("10.9.2.2"));
         let flushed = Command::new("nft").args(["flush", "ruleset"]).status();

@@ -18,18 +18,18 @@ use super::reservations;
 use super::watch::Process;
 use crate::failure::Failure;
 
-/// The pause before a proxy that died is started again: doubled each time that it can't be.
+/// The delay before restarting a dead proxy; doubled after each failure.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 
-/// The proxy, whether it runs or not; clones are the same one.
+/// The proxy, whether it runs or not; clones share its state.
 #[derive(Clone, Debug)]
 pub(super) struct Proxy(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
     program: PathBuf,
-    /// Stands before the program.
+    /// A command prefix.
     launcher: Vec<OsString>,
     socket: PathBuf,
     state: Mutex<State>,
@@ -38,17 +38,18 @@ struct Inner {
 #[derive(Debug, Default)]
 struct State {
     client: Option<Client>,
-    /// What was to be served last; none before the first configuration.
+    /// The desired configuration; `None` before the first one.
     wanted: Option<Config>,
     /// Whether it is served.
     served: bool,
     version: u64,
-    /// Tasks that have ended here, as long as they are named.
+    /// Ended tasks that are still in the configuration.
     withdrawn: BTreeSet<String>,
 }
 
 impl Proxy {
-    /// Of this program, told on this socket; not started yet. One of an earlier life may serve still.
+    /// Creates the handle without starting the proxy. One from an earlier daemon may still be
+    /// running.
     pub(super) fn new(launcher: Vec<OsString>, program: PathBuf, socket: PathBuf) -> Self {
         Proxy(Arc::new(Inner {
             program,
@@ -58,8 +59,8 @@ impl Proxy {
         }))
     }
 
-    /// Serves this, in place of what was served before. Returns when it is, with what of it can't be. A proxy that can't be started is such a
-    /// problem too, and no failure: it sends no requests to a wrong place.
+    /// Applies a configuration and returns its problems. A proxy that can't start is a problem too, not an error, because it misroutes
+    /// nothing.
     pub(super) async fn serve(&self, config: &Config) -> Result<Vec<ingress::Problem>, Failure> {
         let mut state = self.0.state.lock().await;
         if state.wanted.as_ref() != Some(config) {
@@ -69,7 +70,7 @@ impl Proxy {
         self.apply(&mut state).await
     }
 
-    /// What of it can't be served, asked anew.
+    /// Fetches the current problems.
     pub(super) async fn resync(&self) -> Result<Vec<ingress::Problem>, Failure> {
         let mut state = self.0.state.lock().await;
         if state.served
@@ -96,7 +97,7 @@ impl Proxy {
         ports.collect()
     }
 
-    /// What it has served; none while it serves nothing, or doesn't say.
+    /// Its statistics; `None` if it serves nothing or doesn't reply.
     pub(super) async fn stats(&self) -> Option<Stats> {
         let mut state = self.0.state.lock().await;
         if !state.served {
@@ -127,7 +128,7 @@ impl Proxy {
         self.serve(&Config::default()).await.map(drop)
     }
 
-    /// Serves what is wanted, unless that is served already.
+    /// Applies the desired configuration if needed.
     async fn apply(
         &self,
         state: &mut MutexGuard<'_, State>,
@@ -138,7 +139,7 @@ impl Proxy {
         if state.served {
             return Ok(Vec::new());
         }
-        // Its access log tells what clients have asked for, also after the proxy has ended.
+        // The access log records clients' requests, and outlives the proxy.
         let place = self.0.socket.parent().unwrap_or(&self.0.socket);
         engine::private_directory(place).map_err(|source| Error::Talk {
             socket: self.0.socket.clone(),
@@ -149,7 +150,7 @@ impl Proxy {
         state.withdrawn = named;
         if config.listeners.is_empty() {
             state.client = None;
-            // One that doesn't run needs not be stopped.
+            // Only a running proxy needs stopping.
             if let Ok(client) = Client::connect(&self.0.socket).await {
                 client.stop().await?;
             }
@@ -192,8 +193,8 @@ impl Proxy {
     }
 }
 
-/// What is reported to the managers of what can't be served: `services` are those of each port, and `holders` has the ports that other
-/// processes have.
+/// Converts the proxy's problems for the managers: `services` are those of each port, and `holders` has the ports that other processes
+/// have.
 pub(super) fn problems(
     unserved: Vec<ingress::Problem>,
     services: &BTreeMap<u16, Vec<String>>,
@@ -221,7 +222,7 @@ pub(super) fn problems(
     taken.chain(others).collect()
 }
 
-/// Takes the tasks out that were withdrawn; returns those of them that are named still.
+/// Removes withdrawn tasks from a configuration, and returns those it contained.
 fn without(config: &mut Config, withdrawn: &BTreeSet<String>) -> BTreeSet<String> {
     let mut named = BTreeSet::new();
     let listeners = config.listeners.iter_mut();

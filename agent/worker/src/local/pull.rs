@@ -1,4 +1,4 @@
-//! Images, pulled with what a service was given for its registry. Of one image one pull at a time; the others find it there.
+//! Pulls images with a service's registry credentials. Pulls of one image run in turn, so later ones find it present.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
@@ -50,7 +50,7 @@ impl Pulls {
         counted.took += took;
     }
 
-    /// Sees to it that a container's image is here.
+    /// Ensures that a container's image is here.
     pub(super) async fn pull(
         &self,
         engine: Arc<Engine>,
@@ -69,7 +69,7 @@ impl Pulls {
         let pulled = self.pull_alone(engine, container, policy).await;
         drop(alone);
         let mut images = self.images.lock().await;
-        // This one's own, and the map's.
+        // Our reference and the map's.
         if Arc::strong_count(&one) <= 2 {
             images.remove(image);
         }
@@ -129,7 +129,7 @@ impl Progress for Quiet {
     fn event(&self, _: &PullEvent) {}
 }
 
-/// Base64 of `name:password`. What cannot be read is not told.
+/// Base64 of `name:password`. Errors don't quote the input.
 fn credentials(given: &RegistryAuth) -> Result<Credentials, Failure> {
     let text = given.auth.trim_ascii();
     let decoded = STANDARD

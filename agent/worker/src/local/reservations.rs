@@ -17,10 +17,10 @@ pub(super) struct Reservations {
     held: BTreeMap<Port, Vec<OwnedFd>>,
 }
 
-/// What something else holds.
+/// Ports that others hold.
 #[derive(Debug, Default)]
 pub(super) struct PortConflicts {
-    /// Ports that belong to a process or a container of this node, which keeps them; and who that is.
+    /// Ports that a local process or container holds, with the holder.
     pub(super) foreign: BTreeMap<Port, String>,
     /// Ports that could not be held, and on which this node answers all the same: one sentence each.
     pub(super) warnings: Vec<String>,
@@ -32,7 +32,7 @@ pub(super) fn of(port: &PublishedPort) -> Port {
 }
 
 impl Reservations {
-    /// Lets go of all but these.
+    /// Releases all other ports.
     pub(super) fn keep(&mut self, wanted: &BTreeSet<Port>) {
         self.held.retain(|port, _| wanted.contains(port));
     }
@@ -69,7 +69,7 @@ impl Reservations {
     }
 }
 
-/// What is told of a port that something else has.
+/// The problem for a port that is already in use.
 pub(super) fn problem((protocol, port): Port, holder: &str, services: Vec<String>) -> Problem {
     Problem {
         about: services,
@@ -80,7 +80,7 @@ pub(super) fn problem((protocol, port): Port, holder: &str, services: Vec<String
     }
 }
 
-/// Those of the proxy's ports that it can't have, and which other process has them.
+/// The proxy's ports that other processes hold, with the holder.
 pub(super) fn kept_from_proxy(networks: &Networks, ports: &BTreeSet<u16>) -> BTreeMap<u16, String> {
     let holder = |port: &u16| match reserve(networks, (Protocol::Tcp, *port)) {
         Err(Error::PortTaken {

@@ -13,7 +13,7 @@ use super::memory_files::MemoryFile;
 use super::run_spec::run_spec;
 use crate::contract::assigned_task;
 
-/// What the engine is asked for, where it is not as usual.
+/// The non-default parts of the request to the engine.
 fn asked(change: &dyn Fn(&mut Revision)) -> Result<Value, String> {
     let mut assigned = assigned_task("t1", "true", change);
     assigned.networks = vec![Arc::new(model::Network {

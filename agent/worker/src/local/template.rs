@@ -2,7 +2,7 @@
 
 use crate::failure::Failure;
 
-/// What tasks may want to know of their node.
+/// The node's values for templates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeInfo {
     /// Its id.
@@ -11,7 +11,7 @@ pub struct NodeInfo {
     pub hostname: String,
 }
 
-/// Tells them as they are now: a host may be renamed.
+/// Returns current values: a host may be renamed.
 pub(super) struct NodeInfoSource(pub(super) Box<dyn Fn() -> NodeInfo + Send + Sync>);
 
 impl std::fmt::Debug for NodeInfoSource {
@@ -20,7 +20,7 @@ impl std::fmt::Debug for NodeInfoSource {
     }
 }
 
-/// What a task's texts may name.
+/// The values for a task's templates.
 #[derive(Debug)]
 pub(super) struct TemplateValues<'a> {
     pub(super) service: (&'a str, &'a str),
@@ -43,7 +43,7 @@ impl TemplateValues<'_> {
         })
     }
 
-    /// Puts the values in. Braces around anything but a service, a task or a node are the program's own.
+    /// Expands the placeholders for service, task and node. Other braces are left for the program.
     pub(super) fn expand(&self, text: &str) -> Result<String, Failure> {
         let mut result = String::new();
         let mut rest = text;

@@ -9,12 +9,12 @@ use crate::failure::Failure;
 /// This node's end of the tunnel that encrypted networks use. Its key lasts until the next reboot, or until the node leaves.
 #[derive(Clone, Debug)]
 pub struct Tunnel {
-    /// The directory of what lives until the next reboot.
+    /// The directory for state that lasts until reboot.
     pub run_root: PathBuf,
 }
 
 impl Tunnel {
-    /// What others encrypt with for this node; the error says why it can't encrypt. The key is created if there is none.
+    /// This node's public key; the error says why it can't encrypt. The key is created if there is none.
     pub fn public_key(&self) -> Result<Vec<u8>, Failure> {
         if !has_wireguard() {
             return Err(Failure::Invalid(
@@ -29,7 +29,7 @@ impl Tunnel {
         PrivateKey::load_or_create(&file).map_err(Failure::io("keep a key in", file.display()))
     }
 
-    /// Removes the key: the node is nobody's peer any more.
+    /// Removes the key when the node leaves.
     pub(super) fn forget(&self) -> Result<(), Failure> {
         let file = self.file();
         sys::files::remove(&file).map_err(Failure::io("remove", file.display()))

@@ -1,4 +1,4 @@
-//! The kernel tells when a process has ended and when a file of health has been replaced: nothing polls.
+//! Kernel notifications for process exits and replaced health files, without polling.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -14,14 +14,14 @@ use tokio::sync::Notify;
 
 use crate::failure::Failure;
 
-/// A descriptor of which the kernel tells when it can be read or written.
+/// Registers a descriptor for readiness events.
 pub(super) fn registered<T: AsFd + AsRawFd>(owner: T) -> io::Result<AsyncFd<T>> {
-    // `AsFd` promises what the constructor that is not deprecated has the caller promise: the descriptor lives with its owner.
+    // `AsFd` guarantees what the non-deprecated constructor requires: the descriptor lives as long as its owner.
     #[expect(deprecated)]
     AsyncFd::new(owner)
 }
 
-/// A process of which the kernel tells when it has ended.
+/// A process whose exit can be awaited.
 #[derive(Debug)]
 pub(super) struct Process(AsyncFd<OwnedFd>);
 
@@ -42,7 +42,7 @@ impl Process {
     }
 }
 
-/// Watches files that are replaced by renaming, all with one descriptor of the kernel's: there are few of those on a host.
+/// Watches files that are replaced by renaming, all with one inotify instance, since a host has few of them.
 #[derive(Debug, Default)]
 pub(super) struct Replacements {
     watching: Mutex<Weak<Watching>>,
@@ -125,7 +125,7 @@ pub(super) struct Watched {
 }
 
 impl Watched {
-    /// Waits until the file has been replaced since this was asked last, or since it is watched.
+    /// Waits until the file has been replaced since the last call, or since the watch began.
     pub(super) async fn replaced(&self) {
         self.replaced.notified().await;
     }
@@ -150,14 +150,14 @@ impl Drop for Watched {
     }
 }
 
-/// Wakes those whose file has been replaced, as long as there are any.
+/// Wakes the watchers of replaced files, until none are left.
 async fn pass_on(kept: Weak<Watching>, first: Arc<Watching>) {
     drop(first);
     loop {
         let Some(watching) = kept.upgrade() else {
             return;
         };
-        // Not for ever: the last watched file goes without a word.
+        // Time out, because no event marks the end of the last watch.
         let patience = std::time::Duration::from_secs(60);
         let Ok(ready) = tokio::time::timeout(patience, watching.inotify.readable()).await else {
             continue;
@@ -184,7 +184,7 @@ fn wake(watching: &Watching, event: &InotifyEvent) {
                 replaced.notify_one();
             }
         }
-        // Too many to be told one by one: everybody looks.
+        // The event queue overflowed: wake all watchers.
         None => files.values().for_each(|replaced| replaced.notify_one()),
     }
 }

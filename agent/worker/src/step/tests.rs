@@ -40,7 +40,7 @@ fn ended(exit_code: i32) -> Observed {
     }
 }
 
-/// A status without what is said of it, or what is done.
+/// The action, or the status without its message.
 fn told(step: Step) -> String {
     match step {
         Step::Become(status) => {

@@ -1,4 +1,4 @@
-//! How tasks are reached: what is programmed and acknowledged, who is withdrawn, who keeps connections.
+//! Routing to tasks: programming, acknowledgements, withdrawal and draining.
 
 use model::{Peer, ServiceEndpoints};
 
