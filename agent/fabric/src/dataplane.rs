@@ -25,7 +25,7 @@ pub struct Dataplane {
     links: Links,
     tables: Tables,
     snapshot_file: PathBuf,
-    /// As the managers wanted it last.
+    /// The last desired state.
     fabric: Option<Fabric>,
     /// Backends that died on this host, the oldest first.
     withdrawn: Vec<String>,
@@ -44,7 +44,7 @@ pub struct Dataplane {
 
 const NO_IPV6: &str = "this host has no IPv6 (net.ipv6.conf.all.disable_ipv6): tasks and containers here have only IPv4 addresses";
 
-/// How many withdrawn backends are remembered. The managers know of a death long before so many others.
+/// How many withdrawn backends are remembered. The managers learn of a death long before it drops out.
 const WITHDRAWN: usize = 1000;
 /// How long other hosts may still send to a dead backend after the managers know of its death. Its address is not reused
 /// for longer.
@@ -406,7 +406,7 @@ mod tests {
                     .chain(left.networks.keys())
                     .all(|id| !refused.contains(id))
             );
-            // Ports stay: they are refused, and not somebody else's.
+            // Ports stay reserved, and refuse connections.
             assert!(ports(&left).contains(&(Protocol::Udp, 5353)));
         }
         check(&[], &[], &["10.20.1.2", "10.20.1.3", "10.20.2.2"]);

@@ -24,7 +24,7 @@ const GOSSIP_PORT: u16 = 7946;
 #[derive(Debug, Default)]
 pub(crate) struct DepartedBackends {
     departures: BTreeMap<IpAddr, Departure>,
-    /// Hosts that their neighbours did not hear, by number, and when that was so last.
+    /// Suspected hosts by number, with the time of the last suspicion.
     silent_hosts: BTreeMap<u32, Instant>,
 }
 

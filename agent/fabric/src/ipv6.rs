@@ -18,7 +18,7 @@ use network::nft::wire::Family;
 use crate::links::plan::Entry;
 use crate::model::Fabric;
 
-/// Before the addresses of hosts: a private range, named after its letters.
+/// The prefix of host addresses: a private range that spells "mini".
 const HOSTS: Ipv6Addr = Ipv6Addr::new(0xfd6d, 0x696e, 0x6900, 0, 0, 0, 0, 0);
 /// Bits of a prefix.
 const PREFIX: u8 = 96;
@@ -91,7 +91,7 @@ impl Mirror {
             IpNet::V4(range) if range.prefix_len() == 0 => Ipv6Net::default().into(),
             IpNet::V4(range) => {
                 let first = self.address(range.network().into());
-                // A longer prefix than any: 96 bits and at most 32.
+                // Can't fail: 96 bits plus at most 32.
                 IpNet::new(first, PREFIX + range.prefix_len()).unwrap_or(first.into())
             }
             IpNet::V6(_) => range,

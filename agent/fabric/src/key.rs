@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use sys::files::{Draft, Durable};
 use x25519_dalek::{X25519_BASEPOINT_BYTES, x25519};
 
-/// What others encrypt with for a host.
+/// A host's public key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PublicKey(pub [u8; 32]);
 
@@ -47,13 +47,13 @@ impl PrivateKey {
         }
     }
 
-    /// The half that other hosts are told.
+    /// The public key.
     pub fn public(&self) -> PublicKey {
         PublicKey(x25519(self.0, X25519_BASEPOINT_BYTES))
     }
 }
 
-/// Writes a new key, unless somebody else was faster.
+/// Writes a new key, unless another caller was faster.
 fn create(file: &Path) -> io::Result<()> {
     let mut bytes = [0; 32];
     SystemRandom::new()

@@ -1,9 +1,9 @@
 #![forbid(unsafe_code)]
 //! What the hosts of a cluster share: overlay networks and balanced services, in the kernel of one host.
 //!
-//! Somebody who knows the cluster describes it as a [`Fabric`]. A [`Dataplane`] programs the kernel for it: a VXLAN link, another one within a tunnel for
-//! encrypted networks, routes to each host's slices, and an nftables table that keeps networks apart and balances connections. Endpoints and the
-//! bridges that they are on belong to the crate `network`.
+//! The caller describes the cluster as a [`Fabric`]. A [`Dataplane`] programs the kernel for it: a VXLAN link, another one within a tunnel for encrypted
+//! networks, routes to each host's slices, and an nftables table that keeps networks apart and balances connections. Endpoints and the bridges that they
+//! are on belong to the crate `network`.
 
 mod dataplane;
 mod departed;

@@ -162,7 +162,7 @@ impl Links {
         Ok(warnings)
     }
 
-    /// [`program`](Self::program), checking everything: what somebody else has changed is put right.
+    /// [`program`](Self::program), but checks everything and repairs external changes.
     pub(crate) fn resync(&mut self, fabric: &Fabric) -> Result<Vec<String>> {
         self.programmed = None;
         self.program(fabric)
@@ -174,7 +174,7 @@ impl Links {
         Some(refused.map(|(id, _)| id.clone()).collect())
     }
 
-    /// What this host does without: networks that are not routed, and what failed.
+    /// This host's problems: networks that are not routed, and failures.
     pub(crate) fn problems(&self) -> Vec<Problem> {
         let all = self.programmed.iter().flat_map(|programmed| {
             let refused = programmed.refused.iter().map(|(id, reason)| Problem {
@@ -350,7 +350,7 @@ impl Links {
         sysctl::answer_loopback(name)?;
         sysctl::routed(name)?;
         sysctl::any_source(name)?;
-        // What the host itself sends, or sends in its own name, has this source.
+        // The source of packets that the host sends or masquerades.
         self.route.add_address(&link, own, 32)?;
         for (index, address, prefix_len) in self.route.addresses()? {
             if index == link.index && (address, prefix_len) != (own, 32) {

@@ -1,5 +1,4 @@
-//! What this host's kernel should know of the networks that it shares with other hosts. Plain data, which other files turn into links, routes
-//! and rules.
+//! The desired state of the networks that this host shares with other hosts. Plain data, which other files turn into links, routes and rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -21,7 +20,7 @@ pub struct Fabric {
     pub networks: BTreeMap<String, Overlay>,
     /// The services that this host balances, by ID.
     pub services: BTreeMap<String, Service>,
-    /// Hosts that their neighbours do not hear, by number: new connections go to others while there are any.
+    /// Hosts that gossip suspects, by number: new connections go to others while there are any.
     #[serde(default)]
     pub silent: BTreeSet<u32>,
 }
@@ -45,7 +44,7 @@ pub struct Host {
     pub number: u32,
     /// Its address on the network between the hosts.
     pub address: Ipv4Addr,
-    /// What packets of encrypted networks are encrypted with for it; none for a host that can't encrypt.
+    /// Its public key for encrypted networks; none for a host that can't encrypt.
     #[serde(default)]
     pub key: Option<PublicKey>,
 }
@@ -78,7 +77,7 @@ pub struct Service {
     pub ports: BTreeSet<PublishedPort>,
     /// The network by which published ports reach its backends.
     pub published_by: String,
-    /// What serves, by a name of its own (a task's ID).
+    /// Its backends, by a unique name (a task's ID).
     pub backends: BTreeMap<String, Backend>,
     /// Whether backends of this host are preferred while one of them is ready.
     pub prefer_local: bool,
@@ -98,7 +97,7 @@ pub struct PublishedPort {
     pub private: bool,
 }
 
-/// What serves.
+/// A backend.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backend {
     /// Number of its host.

@@ -1,4 +1,4 @@
-//! The fabric's nftables tables in the kernel. What was written is remembered, and whether somebody else may have changed it since.
+//! The fabric's nftables tables in the kernel. Tracks their content, and whether another program may have changed it.
 
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,8 @@ pub(crate) struct Tables {
     nft: Nft,
     /// What they contain, if that is known.
     known: Option<DesiredTables>,
-    /// The generation of nftables after our last change: while it is the same, nobody else has changed anything.
+    /// The generation of nftables after our last change: while it is the same, no other program has changed
+    /// anything.
     generation: Option<u32>,
     /// What the kernel has refused of each table.
     refused: [RefusedElements; 2],
@@ -105,7 +106,7 @@ impl Tables {
             }
         }
         self.known = Some(wanted);
-        // If it has grown by as many as were written, nobody else has changed anything.
+        // If it grew only by our writes, no other program changed anything.
         let now = self.nft.generation()?;
         self.generation = since
             .filter(|since| since.wrapping_add(written) == now)
@@ -113,7 +114,8 @@ impl Tables {
         Ok(())
     }
 
-    /// The same, after checking what the kernel has. Returns whether somebody else had changed the tables.
+    /// The same, after checking what the kernel has. Returns whether another program had changed the
+    /// tables.
     pub(crate) fn reconcile(&mut self, wanted: DesiredTables) -> Result<bool> {
         let now = self.nft.generation()?;
         // After an error the state is unknown, and everything is written.
@@ -143,7 +145,7 @@ impl Tables {
         wanted: &mut Table,
         pause: Duration,
     ) -> Result<RefusedElements> {
-        // A change fails if somebody else has changed the table, or if an element is refused.
+        // A change fails if another program has changed the table, or if an element is refused.
         let is_changed = known.is_some_and(|known| self.nft.change(known, wanted).is_ok());
         if is_changed || self.nft.replace(wanted).is_ok() {
             return Ok(RefusedElements::default());

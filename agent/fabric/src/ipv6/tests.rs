@@ -42,7 +42,7 @@ fn only_what_has_ipv6_is_in_its_part() {
     assert!(served("web1") && !served("web2"));
     assert_eq!(left.services["idle"].vips.len(), 1);
     assert_eq!(web.ports.len(), 1);
-    // What is published by a network without IPv6 is not answered by it.
+    // Ports of a network without IPv6 don't answer over IPv6.
     some.networks.get_mut("front").unwrap().ipv6 = None;
     assert!(part(&some).unwrap().services["web"].ports.is_empty());
 }

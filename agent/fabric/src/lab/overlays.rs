@@ -80,7 +80,7 @@ impl Hosts {
         &mut self.all[number as usize - 1]
     }
 
-    /// Programs a host; what it has to say.
+    /// Programs a host; returns warnings.
     fn program(&mut self, number: u32) -> Vec<String> {
         let fabric = seen_by(&self.fabric, number);
         let host = self.host(number);
@@ -157,7 +157,7 @@ impl Hosts {
         )
     }
 
-    /// Takes everything down, and looks that nothing stays.
+    /// Takes everything down, and checks that nothing stays.
     fn end(mut self, ids: &[&str]) {
         for host in &mut self.all {
             let (networks, links) = (&host.networks, &mut host.links);
@@ -258,7 +258,7 @@ fn seen_by(fabric: &Fabric, number: u32) -> Fabric {
     seen
 }
 
-/// A message of so many bytes, which nobody may cut, is answered.
+/// Checks that an unfragmented message of this size is answered.
 fn fits(from: &OwnedFd, to: &str, size: usize) -> std::io::Result<usize> {
     inside(from, || {
         let socket = UdpSocket::bind("0.0.0.0:0")?;

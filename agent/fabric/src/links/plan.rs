@@ -1,4 +1,4 @@
-//! What the kernel has to know so that packets reach other hosts by the VXLAN links, as a set of entries. Pure.
+//! The kernel entries that route packets to other hosts over the VXLAN links. Pure.
 //!
 //! | entry | how many | what for |
 //! |---|---|---|
@@ -17,8 +17,8 @@ use network::transport::Transport;
 
 use crate::model::{Fabric, Host};
 
-/// Packets that are to go back by a host have this in the upper bits of their mark, in the next one whether that is encrypted, and the
-/// host's number in the others. The table of routes by that host has the same number.
+/// The upper bits of the mark of packets that must return through a host. The next bit selects encryption, and the rest is the host's
+/// number. The mark is also the number of that host's routing table.
 pub(crate) const RETURN_MARK: u32 = 0x6d00_0000;
 /// The bits that tell such a mark from others.
 pub(crate) const RETURN_MASK: u32 = 0xffe0_0000;
@@ -156,7 +156,7 @@ fn rule(priority: u32, mark: Option<(u32, u32)>, action: Action) -> Rule {
     }
 }
 
-/// The requests that turn the entries that were found into those that are wanted. What is new comes before what goes: a route that changes its
+/// The requests that turn the entries that were found into those that are wanted. Additions come before removals: a route that changes its
 /// next hop is never missing.
 pub(crate) fn changes(
     wanted: &BTreeSet<Entry>,

@@ -22,7 +22,7 @@ impl Balance {
         for service in fabric.services.values() {
             for (network, vip) in &service.vips {
                 let backends = || addresses(service, network, fabric);
-                // What two services claim, the first one keeps.
+                // In a conflict, the first service wins.
                 balance.vips.entry(*vip).or_insert_with(backends);
             }
             if service.ports.is_empty() {
@@ -38,7 +38,7 @@ impl Balance {
         balance
     }
 
-    /// The most backends that anything has.
+    /// The largest number of backends.
     pub(super) fn most(&self) -> usize {
         let vips = self.vips.values().map(Vec::len);
         vips.chain(self.ports.values().map(Vec::len))
@@ -63,7 +63,7 @@ impl Balance {
             (key, targets.collect::<Vec<_>>())
         });
         let ports: Vec<_> = ports.collect();
-        // Of a host that calls its own endpoints by another one, the packets would come home with its own address.
+        // If a host reaches its own endpoints through another host, packets would return with its own source.
         let backends = fabric.services.values().flat_map(|s| s.backends.values());
         let itself = backends.flat_map(|backend| {
             let host = fabric.peers.get(&backend.host).map(|host| host.address);

@@ -18,12 +18,12 @@ pub(super) fn to(bridge: &str) -> String {
     format!("to-{bridge}")
 }
 
-/// The chain that draws one of so many backends of a virtual address.
+/// The chain that picks one of `of` backends of a virtual address.
 pub(super) fn vip(of: usize) -> String {
     format!("vip-{of}")
 }
 
-/// The chain that draws one of so many backends of a published port.
+/// The chain that picks one of `of` backends of a published port.
 pub(super) fn port(of: usize) -> String {
     format!("port-{of}")
 }
@@ -48,7 +48,7 @@ pub(super) fn of(fabric: &Fabric, balance: &Balance) -> Vec<Chain> {
         chains.push(sources(bridge, network, fabric.own.number));
         chains.push(destinations(bridge, network));
     }
-    // More than are needed: to make a chain costs much more than to change an element.
+    // Create spare chains: adding a chain costs much more than changing an element.
     for of in 1..=balance.most().max(1).next_multiple_of(STOCK) {
         chains.push(choose_one_of(vip(of), of, |of| {
             Clause::ToOneOfAddress(of, BACKENDS)
@@ -60,10 +60,10 @@ pub(super) fn of(fabric: &Fabric, balance: &Balance) -> Vec<Chain> {
     chains
 }
 
-/// Chains that draw are there for so many backends at least, and for a multiple of it.
+/// Chains that pick a backend are created in multiples of this.
 const STOCK: usize = 16;
 
-/// What is tracked is known from -200 on, destinations are translated at -100.
+/// Connection tracking runs at -200, DNAT at -100.
 const RAW: i32 = -300;
 const MANGLE: i32 = -150;
 /// After the host's own published ports.
@@ -123,7 +123,7 @@ fn guard(fabric: &Fabric) -> Chain {
     base_chain(GUARD, "filter", Point::Prerouting, RAW, rules)
 }
 
-/// Nobody but the hosts of the fabric hands anything over.
+/// Only hosts of the fabric may forward packets here.
 fn assign_zones() -> Chain {
     let rules = vec![
         vec![Clause::ZoneOfSender(ZONES), Clause::Accept],
@@ -132,7 +132,7 @@ fn assign_zones() -> Chain {
     regular_chain(FROM_HOSTS, rules)
 }
 
-/// What comes from other hosts in packets to this address is tracked when it is unpacked.
+/// Tunnel packets to this address are tracked after decapsulation.
 pub(super) fn untrack_incoming(own: Ipv4Addr) -> Vec<Clause> {
     let [port, id] = our_vxlan();
     vec![
@@ -145,9 +145,9 @@ pub(super) fn untrack_incoming(own: Ipv4Addr) -> Vec<Clause> {
     ]
 }
 
-/// Only hosts send each other such packets, whatever firewall there is: who else did would be in every network that is not encrypted. The
-/// kernel unpacks what comes to any address of this host, broadcasts too: here is all of that. VXLAN of others, as of Docker Swarm, is
-/// none of our business, but endpoints must not send it either.
+/// Only hosts may send our VXLAN packets, whatever the firewall allows: any other sender could enter every unencrypted network. The
+/// kernel decapsulates packets to any local address, broadcasts too, so all are covered. Other VXLAN, such as Docker Swarm's, passes
+/// unless an endpoint sends it.
 pub(super) fn drop_vxlan_of_strangers(fabric: &Fabric) -> Vec<Vec<Clause>> {
     let [port, id] = our_vxlan();
     let mut rules = vec![
@@ -164,8 +164,7 @@ pub(super) fn drop_vxlan_of_strangers(fabric: &Fabric) -> Vec<Vec<Clause>> {
     rules
 }
 
-/// What an endpoint sends other hosts would come from this one: neither VXLAN of others to the addresses that are known, nor ours to any
-/// address outside.
+/// An endpoint's packets would get this host's source, so drop other VXLAN to known hosts, and ours to any outside address.
 pub(super) fn drop_forwarded_vxlan() -> [Vec<Clause>; 2] {
     let [port, id] = our_vxlan();
     let to_hosts = vec![
@@ -185,7 +184,7 @@ fn from_an_endpoint() -> Clause {
     Clause::InLink(Is::Same, OUR_LINKS.to_owned())
 }
 
-/// What goes to other hosts in packets from this address has been tracked before it was packed.
+/// Tunnel packets from this address were tracked before encapsulation.
 pub(super) fn untrack_outgoing(own: Ipv4Addr) -> Chain {
     let from_here = Clause::Source(IpAddr::V4(own).into());
     let [port, id] = our_vxlan();
@@ -200,7 +199,7 @@ fn our_vxlan() -> [Clause; 2] {
     ]
 }
 
-/// What is of an encrypted network, or of the link that carries those, comes encrypted; and nothing else comes so.
+/// Packets of encrypted networks and of their link must arrive encrypted; no others may.
 fn encrypted_only() -> Vec<Vec<Clause>> {
     let by_tunnel = || Clause::InLink(Is::Same, TUNNEL_LINK.to_owned());
     let otherwise = Clause::InLinkNotIn(ENCRYPTED_LINKS);
@@ -278,7 +277,7 @@ fn balancing() -> [Chain; 2] {
     ]
 }
 
-/// While a change takes effect a packet may still draw from as many as there were: it gets the first then.
+/// During a change, a packet may still use the old backend count. It then falls back to the first backend.
 fn choose_one_of(name: String, of: usize, to_one_of: fn(u32) -> Clause) -> Chain {
     let mut rules = vec![vec![to_one_of(of as u32)]];
     if of > 1 {
@@ -295,7 +294,7 @@ fn shield_reset() -> Vec<Clause> {
     ]
 }
 
-/// Neither refused nor looked for: it is sent again, by then to somebody else.
+/// Drop, without a reject or ARP: the client's retry gets another backend.
 fn drop_to_departed() -> Vec<Clause> {
     vec![Clause::New, Clause::DestinationIn(DEPARTED), Clause::Drop]
 }
@@ -322,7 +321,7 @@ fn forward(fabric: &Fabric) -> Chain {
     let mut rules = vec![
         shield_reset(),
         vec![Clause::Established, Clause::Accept],
-        // A packet out of the blue would leave with an address that nobody can answer.
+        // An untrackable packet would leave with an unroutable source.
         vec![Clause::InLinkIn(LINKS), Clause::Untrackable, Clause::Drop],
     ];
     for (bridge, network) in local_networks(fabric).filter(|(_, network)| network.internal) {
@@ -379,7 +378,7 @@ fn leave(fabric: &Fabric) -> Chain {
     base_chain("leave", "filter", Point::Postrouting, MANGLE, rules)
 }
 
-/// While the tunnel is not there, the way of its packets would be that of any other.
+/// Without the tunnel, its packets would take the ordinary route.
 fn drop_unencrypted(own: Ipv4Addr) -> Vec<Vec<Clause>> {
     let not_by = |link: &str| Clause::OutLink(Is::Other, link.to_owned());
     vec![
@@ -388,7 +387,7 @@ fn drop_unencrypted(own: Ipv4Addr) -> Vec<Vec<Clause>> {
             Clause::OutLinkNotIn(ENCRYPTED_LINKS),
             Clause::Drop,
         ],
-        // Answers, to whoever asked another host.
+        // Replies to clients of another host.
         vec![
             Clause::Mark {
                 mask: TRANSPORT_MASK,
@@ -424,13 +423,13 @@ fn postrouting() -> Chain {
     base_chain(LAST, "nat", Point::Postrouting, SOURCE_NAT, rules)
 }
 
-/// Of IPv6 alone: who is asked for an address of a link answers.
+/// IPv6 only: allows neighbour discovery.
 pub(super) fn neighbours() -> Vec<Clause> {
     vec![Clause::Untracked, Clause::Accept]
 }
 
-/// Of IPv6 alone: a client may be the very host that the backend is on, by an address of its own that nobody else knows. It would take
-/// the answer for its own, and not send it back.
+/// IPv6 only: the client may be the backend's own host, using an address that other hosts don't know. It would deliver the reply
+/// locally instead of sending it back.
 pub(super) fn masquerade_forwarded(fabric: &Fabric) -> Vec<Vec<Clause>> {
     let mut rules = vec![vec![Clause::SourceIn(SUBNETS), Clause::Accept]];
     rules.extend(transports(fabric).map(|transport| {

@@ -2,24 +2,24 @@
 //!
 //! | concern | where |
 //! |---|---|
-//! | what of other hosts is let in, and which zone its flows are tracked in: two hosts may hand over one client's port | `guard` -> `from-hosts` |
-//! | what carries other hosts' packets is no connection: to track each of them takes longer than to pass it on, and room | `guard`, `carry` |
-//! | nobody but the hosts of the fabric sends such packets: no stranger, no host that was removed, no endpoint | `input`, `forward` |
+//! | which packets of other hosts are accepted, and their conntrack zone: two hosts may forward the same client port | `guard` -> `from-hosts` |
+//! | tunnel packets are not tracked: that costs memory, and more time than forwarding them | `guard`, `carry` |
+//! | only hosts of the fabric may send them, not outsiders, removed hosts or endpoints | `input`, `forward` |
 //! | an endpoint sends with an address of its own slice only | `arrive` -> `from-BRIDGE` |
 //! | packets of encrypted networks come and go by their own link, and that link's by the tunnel, or not at all | `guard`, `input`, `leave` |
-//! | answers go back by the host that handed the question over: the flow is marked by the frame's sender, and its answers take on the mark | `arrive` -> `from-BRIDGE` |
+//! | replies return through the host that forwarded the request: the flow is marked by the frame's sender, and its replies inherit the mark | `arrive` -> `from-BRIDGE` |
 //! | a network's endpoints reach no other network's | `arrive` -> `to-BRIDGE` |
-//! | nobody serves, and not just since a moment ago ([`outages`](crate::outages)): refused at once | `arrive`, `send` -> `refuse` |
+//! | a service has had no backend for a while ([`outages`](crate::outages)): refused at once | `arrive`, `send` -> `refuse` |
 //! | a port that is published on 127.0.0.1 is refused to everybody but the host itself | `arrive` -> `refuse` |
 //! | a connection gets its backend, by virtual address or by published port | `balance`, `balance-local` -> `vip-N`, `port-N`, N being the number of backends |
 //! | a backend that has just died refuses nothing: the client asks again and gets another | `forward`, `input` -> `shield` |
-//! | where it was nobody is looked for either: hosts that have not heard of its death yet still send there | `arrive`, `leave` |
-//! | nobody outside reaches endpoints but by what is published; `internal` | `forward` |
-//! | the mark of an answer ends with this host | `leave` |
+//! | its address is not resolved either: hosts that have not heard of its death yet still send there | `arrive`, `leave` |
+//! | outsiders reach endpoints only through published ports; `internal` | `forward` |
+//! | a reply loses its mark when it leaves | `leave` |
 //! | an endpoint that reaches itself, 127.0.0.1, the way out | `postrouting` |
 //!
-//! Of IPv6 there are two concerns more: the packets by which neighbours find each other pass (`arrive`); and what a host hands on to
-//! another one for who asked from outside comes from itself (`postrouting`), for it cannot tell which clients are hosts too.
+//! IPv6 adds two concerns: neighbour discovery passes (`arrive`); and a host masquerades outside requests that it forwards to
+//! another host (`postrouting`), because it can't tell which clients are hosts too.
 //!
 //! Rules are the same for one service and for thousands: backends are elements of maps, and a change of them is a few
 //! elements. A map's key ends in the number of a backend among those of its service, which a rule draws.
@@ -48,17 +48,17 @@ use crate::links::plan::{
 use crate::model::{Fabric, Overlay};
 use balance::Balance;
 
-/// The chain that sees what has come by a link first.
+/// The first chain for incoming packets.
 const GUARD: &str = "guard";
-/// The one that it leaves other hosts' packets to.
+/// Its subchain for packets from other hosts.
 const FROM_HOSTS: &str = "from-hosts";
-/// The chain that sees what has come by a link before it is translated.
+/// The chain for incoming packets before NAT.
 const ARRIVE: &str = "arrive";
-/// The chain that sees what this host takes in itself.
+/// The chain for packets to this host.
 const INPUT: &str = "input";
-/// The one that sees what it passes on.
+/// The chain for forwarded packets.
 const FORWARD: &str = "forward";
-/// The one that gives packets that leave another source.
+/// The chain for source NAT.
 const LAST: &str = "postrouting";
 
 const BRIDGES: &str = "bridges";
@@ -87,8 +87,8 @@ const DEPARTED: &str = "departed";
 
 /// Seconds for which a backend's refusals are kept from clients: longer than it takes until it is withdrawn everywhere.
 const SHIELD: u32 = 2;
-/// Seconds after the first one from which on they are kept again. Between the two they pass: if there is nothing behind that port, clients
-/// hear it when they try again after 1 and 3 s. Longer, and a backend that refused while it started would be heard when it dies soon after.
+/// Seconds after the first refusal until refusals are hidden again. In between they pass, so clients of a closed port see one when they
+/// retry after 1 and 3 s. A longer time would expose a backend that refused during startup and dies soon after.
 const UNSHIELDED: u32 = 5;
 
 /// The table for this fabric, and for addresses of this host whose backends died a moment ago.
@@ -288,12 +288,12 @@ fn peers(fabric: &Fabric) -> Vec<Set> {
     ]
 }
 
-/// The zone of what a host hands over: from 1, since 0 is that of everything else.
+/// The conntrack zone for a host's packets. Starts at 1; 0 is the default zone.
 fn zone(host: u32) -> u16 {
     (host.saturating_sub(1) % u32::from(u16::MAX)) as u16 + 1
 }
 
-/// Ports that each host answers itself alone.
+/// Ports that only the host itself can reach.
 fn private_ports(fabric: &Fabric) -> impl Iterator<Item = Vec<Datum>> {
     let ports = fabric.services.values().flat_map(|service| &service.ports);
     let private = ports.filter(|port| port.private);

@@ -111,7 +111,7 @@ pub(crate) fn three_hosts() -> Fabric {
     }
 }
 
-/// The same, network `front` being encrypted: host 2 has told what for, host 3 has not.
+/// The same with `front` encrypted: host 2 has a key, host 3 has none.
 pub(crate) fn encrypted() -> Fabric {
     let mut fabric = three_hosts();
     if let Some(front) = fabric.networks.get_mut("front") {

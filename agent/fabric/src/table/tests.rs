@@ -332,7 +332,7 @@ fn who_is_given_new_connections() {
     check(&[(2, true), (1, true), (1, true)], true, &[second, third]);
     check(&[(2, true), (1, false), (3, true)], true, &[first, third]);
     check(&[(2, false), (1, false)], true, &[first, second]);
-    // Who is not heard gets none, unless nobody else is ready.
+    // A suspected host gets none, unless no other is ready.
     check_with(&[(2, true), (3, true)], &[2], false, &[second]);
     check_with(&[(2, true), (3, false)], &[2], false, &[first]);
     check_with(&[(2, true), (3, true)], &[2, 3], false, &[first, second]);

@@ -1,4 +1,4 @@
-//! What clients notice of changes, of deaths, and of what somebody else does to the kernel.
+//! How clients are affected by updates, dead backends, and external changes to the kernel.
 
 use network::conntrack::{self, FlowFilter};
 
@@ -23,7 +23,7 @@ fn what_drains_keeps_what_it_has() {
         2
     );
 
-    // (ready of one, of two): who is given new connections.
+    // Readiness of both backends, and which get new connections.
     for (ready, expected) in [
         ((true, true), "one two"),
         ((false, true), "two"),
@@ -59,7 +59,7 @@ fn what_drains_keeps_what_it_has() {
         std::thread::sleep(Duration::from_millis(10));
     }
 
-    // Who asks while nobody serves is answered by who comes next.
+    // A client that connects during a gap reaches the next backend.
     cluster.web(&[]);
     let client = cluster.client.try_clone().unwrap();
     let early = std::thread::spawn(move || dial(&client, "192.0.2.3:8080", PATIENCE * 3));
@@ -69,7 +69,7 @@ fn what_drains_keeps_what_it_has() {
         say(&mut early.join().unwrap().unwrap()).unwrap(),
         format!("two {CLIENT}")
     );
-    // Where nobody has come for a while, clients hear it at once.
+    // After a longer outage, clients are refused at once.
     cluster.nobody_for_a_while();
     let refused = |from: &OwnedFd, to: &str| {
         let started = Instant::now();
@@ -101,7 +101,7 @@ fn what_drains_keeps_what_it_has() {
     cluster.end(&["one", "two", "three"]);
 }
 
-/// What one client was told.
+/// One client's results.
 #[derive(Default)]
 struct Answers {
     answered: usize,
@@ -136,7 +136,7 @@ impl Load {
         Load { stop, threads }
     }
 
-    /// How many questions were answered, and what was said of the others.
+    /// The number of answered requests, and the errors of the others.
     fn end(self) -> (usize, Vec<String>) {
         self.stop.store(true, Ordering::Relaxed);
         let mut all = Answers::default();
@@ -250,7 +250,7 @@ fn a_death_refuses_nobody() {
     let stale = cluster.seen_by(1);
     cluster.on(1, |plane, _| plane.program(&stale).unwrap());
     assert_eq!(ask_names(&cluster.client, "192.0.2.1:8080"), ["two"]);
-    // Who has not heard yet sends there still, and is not refused, whether the namespace is there or not.
+    // Hosts with stale state still send there and aren't refused, whether the namespace exists or not.
     let stale = |cluster: &Cluster| {
         for _ in 0..ASKED {
             match dial(&cluster.client, "192.0.2.2:8080", Duration::from_millis(50)) {
@@ -270,7 +270,7 @@ fn a_death_refuses_nobody() {
     assert_ne!(a3, a1);
     for load in [load, within, own] {
         let (_, mut failed) = load.end();
-        // What was being answered when the backend died is lost with it; nobody is refused.
+        // Requests in flight are lost with the backend, but none is refused.
         failed.retain(|error| error.contains("refused") || error.contains("timed out"));
         assert_eq!(failed, Vec::<String>::new());
     }
@@ -316,7 +316,7 @@ fn who_is_connected_to_a_host_that_was_taken_for_dead_stays() {
         cluster.on(number, |plane, _| plane.resync().unwrap());
     }
     stay("it is back");
-    // Its daemon is not heard, but its kernel answers: nobody has to go.
+    // Its daemon is silent, but its kernel answers: connections stay.
     cluster.fabric.silent = [1].into();
     cluster.web(&both[1..]);
     std::thread::sleep(Duration::from_millis(2100));
@@ -327,7 +327,7 @@ fn who_is_connected_to_a_host_that_was_taken_for_dead_stays() {
     };
     others_look(&mut cluster);
     stay("its daemon is gone");
-    // Who is not there at all is given up.
+    // An unreachable host is given up.
     assert!(sh(cluster.host(1), "ip link set eth0 down"));
     others_look(&mut cluster);
     for stream in &mut kept {
@@ -395,7 +395,7 @@ fn a_port_that_is_used_again_is_not_taken_for_what_it_was() {
     cluster.web(&[("one", 1, &a1, false), ("two", 2, &a2, true)]);
     let before = [a1.parse().unwrap()].into();
     cluster.on(3, |_, _| {
-        // While it is looked which flows go, this one goes, and its client's port begins another one.
+        // During the scan, this flow ends and its client port starts a new one.
         let again = |_: &conntrack::Flow| {
             conntrack::forget(FlowFilter::AnsweredBy(&before), |_| true).unwrap();
             assert_eq!(ask(), format!("two {CLIENT}"));
@@ -454,13 +454,13 @@ fn what_is_flushed_is_repaired() {
         );
     }
 
-    // A change after damage that nobody has seen writes the whole.
+    // A change after undetected damage rewrites the whole table.
     assert!(sh(cluster.host(2), "nft flush ruleset"));
     cluster.web(&[]);
     cluster.web(&[("one", 1, &a1, true)]);
     assert_eq!(answer(&cluster), Some(format!("one {CLIENT}")));
 
-    // Who starts anew changes nothing, unless something is missing.
+    // A restart changes nothing, unless something is missing.
     let fabric = cluster.seen_by(2);
     let generation =
         |cluster: &mut Cluster| cluster.on(2, |_, _| Nft::open().unwrap().generation().unwrap());
@@ -476,7 +476,7 @@ fn what_is_flushed_is_repaired() {
     });
     assert_eq!(answer(&cluster), Some(format!("one {CLIENT}")));
 
-    // Somebody else's firewall lets pass what the fabric needs, as soon as it is noticed; on the other host, too.
+    // A foreign firewall is opened for the fabric as soon as it is detected, on the other host too.
     let drops = "nft 'add table ip filter; add chain ip filter FORWARD { type filter hook forward priority 0; policy drop; }; add chain ip filter INPUT { type filter hook input priority 0; policy drop; }'";
     for host in [1, 2] {
         assert!(sh(cluster.host(host), drops));
@@ -505,14 +505,14 @@ fn udp_clients_follow() {
         socket
     });
     let ask = || {
-        // What was refused before is told by the first call.
+        // The first call reports an earlier refusal.
         let _ = socket.take_error();
         let _ = socket.send(b"?").or_else(|_| socket.send(b"?"));
         let mut buffer = [0; 100];
         let length = socket.recv(&mut buffer).ok()?;
         Some(String::from_utf8_lossy(&buffer[..length]).into_owned())
     };
-    // A client that asks before anybody has the port.
+    // A client sends before the port is published.
     assert_eq!(ask(), None);
     cluster.web(&[("one", 1, &a1, true)]);
     assert_eq!(ask(), Some(format!("one {CLIENT}")));
@@ -523,7 +523,7 @@ fn udp_clients_follow() {
         assert!(ask().is_some());
         std::thread::sleep(Duration::from_millis(100));
     }
-    // It stays with what drains, and leaves what is gone.
+    // A flow stays on a draining backend, and leaves a removed one.
     cluster.web(&[("one", 1, &a1, false), ("two", 2, &a2, true)]);
     assert_eq!(ask(), Some(format!("one {CLIENT}")));
     cluster.web(&[("two", 2, &a2, true)]);

@@ -35,7 +35,7 @@ fn echo(netns: &OwnedFd, name: &str) -> Echo {
 const VIP: &str = "[fd00:14::a14:9]:80";
 const OUTSIDE: &str = "2001:db8::100";
 
-/// Who has answered, and what it took its client for.
+/// The backend that answered, and the client address it saw.
 fn ask(from: &OwnedFd, to: &str) -> (String, IpAddr) {
     let mut stream = dial(from, to, PATIENCE).unwrap_or_else(|error| panic!("{to}: {error}"));
     let answer = say(&mut stream).unwrap();
@@ -78,7 +78,8 @@ fn ipv6_is_reached_as_ipv4_is() {
         ask(&three, "[fd00:14::a14:102]:80").1,
         of_three.parse::<IpAddr>().unwrap()
     );
-    // Published ports, on every host and from each of them; who is on the host that was asked sees the client.
+    // Published ports, on every host and from each of them; a backend on the host that was asked sees the
+    // client.
     for number in 1..=3 {
         let to = format!("[2001:db8::{number}]:8080");
         for from in [
@@ -113,7 +114,7 @@ fn ipv6_is_reached_as_ipv4_is() {
         ("two".to_owned(), host),
     ];
     assert_eq!(seen, expected.into());
-    // Out, in the name of the host.
+    // Outbound, with the host's address.
     let _outside = echo(&cluster.client, "outside");
     assert_eq!(
         ask(&three, &format!("[{OUTSIDE}]:80")).1,
@@ -123,7 +124,7 @@ fn ipv6_is_reached_as_ipv4_is() {
         assert!(dial(from, to, IMPATIENCE).is_err(), "{to}");
     };
     apart(&vault, &format!("[{OUTSIDE}]:80"));
-    // Networks are apart, and nobody comes in by knowing the way.
+    // Networks are isolated, even from outsiders with a route.
     let (of_back, of_vault) = (six(&mut cluster, 1, "back"), six(&mut cluster, 1, "vault"));
     for target in [&of_back, &of_vault] {
         for from in [&one, &sibling, &three] {
@@ -141,7 +142,7 @@ fn ipv6_is_reached_as_ipv4_is() {
     for target in [&of_one, &of_back, &of_vault] {
         apart(&cluster.client, &format!("[{target}]:80"));
     }
-    // In the name of another.
+    // A spoofed source.
     let other = "ip address add fd00:14::a14:202/128 dev eth0 nodad; ip route add fd00:14::a14:102 via fd00:15::a15:101 dev eth0 onlink src fd00:14::a14:202";
     assert!(sh(&back, other));
     apart(&back, &format!("[{of_one}]:80"));
@@ -175,7 +176,7 @@ fn what_drains_and_what_dies_has_ipv6_too() {
         assert_eq!(ask_names(&three, VIP).join(" "), expected, "{ready:?}");
         assert!(say(&mut kept).unwrap().starts_with("one "), "{ready:?}");
     }
-    // One that has died: nobody hears of it, and who was connected is let go.
+    // A backend dies: new clients don't notice, and its connections end.
     cluster.web(&[("one", 1, &a1, true), ("two", 2, &a2, true)]);
     cluster.on(1, |plane, _| plane.withdraw("one").unwrap());
     assert_eq!(ask_names(cluster.host(1), VIP), ["two"]);
@@ -230,7 +231,7 @@ fn a_large_answer_gets_through_by_ipv6() {
     let (one, a1) = cluster.endpoint(1, "one", "front");
     let (two, _) = cluster.endpoint(2, "two", "front");
     cluster.web(&[("one", 1, &a1, true)]);
-    // Its own link says that more would fit: it has to be told.
+    // Its own MTU is too large, so it needs path MTU discovery.
     assert!(sh(&one, "ip link set eth0 mtu 1500"));
     let listener = inside(&one, || TcpListener::bind("[::]:80").unwrap());
     let sender = std::thread::spawn(move || {

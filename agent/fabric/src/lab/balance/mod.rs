@@ -91,7 +91,7 @@ impl Cluster {
         Some(cluster)
     }
 
-    /// What a host is told.
+    /// One host's fabric.
     fn seen_by(&self, number: u32) -> Fabric {
         let mut seen = self.fabric.clone();
         seen.own = samples::host(number);
@@ -131,7 +131,7 @@ impl Cluster {
         self.endpoint_with(number, id, network, &[])
     }
 
-    /// An endpoint with ports of its host alone.
+    /// An endpoint with host-local ports.
     fn endpoint_with(
         &mut self,
         number: u32,
@@ -163,7 +163,7 @@ impl Cluster {
         (netns, attachment.endpoint.ip.to_string())
     }
 
-    /// The service has no backend, and that is no gap between two any more.
+    /// Leaves the service without backends beyond the grace period.
     fn nobody_for_a_while(&mut self) {
         self.web(&[]);
         std::thread::sleep(Duration::from_secs(4));
@@ -203,7 +203,7 @@ impl Cluster {
         self.program();
     }
 
-    /// Takes everything down, and looks that nothing stays.
+    /// Takes everything down, and checks that nothing stays.
     fn end(self, ids: &[&str]) {
         for host in self.hosts {
             let file = host.roots.path().join("run/network/fabric.json");

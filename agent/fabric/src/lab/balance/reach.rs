@@ -1,4 +1,4 @@
-//! Who reaches what, and by which address a backend knows its client.
+//! Reachability, and the client address that a backend sees.
 
 use std::os::fd::AsRawFd;
 
@@ -10,7 +10,7 @@ use nix::sys::socket::{
 
 use super::*;
 
-/// What many questions are answered, each once.
+/// The distinct answers to many requests.
 fn ask_often(from: &OwnedFd, to: &str) -> Vec<String> {
     let mut answers: Vec<String> = (0..ASKED)
         .map(|_| ask_tcp(from, to, PATIENCE).unwrap_or_else(|| panic!("no answer from {to}")))
@@ -20,7 +20,7 @@ fn ask_often(from: &OwnedFd, to: &str) -> Vec<String> {
     answers
 }
 
-/// Who has answered.
+/// The backends' names.
 fn ask_names_of(answers: &[String]) -> Vec<String> {
     let names = answers.iter().filter_map(|answer| answer.split(' ').next());
     names.map(str::to_owned).collect()
@@ -252,7 +252,7 @@ fn networks_are_apart() {
     }
     assert_eq!(ask_tcp(&inner, "192.0.2.1:8080", IMPATIENCE), None);
     assert_eq!(ask_tcp(&inner, "10.22.1.1:8080", IMPATIENCE), None);
-    // Nor from outside, by who knows the way; published ports answer.
+    // Nor from outside, even with a route; published ports answer.
     for (range, host) in [
         ("10.20.0.0/16", 1),
         ("10.21.0.0/16", 2),
@@ -270,7 +270,7 @@ fn networks_are_apart() {
         ask_tcp(&cluster.client, "192.0.2.2:8080", PATIENCE),
         Some(format!("one {CLIENT}"))
     );
-    // In the name of another.
+    // A spoofed source.
     assert!(sh(
         &back,
         &format!(
@@ -358,7 +358,7 @@ fn vxlan_of_others_passes() {
     let Some(cluster) = Cluster::new("vxlan_of_others_passes") else {
         return;
     };
-    // As Docker Swarm has it, to a host that is none of ours.
+    // VXLAN like Docker Swarm's, to a host outside the cluster.
     for (netns, own, other, last) in [
         (cluster.host(1), "192.0.2.1", CLIENT, 1),
         (&cluster.client, CLIENT, "192.0.2.1", 2),

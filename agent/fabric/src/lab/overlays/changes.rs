@@ -1,4 +1,4 @@
-//! What comes, goes, is deleted by somebody and is refused; and what programming costs.
+//! Additions, removals, external deletions and refusals, and the cost of programming.
 
 use super::*;
 
@@ -34,7 +34,7 @@ fn programming_is_repeated_and_what_was_deleted_comes_back() {
         assert!(before.contains(line), "{line}:\n{before}");
     }
     assert!(!before.contains("unresolved"), "{before}");
-    // Nothing changes, be it looked at or not; not even for a program that begins anew.
+    // Nothing changes, with or without a resync, even after a restart.
     hosts.program(1);
     hosts.resync(1);
     let host = hosts.host(1);
@@ -64,7 +64,7 @@ fn programming_is_repeated_and_what_was_deleted_comes_back() {
         };
         assert!(reached(&hosts), "after {broken}");
         let stable = |text: &str| -> Vec<String> {
-            // Links that are made anew have other numbers, and say when they were made.
+            // Recreated links have new indexes and timestamps.
             let lines = text.lines().map(|line| line.trim_start_matches(|c: char| c.is_ascii_digit() || c == ':'));
             let mut lines: Vec<String> = lines.map(str::to_owned).collect();
             lines.sort();
@@ -275,7 +275,7 @@ fn who_may_join_and_what_is_refused() {
         "{words}"
     );
 
-    // A range that this host uses otherwise isn't taken from it for hosts that have endpoints there.
+    // A range that this host already uses isn't routed to other hosts.
     assert!(sh(
         &hosts.host(1).netns,
         "ip route add 10.21.2.128/25 via 192.0.2.99"
@@ -293,7 +293,7 @@ fn who_may_join_and_what_is_refused() {
     assert!(sh(&hosts.host(1).netns, "ip route del 10.21.2.128/25"));
     assert_eq!(hosts.resync(1), Vec::<String>::new());
 
-    // A link of that name that is none of ours, and an address that no link has.
+    // A foreign link of that name, and an address that no link has.
     let host = hosts.host(2);
     assert!(sh(
         &host.netns,

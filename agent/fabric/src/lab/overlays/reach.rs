@@ -1,4 +1,4 @@
-//! What reaches what, and how large it may be.
+//! Reachability and packet sizes.
 
 use super::*;
 
@@ -62,7 +62,7 @@ fn a_large_answer_gets_through_from_link_to_link() {
     };
     let (one, _) = hosts.endpoint(1, "one");
     let (two, _) = hosts.endpoint(2, "two");
-    // Its own link says that more would fit: it has to be told.
+    // Its own MTU is too large, so it needs path MTU discovery.
     assert!(sh(&two, "ip link set eth0 mtu 1500"));
     let listener = inside(&two, || TcpListener::bind("0.0.0.0:80").unwrap());
     let sender = std::thread::spawn(move || {
@@ -111,7 +111,8 @@ fn further_networks_and_internal_ones() {
         });
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
-    // The way out is by the first network that has one; whoever asks by the second is answered by it.
+    // The default route uses the first network that has one; requests on the second are answered
+    // there.
     let listed = routes(&both, "ip route; ip -4 -o address");
     for line in [
         "default via 10.20.1.1 dev eth0",

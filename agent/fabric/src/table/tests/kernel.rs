@@ -85,7 +85,7 @@ fn read_by_the_kernel(whole: &Table) {
     };
     let listing = String::from_utf8(listing.stdout).unwrap();
     assert_eq!(comparable(&listing), comparable(&whole.to_string()));
-    // What it lists it takes back.
+    // `nft` accepts its own output.
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("listing");
     std::fs::write(&file, &listing).unwrap();
