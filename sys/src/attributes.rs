@@ -52,7 +52,7 @@ pub fn clear_flags(file: impl AsFd) -> io::Result<()> {
     Ok(())
 }
 
-/// What `call` writes to a buffer, which is long enough at the second attempt.
+/// Returns the bytes that `call` writes, retrying once with a larger buffer.
 fn fill(call: impl Fn(&mut [u8]) -> rustix::io::Result<usize>) -> io::Result<Option<Vec<u8>>> {
     let mut buffer = vec![0; 1024];
     loop {

@@ -1,7 +1,7 @@
-//! Processes in the background, and how they say that they are ready.
+//! Background processes, and how they report readiness.
 //!
-//! Standard output and standard error of such a process lead to its starter, who reads them until there is a line `ready`. If they end
-//! without it, they say why. A process that shall inherit nothing from its starter is started by `minirun detach`.
+//! The parent reads the standard output and error of such a process until the line `ready`. If they end without it, the output is the
+//! error message. A process that must inherit nothing from its parent is started by `minirun detach`.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -26,7 +26,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub struct Starting {
     child: Child,
     output: PipeReader,
-    /// The file names in the command: a program begins its errors with its own.
+    /// The file names in the command. Programs prefix errors with their name.
     names: Vec<OsString>,
 }
 
@@ -50,7 +50,7 @@ impl Starting {
         })
     }
 
-    /// Returns when the process is ready; else with what it says about why not.
+    /// Waits until the process is ready, or returns its error message.
     pub fn ready(mut self) -> io::Result<()> {
         let deadline = Instant::now() + PATIENCE;
         let mut said: Vec<u8> = Vec::new();
@@ -107,7 +107,7 @@ fn reap(mut child: Child) {
     }
 }
 
-/// Leaves the starter's session, directory and standard input.
+/// Leaves the parent's session, directory and standard input.
 pub fn detach() -> io::Result<()> {
     // Fails if this process leads a session already.
     let _ = rustix::process::setsid();
@@ -115,10 +115,10 @@ pub fn detach() -> io::Result<()> {
     Ok(rustix::stdio::dup2_stdin(nowhere()?)?)
 }
 
-/// Tells the starter that this process is ready. From then on, standard output and standard error lead to `output`.
+/// Tells the parent that this process is ready. From then on, standard output and standard error go to `output`.
 pub fn ready(output: impl AsFd) -> io::Result<()> {
     let mut stdout = io::stdout().lock();
-    // A line of its own, whatever was printed before. The starter may be gone.
+    // A line of its own, whatever was printed before. The parent may be gone.
     let _ = stdout.write_all(b"\n");
     let _ = stdout.write_all(READY);
     let _ = stdout.flush();

@@ -1,4 +1,4 @@
-//! What several crates need of the system and the standard library lacks.
+//! System functions that several crates need and the standard library lacks.
 //!
 //! Only this crate and `runtime` contain `unsafe` code. Nothing here knows containers, networks or clusters.
 

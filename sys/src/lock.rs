@@ -10,8 +10,8 @@ use rustix::io::{Errno, retry_on_intr};
 
 use crate::files::if_there;
 
-/// An open file that nobody else has locked. It is unlocked when this is dropped, even if a process that was just forked has the
-/// descriptor for another moment.
+/// An exclusively locked file. It is unlocked when this is dropped, even if a process that was just forked has the descriptor
+/// for another moment.
 #[derive(Debug)]
 pub struct Lock(File);
 
@@ -22,7 +22,7 @@ impl Lock {
         Ok(Lock(file))
     }
 
-    /// Takes the lock; `None` if somebody else has it.
+    /// Takes the lock; `None` if it is already held.
     pub fn attempt(file: File) -> io::Result<Option<Lock>> {
         match take(&file, FlockOperation::NonBlockingLockExclusive)? {
             true => Ok(Some(Lock(file))),
@@ -61,7 +61,7 @@ pub fn open(path: &Path) -> io::Result<File> {
         .open(path)
 }
 
-/// Whether somebody has locked a file or directory; `false` if it is missing.
+/// Whether a file or directory is locked; `false` if it is missing.
 pub fn is_held(path: &Path) -> io::Result<bool> {
     let Some(file) = if_there(File::open(path))? else {
         return Ok(false);
@@ -73,7 +73,7 @@ pub fn is_held(path: &Path) -> io::Result<bool> {
     Ok(!is_free)
 }
 
-/// Waits until nobody has locked an open file.
+/// Waits until an open file is unlocked.
 pub fn wait_until_free(file: &File) -> io::Result<()> {
     retry_on_intr(|| flock(file, FlockOperation::LockShared))?;
     Ok(flock(file, FlockOperation::Unlock)?)
@@ -99,7 +99,7 @@ mod tests {
         let held = Lock::attempt(open(&path).unwrap()).unwrap().unwrap();
         assert!(is_held(&path).unwrap());
         assert!(Lock::attempt(open(&path).unwrap()).unwrap().is_none());
-        // As a process that was forked meanwhile would have it.
+        // Simulates the copy in a forked process.
         let copy = held.try_clone().unwrap();
         drop(held);
         assert!(!is_held(&path).unwrap());

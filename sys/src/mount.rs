@@ -1,4 +1,4 @@
-//! Mounts that are attached nowhere (fsopen(2)).
+//! Detached mounts (fsopen(2)).
 
 use std::ffi::CStr;
 use std::io;
@@ -39,7 +39,7 @@ impl MountContext {
         Ok(fsmount(&self.0, FsMountFlags::FSMOUNT_CLOEXEC, attributes)?)
     }
 
-    /// Adds what the kernel says about the last failure, which is read from the context.
+    /// Adds the kernel's message for the last failure, read from the context.
     fn explained(&self, result: rustix::io::Result<()>) -> io::Result<()> {
         let Err(errno) = result else { return Ok(()) };
         let error = io::Error::from(errno);

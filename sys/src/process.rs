@@ -37,7 +37,7 @@ pub fn inherited() -> io::Result<Vec<OwnedFd>> {
         *number > 2 && flags >= 0 && flags & libc::FD_CLOEXEC == 0
     };
     numbers.retain(is_inherited);
-    // SAFETY: they are open, and nothing in this program made them, so that nobody owns them.
+    // SAFETY: they are open, and nothing in this program opened them, so they have no other owner.
     Ok(numbers
         .into_iter()
         .map(|number| unsafe { OwnedFd::from_raw_fd(number) })
@@ -101,7 +101,7 @@ pub fn spawn_detached(
             done = first(done, added);
         }
         for descriptor in descriptors {
-            // To the number that it has: this clears FD_CLOEXEC in the child alone, so that no other child ever sees it.
+            // dup2 to the same number clears FD_CLOEXEC only in the child, so that no other child ever sees it.
             let number = descriptor.as_raw_fd();
             let added = libc::posix_spawn_file_actions_adddup2(actions, number, number);
             done = first(done, added);

@@ -1,5 +1,5 @@
-//! Signals as something to poll. They are caught rather than blocked: a program that is started meanwhile would inherit what is blocked,
-//! while exec(2) sets what is caught back to its default.
+//! Pollable signals. They are caught rather than blocked, because a child would inherit the signal mask, while exec(2) resets handlers
+//! to the default.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -14,7 +14,7 @@ use rustix::pipe::{PipeFlags, pipe_with};
 /// The end of the pipe that the handler writes to; -1 while no signals are caught.
 static WRITER: AtomicI32 = AtomicI32::new(-1);
 
-/// Held by the one who catches signals: there is one handler in a process.
+/// Held while signals are caught: a process has only one handler.
 static CATCHING: Mutex<()> = Mutex::new(());
 
 /// Signals that are caught until this is dropped. Their numbers can be read from its descriptor, a byte each.
@@ -27,7 +27,7 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// Catches these signals. One that is ignored, as SIGHUP is beneath nohup(1), stays so.
+    /// Catches these signals. Ignored ones, like SIGHUP under nohup(1), stay ignored.
     pub fn catch(numbers: impl IntoIterator<Item = c_int>) -> io::Result<Signals> {
         let alone = CATCHING.lock().unwrap_or_else(PoisonError::into_inner);
         let (reader, writer) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;
@@ -77,7 +77,7 @@ impl Drop for Signals {
     }
 }
 
-/// Calls [`note`], and has system calls go on afterwards.
+/// Calls [`note`], and restarts interrupted system calls.
 fn note_action() -> libc::sigaction {
     let handler: extern "C" fn(c_int) = note;
     // SAFETY: all fields are integers, a set of signals, or an optional function: zeros are valid for each, and block nothing.

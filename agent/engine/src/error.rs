@@ -9,7 +9,7 @@ use spec::ParseError;
 /// The engine's result.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// Of which kind a failure is.
+/// The kind of a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ErrorKind {
@@ -189,7 +189,7 @@ impl Error {
         matches!(self, Error::Image(error) if error.kind() == images::ErrorKind::Unauthorized)
     }
 
-    /// Of which kind this is.
+    /// The error's kind.
     pub fn kind(&self) -> ErrorKind {
         match self {
             Error::Parse(_) | Error::Ambiguous { .. } | Error::Invalid(_) => ErrorKind::Invalid,

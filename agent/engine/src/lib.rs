@@ -1,12 +1,12 @@
 #![forbid(unsafe_code)]
 //! Local containers, with no daemon: an image, the runtime and the network put together.
 //!
-//! [`Engine`] is opened by whoever needs it; several processes may do so at once, for everything they share lies in
-//! files and every change of them is one rename, one symbolic link or one lock. A container is a directory below
-//! `containers/`: it exists from the moment its `container.json` is there. It runs as long as its monitor holds the
-//! lock on `monitor.lock`; nobody guesses by process ids.
+//! Several processes may open the [`Engine`] at once, because all shared state is in files, and every change is one
+//! rename, symbolic link or lock. A container is a directory below `containers/`: it exists from the moment its
+//! `container.json` is there. It runs as long as its monitor holds the lock on `monitor.lock`; process ids are not
+//! used for that.
 //!
-//! What is decided is decided by pure functions (the image's rules, the OCI configuration); thin shells carry it out.
+//! Pure functions make the decisions (the image's rules, the OCI configuration); thin shells carry them out.
 //!
 //! The engine never mounts anything on the host, never pins a namespace, keeps no process of its own, and holds no
 //! lock over slow work that another container could wait for.

@@ -1,5 +1,5 @@
-//! A container's life without a process in it: made of a real image in a real store, healed and removed again. Needs
-//! root, for the root file system is looked into through an overlay.
+//! The lifecycle of a container without a process: created from a real image, healed and removed. Needs root to
+//! inspect the root file system through an overlay.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, symlink};

@@ -94,7 +94,7 @@ pub struct ExecSpec {
     pub privileged: bool,
 }
 
-/// What of a log to read.
+/// Options for reading a log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LogOptions {
     /// Wait for new entries until the container exits.

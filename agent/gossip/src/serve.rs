@@ -357,7 +357,7 @@ mod tests {
     }
 
     impl Gossip {
-        /// Listens on the node's own address alone.
+        /// Listens only on the node's own address.
         async fn start_at(
             options: Options,
             seeds: watch::Receiver<Vec<IpAddr>>,

@@ -15,7 +15,7 @@ pub(crate) struct Local {
     pub(crate) is_single: bool,
 }
 
-/// The links that networks of containers are made of have names that begin so.
+/// The name prefix of the links of container networks.
 const OURS: &str = "mini";
 
 /// The addresses of this host that others could reach.

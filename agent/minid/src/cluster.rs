@@ -12,11 +12,11 @@ use crate::options::Options;
 use crate::repair::{self, FIRST_PAUSE, LONGEST_PAUSE};
 use crate::{gossip_task, host_state, session, work};
 
-/// How long a host that has become a node is waited for until the managers know it as ready.
+/// How long to wait for the managers to see a new node as ready.
 const READY: Duration = Duration::from_secs(3);
 
 impl Daemon {
-    /// Starts as what this host was when the daemon ended.
+    /// Restores the state from when the daemon last ran.
     pub(crate) async fn start(options: Options) -> Self {
         let daemon = Daemon::new(options);
         let phase = daemon.load().await;
@@ -127,7 +127,7 @@ impl Daemon {
         self.files().forget()
     }
 
-    /// Waits until the managers know this node as ready, if it is one; not for long.
+    /// If this host is a node, waits briefly until the managers see it as ready.
     pub(crate) async fn wait_ready(&self) {
         if let Phase::Member(member) = self.phase() {
             // `minictl info` shows whether they do.

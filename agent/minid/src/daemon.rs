@@ -11,7 +11,7 @@ use crate::files::Files;
 use crate::member::Member;
 use crate::options::Options;
 
-/// The daemon; clones are the same one.
+/// The daemon; clones share its state.
 #[derive(Clone)]
 pub(crate) struct Daemon(Arc<Inner>);
 
@@ -32,7 +32,7 @@ pub(crate) enum Phase {
     Locked(Locked),
     /// It is a node.
     Member(Member),
-    /// It should be a node and cannot.
+    /// It is a node, but failed to start.
     Failed(String),
 }
 
@@ -66,7 +66,7 @@ impl Daemon {
         *self.0.phase.write().unwrap_or_else(PoisonError::into_inner) = phase;
     }
 
-    /// Waits until nothing else changes the phase or the manager, and keeps others from it.
+    /// Takes the lock for changing the phase or the manager.
     pub(crate) async fn lock(&self) -> MutexGuard<'_, ()> {
         self.0.changing.lock().await
     }

@@ -12,19 +12,19 @@ use model::FEATURE_LEVEL;
 use serde::{Deserialize, Serialize};
 use sys::files::{self, Durable};
 
-/// Where a node is in its cluster.
+/// The saved state of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct NodeState {
     /// Its Raft id while it is a manager.
     pub(crate) raft_id: Option<u64>,
-    /// The Raft id that it takes by force: that is not finished.
+    /// The new Raft id, while a forced new cluster is unfinished.
     pub(crate) forcing: Option<u64>,
     /// `host:port` where others reach it.
     pub(crate) advertise: String,
     /// The original address, while another one is used instead.
     pub(crate) first_address: Option<IpAddr>,
-    /// The interface that has that address; empty where none has, or it was not looked yet.
+    /// The interface that has that address; empty if there is none, or before the lookup.
     pub(crate) interface: String,
     /// The listen address.
     pub(crate) listen: String,
@@ -32,16 +32,16 @@ pub(crate) struct NodeState {
     pub(crate) managers: Vec<String>,
     /// The root that issued its certificate: SHA-256, hexadecimal.
     pub(crate) issuer: String,
-    /// The group's clock.
+    /// The Raft heartbeat interval.
     pub(crate) heartbeat_ms: u32,
-    /// The group's clock.
+    /// The Raft election timeout.
     pub(crate) election_ms: u32,
     /// The highest feature level that was in use. Earlier versions of this program can't read these files.
     pub(crate) feature_level: u32,
 }
 
 impl NodeState {
-    /// Notes the level of the cluster, of which this version understands as much as it does.
+    /// Records the cluster's feature level, capped at the one that this version supports.
     pub(crate) fn reach(&mut self, cluster: u32) {
         self.feature_level = self.feature_level.max(cluster.min(FEATURE_LEVEL));
     }

@@ -20,7 +20,7 @@ const SEEDS: usize = 16;
 /// How long a suspected node is avoided. By then the leader has found out whether it is down.
 const AVOIDED: Duration = Duration::from_secs(3);
 
-/// Takes part for as long as the host is a node, and knows the key.
+/// Runs gossip while the host is a node and has the key.
 pub(crate) async fn run(member: Member, port: u16) {
     let mut keys = member.gossip_keys();
     loop {
@@ -107,7 +107,7 @@ fn suspected(liveness: &BTreeMap<String, Liveness>) -> BTreeSet<String> {
 struct Suspicions(BTreeMap<String, Instant>);
 
 impl Suspicions {
-    /// The nodes that are suspected only since a short time.
+    /// The nodes that became suspected recently.
     fn recent(&mut self, suspected: &BTreeSet<String>, now: Instant) -> BTreeSet<String> {
         self.0.retain(|node, _| suspected.contains(node));
         for node in suspected {

@@ -19,7 +19,7 @@ use crate::member::Member;
 use crate::session::join_group;
 use crate::{addresses, join};
 
-/// Largest backup that is taken in.
+/// The maximum size of a backup.
 const LARGEST_BACKUP: usize = 1 << 30;
 
 pub(crate) struct Host(pub(crate) Daemon);

@@ -66,7 +66,7 @@ pub(crate) fn address(member: &Member) -> String {
 pub(crate) fn update_address(member: &Member) {
     let state = member.state();
     let Ok(advertised) = state.advertise.parse::<SocketAddr>() else {
-        // The managers see where it is, or a person gave a name.
+        // The managers detect the address, or the user gave a name.
         return;
     };
     let local = addresses::local();

@@ -21,7 +21,7 @@ pub(crate) struct Issued {
     pub(crate) reply: IssueReply,
 }
 
-/// Asks the managers at these addresses, one after the other, to be let in.
+/// Requests a certificate from the managers at these addresses, in turn.
 pub(crate) async fn request_certificate(
     token: &str,
     addresses: &[String],

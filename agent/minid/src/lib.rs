@@ -32,14 +32,14 @@ use tracing_subscriber::util::SubscriberInitExt;
 use daemon::Daemon;
 use options::Options;
 
-/// What systemd calls a configuration error: to wait and to start again doesn't help.
+/// The exit code for a configuration error in systemd: a restart doesn't help.
 const LATER_VERSION: u8 = 78;
 /// How long another manager may take to lead before this one stops anyway.
 const HAND_OVER: Duration = Duration::from_secs(3);
-/// Threads for what blocks, at most: the worker uses about a dozen. They go when they have had nothing to do for a while.
+/// The maximum of blocking threads; the worker uses about a dozen. Idle ones exit after a while.
 const BLOCKING: usize = 24;
 const IDLE: Duration = Duration::from_secs(2);
-/// How long what blocks may take to end with the daemon.
+/// How long shutdown waits for blocking operations.
 const FINISH: Duration = Duration::from_millis(500);
 
 /// The program `minid`.

@@ -11,7 +11,7 @@ use crate::description::{describe, hostname};
 use crate::member::Member;
 
 impl Daemon {
-    /// Starts the manager of a node that has a place in the group.
+    /// Starts the manager of a node that is in the Raft group.
     pub(crate) async fn start_manager(&self, member: &Member) -> Result<Manager, String> {
         let state = member.state();
         let raft_id = state

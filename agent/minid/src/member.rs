@@ -12,7 +12,7 @@ use worker::Worker;
 
 use crate::files::{Files, NodeState};
 
-/// A node of a cluster; clones are the same one.
+/// A node of a cluster; clones share its state.
 #[derive(Clone)]
 pub(crate) struct Member(Arc<Inner>);
 
@@ -25,12 +25,12 @@ struct Inner {
     manager: watch::Sender<Option<Manager>>,
     /// Saves cluster settings while there is a manager.
     settings_task: Mutex<Option<JoinHandle<()>>>,
-    /// Why it has no manager though it should have one; empty when that is as it should be.
+    /// Why it has no manager though it should have one; empty otherwise.
     manager_error: Mutex<String>,
     /// Why it has no session with the managers; empty while it has one.
     session_error: watch::Sender<String>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
-    /// What encrypts the gossip of the cluster; none before the managers have sent it, and once the node was removed.
+    /// The gossip keys; none before the managers have sent them, and once the node was removed.
     gossip_keys: watch::Sender<Option<gossip::Keys>>,
     /// Some live nodes, known from gossip, while there is no session.
     gossip_peers: Mutex<Vec<IpAddr>>,
@@ -101,7 +101,7 @@ impl Member {
         self.0.manager.borrow().clone()
     }
 
-    /// The same, now and whenever it changes.
+    /// Watches the running manager.
     pub(crate) fn watch_manager(&self) -> watch::Receiver<Option<Manager>> {
         self.0.manager.subscribe()
     }
@@ -120,7 +120,7 @@ impl Member {
         self.0.manager.send_replace(None)
     }
 
-    /// Why this node has no manager though it should have one; empty when that is as it should be.
+    /// Why this node has no manager though it should have one; empty otherwise.
     pub(crate) fn manager_error(&self) -> String {
         lock(&self.0.manager_error).clone()
     }
@@ -145,7 +145,7 @@ impl Member {
         let _ = error.wait_for(String::is_empty).await;
     }
 
-    /// What encrypts the gossip of the cluster, now and whenever it changes; none while that is not known.
+    /// Watches the gossip keys; `None` while they are unknown.
     pub(crate) fn gossip_keys(&self) -> watch::Receiver<Option<gossip::Keys>> {
         self.0.gossip_keys.subscribe()
     }

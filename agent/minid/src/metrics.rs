@@ -4,15 +4,15 @@
 //! | name | kind | labels | what |
 //! |---|---|---|---|
 //! | `mini_build_info` | gauge | `version`, `feature_level` | always 1 |
-//! | `mini_node_state` | gauge | `state` | 1 for the part that this host has: `inactive`, `locked`, `member`, `failed` |
+//! | `mini_node_state` | gauge | `state` | 1 for this host's state: `inactive`, `locked`, `member`, `failed` |
 //! | `mini_node_connected` | gauge | | 1 while it has a session with the managers |
 //! | `mini_node_certificate_end_seconds` | gauge | | when its certificate ends: seconds since 1970 (UTC) |
 //! | `mini_node_tasks` | gauge | `state` | tasks of the cluster that are here, by the state they have reached |
-//! | `mini_node_containers` | gauge | | containers of tasks that live |
+//! | `mini_node_containers` | gauge | | running task containers |
 //! | `mini_node_updates_waiting` | gauge | | reports on tasks that the managers have not acknowledged |
-//! | `mini_node_updates_sent_total` | counter | | reports on tasks that they have |
+//! | `mini_node_updates_sent_total` | counter | | acknowledged task reports |
 //! | `mini_node_programmed_version` | gauge | | version of the cluster's state that kernel, resolver and proxy of this node follow; 0 for none |
-//! | `mini_node_programming_failures_total` | counter | | how often they could not be |
+//! | `mini_node_programming_failures_total` | counter | | failures to program them |
 //! | `mini_node_published_ports_taken` | gauge | | published ports that something else on this node holds |
 //! | `mini_ingress_connections` | gauge | | connections of clients that this node's HTTP proxy has; these and the next while it serves something |
 //! | `mini_ingress_requests_total`, `mini_ingress_errors_total`, `mini_ingress_retries_total` | counter | `service` | requests that it answered; those of them with 500 or more; tries after the first |

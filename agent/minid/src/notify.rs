@@ -3,7 +3,7 @@
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-/// It answers.
+/// Reports readiness.
 pub(crate) fn ready() {
     notify("READY=1");
 }

@@ -49,7 +49,8 @@ pub(crate) async fn restart_manager(daemon: &Daemon, member: &Member, reason: &s
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(LONGEST_PAUSE);
         let _changing = daemon.lock().await;
-        // Meanwhile the node may have left, been demoted, or started its manager on the others' word.
+        // Meanwhile the node may have left, been demoted, or started its manager at the leader's
+        // request.
         if !wants_manager(daemon, member) {
             return;
         }

@@ -1,5 +1,4 @@
-//! The node's session with the managers: it registers, sends heartbeats, and carries out what they want of it: another certificate, another
-//! role.
+//! The node's session with the managers: it registers, sends heartbeats, and changes its certificate or role when they ask.
 
 use std::time::Duration;
 
@@ -37,7 +36,7 @@ const CLOCK_INTERVAL: Duration = Duration::from_secs(3600);
 /// How long a manager tries to join the group.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Keeps a session with one manager or another, for as long as the node is one.
+/// Keeps a session with any manager while the host is a node.
 pub(crate) async fn run(daemon: Daemon, member: Member) {
     // Wait until the host has joined: before that, the cluster may not know it.
     drop(daemon.lock().await);
@@ -88,7 +87,7 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
                     let _changing = daemon.lock().await;
                     daemon.stop_manager(&member).await;
                 }
-                // A backup that knows the node may be restored: it asks again, seldom.
+                // Keep retrying slowly: a backup that knows the node may be restored.
                 pause = LONGEST_PAUSE;
             }
             Reason::DuplicateIdentity => {
@@ -151,7 +150,7 @@ impl ManagerConnection {
         }
     }
 
-    /// A connection counts for as long as the certificate with which it began: another one, if that has been renewed.
+    /// Reconnects after a renewal, because a connection is only valid as long as its original certificate.
     fn renew(&mut self, member: &Member) {
         let serial = member.peer().serial;
         if self.serial != serial {
@@ -167,7 +166,7 @@ pub(crate) fn is_answer(status: &Status) -> bool {
     !of_connection && status.code() != Code::DeadlineExceeded
 }
 
-/// Whether the managers turn this node away as it is: asking another one, or sooner, changes nothing.
+/// Whether the managers reject this node, so that trying another one, or sooner, won't help.
 fn is_refusal(status: &Status) -> bool {
     matches!(
         status.code(),
@@ -313,7 +312,7 @@ async fn answer_within<T>(
 
 /// The time of the next certificate renewal.
 struct Renewal {
-    /// Which one.
+    /// The certificate's serial.
     serial: String,
     at: Timestamp,
 }

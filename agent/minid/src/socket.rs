@@ -34,7 +34,7 @@ impl Socket {
             format!("{what} {}: {error}", path.display())
         };
         if let Some(parent) = path.parent() {
-            // Members of the socket's group have to get past it.
+            // Members of the socket's group must traverse it.
             std::fs::DirBuilder::new()
                 .recursive(true)
                 .mode(0o711)

@@ -79,7 +79,7 @@ pub(crate) async fn remove_tasks(worker: &Worker) -> Vec<String> {
     left
 }
 
-/// Waits until the tasks have ended that the managers want to end; not for ever.
+/// Waits, with a timeout, for the tasks that the managers are stopping.
 pub(crate) async fn wait_for_tasks(worker: &Worker) {
     let all = async {
         while !worker.living().is_empty() {
@@ -90,7 +90,7 @@ pub(crate) async fn wait_for_tasks(worker: &Worker) {
     let _ = tokio::time::timeout(LEAVE_TIMEOUT, all).await;
 }
 
-/// Lets this process watch as many containers as it may: each takes a descriptor.
+/// Raises the descriptor limit: each watched container needs one.
 pub(crate) fn raise_limits() {
     let raised = getrlimit(Resource::RLIMIT_NOFILE)
         .and_then(|(_, most)| setrlimit(Resource::RLIMIT_NOFILE, most, most));
@@ -126,7 +126,7 @@ impl WorkerStreams {
                     tracing::info!("this manager assigns no tasks yet");
                 }
                 Some(Ok(status)) => return status,
-                // Others are open in their place.
+                // Newer streams have replaced them.
                 Some(Err(_)) => {}
                 None => std::future::pending().await,
             }

@@ -1,4 +1,4 @@
-//! YAML read as JSON: what of it files of devices use.
+//! Reads the YAML subset of CDI files as JSON.
 
 use granit_parser::{Event, Parser, ScalarStyle, StrInput};
 use serde_json::{Map, Value};

@@ -245,7 +245,7 @@ impl Host {
     }
 }
 
-/// A cluster that is about to be.
+/// A cluster that is being created.
 struct NewCluster {
     cluster: Cluster,
     fingerprint: String,
