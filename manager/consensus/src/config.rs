@@ -85,7 +85,7 @@ impl Timings {
             election_timeout_max: millis(self.election_max),
             enable_pre_vote: Some(true),
             // A restarted leader may have lost entries that the others have, because it sends them before they are on its own
-            // disk: to lead on in the same term would give their places to other entries.
+            // disk: staying leader in the same term would reuse their indexes.
             enable_leader_restore: Some(false),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_every),
             // A follower that was unreachable for a moment catches up from the log, not from a snapshot.

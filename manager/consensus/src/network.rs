@@ -250,12 +250,12 @@ impl<T: Transport, D: Disk> RaftNetworkV2<Group> for Link<T, D> {
     }
 
     fn backoff(&self) -> Option<Backoff> {
-        // A member that comes back should hear of it soon: an election timer is 150 ms.
+        // Reach a returning member quickly: an election timer is 150 ms.
         Some(Backoff::new(std::iter::repeat(Duration::from_millis(100))))
     }
 }
 
-/// A stored snapshot as it goes over the wire: header, body, trailer, in the clear (the connection is not).
+/// A stored snapshot as it goes over the wire: header, body, trailer, decrypted (the connection uses TLS).
 fn records<D: Disk>(head: SnapshotPart, stored: StoredSnapshot<D>) -> SnapshotStream {
     let encode = |part| Bytes::from(SnapshotRecord { part: Some(part) }.encode_to_vec());
     let mut trailer = Some(SnapshotTrailer::default());

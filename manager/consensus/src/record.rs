@@ -187,7 +187,7 @@ pub struct SnapshotHeader {
 /// The end of a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct SnapshotTrailer {
-    /// How many records lie between header and trailer.
+    /// How many records are between header and trailer.
     #[prost(uint64, tag = "1")]
     pub records: u64,
     /// CRC-32C over all of them.
@@ -198,7 +198,7 @@ pub struct SnapshotTrailer {
 /// One record of a snapshot, on disk and on the wire.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SnapshotRecord {
-    /// Which.
+    /// The part.
     #[prost(oneof = "SnapshotPart", tags = "1, 2, 3")]
     pub part: Option<SnapshotPart>,
 }
@@ -237,7 +237,7 @@ pub struct AppendRequest {
 /// The follower's answer.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct AppendReply {
-    /// Which.
+    /// The outcome.
     #[prost(oneof = "Appended", tags = "1, 2, 3, 4")]
     pub outcome: Option<Appended>,
 }
@@ -279,7 +279,7 @@ pub struct BallotReply {
     /// The voter's current vote.
     #[prost(message, optional, tag = "1")]
     pub vote: Option<VoteRecord>,
-    /// Whether to this candidate.
+    /// Whether it was granted.
     #[prost(bool, tag = "2")]
     pub granted: bool,
     /// The end of the voter's log.

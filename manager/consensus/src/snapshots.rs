@@ -32,7 +32,7 @@ pub enum SnapshotError {
         action: &'static str,
         /// The file.
         name: String,
-        /// Why not.
+        /// The cause.
         source: io::Error,
     },
     /// The file is damaged.
@@ -44,7 +44,7 @@ pub enum SnapshotError {
         name: String,
         /// Where.
         offset: u64,
-        /// How it shows.
+        /// The symptom.
         reason: String,
     },
     /// Encrypted with another key.

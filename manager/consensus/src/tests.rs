@@ -87,7 +87,7 @@ async fn the_adapters_pass_the_suite_of_openraft() {
 
 type Node = Consensus<Ledger, MemDisk>;
 
-/// Members in one process; those that are cut off hear and say nothing.
+/// Members in one process; those that are cut off send and receive nothing.
 #[derive(Clone, Default)]
 struct Wire {
     nodes: Arc<Mutex<BTreeMap<String, Node>>>,

@@ -8,7 +8,7 @@ pub enum IdentityError {
     Unreadable {
         /// The expected object.
         what: &'static str,
-        /// Why not.
+        /// The cause.
         reason: String,
     },
     /// A certificate that is not that of a node.

@@ -32,7 +32,7 @@ pub enum VaultError {
         action: &'static str,
         /// The file.
         path: PathBuf,
-        /// Why not.
+        /// The cause.
         source: io::Error,
     },
     /// The file is damaged.
@@ -40,7 +40,7 @@ pub enum VaultError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// How it shows.
+        /// The symptom.
         reason: String,
     },
 }

@@ -1,4 +1,4 @@
-//! Who is let in: real handshakes, in memory.
+//! Authentication: real handshakes, in memory.
 
 use std::sync::Arc;
 
@@ -190,7 +190,7 @@ fn a_root_is_replaced_without_a_gap() {
     for (client, server) in [(&old_leaf, &new_leaf), (&new_leaf, &old_leaf)] {
         shake(client_config(client).expect("a client"), server).expect("both roots are trusted");
     }
-    // Who has not heard of the new root follows the one it knows.
+    // A node that lacks the new root verifies through the old one.
     let crossed = old.cross_sign(&new, CLUSTER).expect("signed");
     let behind = of(&old, &bundle(&[&old]));
     let ahead = Credential {

@@ -22,7 +22,7 @@ V8v5ubs0gNZU21JoNQSIaL36q3aBwfCfsg==
 -----END CERTIFICATE REQUEST-----
 ";
 /// Made by `openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-384 -sha256 -subj /CN=node1`: its signature algorithm is the one that
-/// P-256 keys use, its key is none.
+/// P-256 keys use, but its key is P-384.
 const P384_WITH_SHA256: &str = "\
 -----BEGIN CERTIFICATE REQUEST-----
 MIIBCDCBjwIBADAQMQ4wDAYDVQQDDAVub2RlMTB2MBAGByqGSM49AgEGBSuBBAAi

@@ -137,7 +137,7 @@ pub struct Slice {
     pub subnet: String,
 }
 
-/// What is wanted of a network.
+/// The spec of a network.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct NetworkSpec {
     /// Unique.

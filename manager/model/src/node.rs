@@ -42,7 +42,7 @@ pub struct Node {
     pub pending: bool,
 }
 
-/// What is wanted of a node.
+/// The spec of a node.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct NodeSpec {
     /// Labels for placement.

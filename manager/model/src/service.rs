@@ -59,7 +59,7 @@ pub struct Service {
     pub holdup: String,
 }
 
-/// What is wanted of a service.
+/// The spec of a service.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ServiceSpec {
     /// Unique; within a stack `<stack>_<name>`.
@@ -128,7 +128,7 @@ pub enum ServiceMode {
     GlobalJob(GlobalJob),
 }
 
-/// So many tasks.
+/// A fixed number of tasks.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct Replicated {
     /// How many.

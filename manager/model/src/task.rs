@@ -52,7 +52,7 @@ pub struct Task {
     pub draining_ms: i64,
 }
 
-/// What is seen of a task.
+/// A task's observed state.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct TaskStatus {
     /// How far it has come.
@@ -126,7 +126,7 @@ pub struct TaskAddress {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum Health {
-    /// Nobody asks it.
+    /// It is not probed.
     Unprobed = 0,
     /// No check has succeeded yet.
     Starting = 1,

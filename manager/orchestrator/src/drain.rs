@@ -10,7 +10,7 @@ use crate::{Acks, allocator};
 /// Nodes that need longer than this to program a change are named in the status, in milliseconds.
 pub(crate) const SLOW_ACK_MS: i64 = 10_000;
 
-/// What is done next with a task that is to end.
+/// The next step in stopping a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
     /// It is told to end.

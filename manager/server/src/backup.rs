@@ -19,7 +19,7 @@ use crate::replica::Replica;
 const MAGIC: &[u8; 8] = b"MINIBAK1";
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// A file that is no backup of ours.
+/// An invalid backup file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupError {
     /// Something else.

@@ -63,7 +63,7 @@ impl SendPacer {
     }
 }
 
-/// What every node is told alike.
+/// Data that all nodes receive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ClusterInfo {
     pub(crate) roots_pem: String,

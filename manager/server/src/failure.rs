@@ -1,4 +1,4 @@
-//! What went wrong, as callers are told.
+//! Errors as callers see them.
 
 use consensus::{MembershipError, ProposeError, ReadError};
 use identity::IdentityError;

@@ -262,7 +262,7 @@ fn is_unavailable(answered: &Response<Body>) -> bool {
     status.is_some_and(|status| status.code() == Code::Unavailable)
 }
 
-/// Whether the leader alone answers.
+/// Whether only the leader answers.
 fn led(path: &str) -> bool {
     let mut parts = path.split('/').skip(1);
     match (parts.next(), parts.next()) {

@@ -36,7 +36,7 @@ pub(crate) fn access(path: &str) -> Access {
     }
 }
 
-/// Who asks.
+/// The caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Caller {
     /// The node; `None` for a person on a manager's socket, and for a host that joins.
@@ -73,7 +73,7 @@ impl Caller {
     }
 }
 
-/// Who is at the other end of a connection.
+/// The peer of a connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
     pub(crate) peer: Option<Peer>,
@@ -90,7 +90,7 @@ pub(crate) enum Refusal {
 }
 
 impl Refusal {
-    /// What the caller is told.
+    /// The status for the caller.
     pub(crate) fn into_status(self) -> Status {
         match self {
             Refusal::Final(status) | Refusal::ByView(status, _) => status,
@@ -151,7 +151,7 @@ fn not_passed_on(refusal: Refusal, caller: Caller) -> Refusal {
     }
 }
 
-/// For whom a request is passed on.
+/// The original caller of a forwarded request.
 fn carried(headers: &HeaderMap) -> Result<Caller, Status> {
     let header = |key: &str| {
         let value = headers.get(key).and_then(|value| value.to_str().ok());

@@ -61,7 +61,7 @@ impl Listening {
         let (to_managers, managers) = mpsc::channel(64);
         let (to_raft, raft) = mpsc::channel(64);
         tokio::spawn(async move {
-            // Nobody is known before the end of the handshake.
+            // Peers are unknown until the handshake ends.
             let unknown = UnauthenticatedConnections::default();
             let workers = WorkerConnections::default();
             loop {
@@ -106,7 +106,7 @@ impl Listening {
                         Some(Role::Manager) if incoming.is_for_raft() => to_raft,
                         Some(Role::Manager) => to_managers,
                     };
-                    // Nobody serves any more.
+                    // The server has stopped.
                     let _ = queue.send(Ok(incoming)).await;
                 });
             }
@@ -120,7 +120,7 @@ impl Listening {
     }
 }
 
-/// Connections, by who is at the other end.
+/// Connections, by peer.
 pub(crate) struct Connections {
     /// Connections without a certificate, or with one of a removed node.
     pub(crate) strangers: mpsc::Receiver<io::Result<Incoming>>,

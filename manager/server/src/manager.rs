@@ -39,7 +39,7 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What a manager is made of.
 pub struct ManagerSetup {
-    /// Where its log and snapshots lie.
+    /// Where its log and snapshots are.
     pub directory: PathBuf,
     /// Its Raft id: drawn once, never used again.
     pub raft_id: u64,
@@ -409,7 +409,7 @@ fn start_raft(
     }
 }
 
-/// Who leads.
+/// The leader.
 pub(crate) enum Leader {
     /// This manager, and it is ready to.
     This,

@@ -99,7 +99,7 @@ async fn decide<S: StateMachine, D: Disk>(
     match outcome {
         Ok(replies) => {
             for (answer, reply) in answers.into_iter().zip(replies) {
-                // Who went away needs no answer.
+                // The caller may be gone.
                 let _ = answer.send(Ok(reply));
             }
         }

@@ -54,7 +54,7 @@ impl Tls {
         self.now.load().credential.clone()
     }
 
-    /// Whom it vouches for.
+    /// The node that it identifies.
     pub fn peer(&self) -> Peer {
         self.now.load().peer.clone()
     }

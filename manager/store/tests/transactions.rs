@@ -263,7 +263,7 @@ fn watchers_see_all_events_or_have_to_list_again() {
     assert!(ring.after(8).is_err() && ring.after(9).is_ok());
 }
 
-/// Everything that lies on a user's disk, in every kind there is.
+/// Every kind of object that is stored on a user's disk.
 fn everything() -> Transaction {
     let node = Node {
         id: "node".into(),

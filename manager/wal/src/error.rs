@@ -12,7 +12,7 @@ pub enum WalError {
         action: &'static str,
         /// The file.
         name: String,
-        /// Why not.
+        /// The cause.
         source: io::Error,
     },
     /// Data that was synced is damaged.
@@ -24,7 +24,7 @@ pub enum WalError {
         segment: String,
         /// Where in it.
         offset: u64,
-        /// How it shows.
+        /// The symptom.
         reason: String,
     },
     /// Encrypted with another key.

@@ -11,8 +11,8 @@
 //! file begins with the vote and the purge marker, so that older files can go when their entries are purged.
 //!
 //! ## After a crash
-//! At most one commit can be incomplete: the one that was being written. What lies after the last whole commit is cut off
-//! ([`Log::repaired`]); nobody was told that it was kept. Damage before a whole commit is not a crash's doing: the log refuses to open and changes
+//! At most one commit can be incomplete: the one that was being written. Data after the last whole commit is cut off
+//! ([`Log::repaired`]); it was never acknowledged. Damage before a whole commit can't come from a crash: the log refuses to open and changes
 //! nothing ([`WalError::Corrupt`]). A flipped bit in the last commit looks like a torn write and is removed too;
 //! so does one in the end of the commit before it, if the last one is torn. Everything that opening finds is synced before it is used, because a
 //! killed process may leave records only in the page cache.

@@ -25,9 +25,9 @@ pub(crate) const WAITING: u32 = u32::MAX;
 
 /// Where to find an entry.
 pub(crate) enum Found<F> {
-    /// Here.
+    /// In the cache.
     Cached(u64, Bytes),
-    /// There.
+    /// On disk.
     OnDisk {
         position: u64,
         file: Arc<F>,

@@ -60,7 +60,7 @@ fn poisoned(reason: &str) -> io::Error {
     io::Error::other(WalError::Poisoned(reason.to_owned()))
 }
 
-/// Makes durable what is staged. After one failure nothing becomes durable any more.
+/// Syncs the staged changes. After one failure, all later syncs fail.
 fn sync<D: Disk>(log: &mut Log<D>, failure: &OnceLock<String>) {
     if failure.get().is_none()
         && let Err(error) = log.sync()
@@ -205,7 +205,7 @@ impl<D: Disk> Drop for Writer<D> {
             // Without a sender the thread ends, after it has written the rest.
             *changes = mpsc::channel().0;
         }
-        // An answer that was the last owner runs on the thread itself.
+        // If a callback was the last owner, this runs on that thread.
         if let Some(thread) = self.thread.take()
             && thread.thread().id() != std::thread::current().id()
         {

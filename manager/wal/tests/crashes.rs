@@ -94,7 +94,7 @@ impl DiskFile for WatchedFile {
     }
 }
 
-/// All that a log says.
+/// A log's full content.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct LogState {
     entries: Vec<(u64, Bytes)>,
@@ -151,7 +151,7 @@ fn purge(to: u64) -> Change {
     }
 }
 
-/// A life of a log, over many segments.
+/// Changes that span many segments.
 fn life() -> Vec<Change> {
     let mut changes = vec![
         Change::Vote("first".into()),
@@ -176,7 +176,7 @@ fn life() -> Vec<Change> {
     changes
 }
 
-/// What the log says before the first change, and after each.
+/// The log's content before the first change, and after each.
 fn expected_states(changes: &[Change]) -> Vec<LogState> {
     let log = open(MemDisk::new()).expect("an empty disk");
     let mut states = vec![log_state(&log)];
@@ -288,7 +288,7 @@ fn gated_disk() -> (Watched, Receiver<()>, Sender<()>) {
     let (resume, waits) = mpsc::channel();
     let disk = Watched::new(&MemDisk::new(), move |_, what| {
         if what == "sync" {
-            // The test has ended when nobody listens.
+            // The test may have ended.
             let _ = notify.send(());
             let _ = waits.recv();
         }
@@ -297,7 +297,7 @@ fn gated_disk() -> (Watched, Receiver<()>, Sender<()>) {
     (disk, synced, resume)
 }
 
-/// Leaves `syncs` to happen, and then the disk in the middle of one more.
+/// Lets `syncs` syncs finish, and holds the next one.
 fn let_syncs_pass(synced: &Receiver<()>, resume: &Sender<()>, syncs: usize) {
     for _ in 0..syncs {
         resume.send(()).expect("the log syncs");

@@ -1,4 +1,4 @@
-//! What becomes of a log whose bytes were harmed: repaired exactly, or refused; never a wrong entry.
+//! A damaged log is repaired exactly, or refused. It never returns a wrong entry.
 
 use std::sync::Arc;
 
@@ -77,7 +77,7 @@ fn boundaries(bytes: &[u8]) -> Vec<usize> {
     found
 }
 
-/// The log is what it was, or what it was before its last commit and says so, or refused.
+/// The log must be intact, lose only its last commit and report that, or be refused.
 fn check(disk: &MemDisk, what: &str) -> &'static str {
     match open(disk) {
         Ok((log, repaired)) => {

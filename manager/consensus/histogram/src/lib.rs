@@ -1,10 +1,10 @@
 #![forbid(unsafe_code)]
-//! In place of the crate `base2histogram`, with which openraft counts how large its batches are.
+//! A stub for the crate `base2histogram`, which openraft uses to record batch sizes.
 //!
-//! What it counts is shown with openraft's feature `runtime-stats` alone, which we don't turn on. The crate itself computes tables of
-//! 25 MB when the first histogram is made, three times what the rest of a manager needs. This one has the same names, as far as
-//! openraft uses them, and keeps nothing (`[patch.crates-io]` in the workspace's Cargo.toml). An openraft that uses more of them
-//! does not compile.
+//! The counts are only shown with openraft's feature `runtime-stats`, which we don't turn on. The crate itself computes tables of 25
+//! MB when the first histogram is made, three times what the rest of a manager needs. This one has the same names, as far as openraft
+//! uses them, and keeps nothing (`[patch.crates-io]` in the workspace's Cargo.toml). An openraft that uses more of them does not
+//! compile.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -14,18 +14,18 @@ use std::marker::PhantomData;
 pub struct Histogram<T = ()>(PhantomData<T>);
 
 impl<T> Histogram<T> {
-    /// An empty one, as it stays.
+    /// Creates an empty histogram.
     pub fn new() -> Self {
         Histogram(PhantomData)
     }
 
-    /// Forgets a value.
+    /// Discards a value.
     pub fn record(&mut self, _value: u64) {}
 
-    /// Forgets a value that came so often.
+    /// Discards a repeated value.
     pub fn record_n(&mut self, _value: u64, _count: u64) {}
 
-    /// What it knows: nothing.
+    /// Returns empty statistics.
     pub fn percentile_stats(&self) -> PercentileStats {
         PercentileStats::default()
     }
@@ -37,7 +37,7 @@ impl<T> Default for Histogram<T> {
     }
 }
 
-/// How many samples there were, and below which value that part of them lay: of none.
+/// The sample count and percentiles; always empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs, reason = "each is the percentile of its name")]
 pub struct PercentileStats {
@@ -58,12 +58,12 @@ impl fmt::Display for PercentileStats {
     }
 }
 
-/// A chart of nothing.
+/// An empty chart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AsciiChart;
 
 impl AsciiChart {
-    /// An empty one, as it stays.
+    /// Creates an empty chart.
     pub fn new() -> Self {
         AsciiChart
     }

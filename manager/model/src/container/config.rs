@@ -97,7 +97,7 @@ impl ContainerSpec {
 }
 
 impl HealthCheck {
-    /// What is 0 is the image's.
+    /// A 0 means the image's value.
     fn config(&self) -> health::HealthCheck {
         let length = |ms: u64| (ms > 0).then(|| Duration::from_millis(ms));
         health::HealthCheck {

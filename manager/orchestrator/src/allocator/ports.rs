@@ -16,7 +16,7 @@ pub(super) struct Ports {
     taken: BTreeMap<(i32, u32), PortOwner>,
 }
 
-/// Who has a port.
+/// A port's owner.
 struct PortOwner {
     /// Name of the service.
     name: String,

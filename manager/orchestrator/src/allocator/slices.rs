@@ -27,7 +27,7 @@ const MAX_NAMED: usize = 3;
 /// For each service, why its tasks can't get addresses.
 pub(super) type Shortages = BTreeMap<String, String>;
 
-/// Who uses a network on a node.
+/// The users of a network on a node.
 #[derive(Default)]
 struct NetworkUse<'a> {
     /// Tasks that have not ended.

@@ -52,7 +52,7 @@ fn service(name: &str, networks: &[&str], ports: &[(u32, u32)]) -> Service {
             aliases: Vec::new(),
         });
     }
-    // As whoever writes down what is wanted does.
+    // Like the code that stores a spec.
     if networks.is_empty() && !ports.is_empty() {
         service.spec.task.networks.push(NetworkAttachment {
             network: INGRESS.to_owned(),
@@ -254,7 +254,7 @@ fn what_is_freed_is_given_to_who_waits() {
     let a = network("a", &[]);
     commit(&mut state, 2, vec![Change::remove(&a)]);
     settle(&mut state);
-    // Of those that wait, the one that was made first.
+    // The oldest waiting network gets it.
     assert_eq!(networks(&state)[0], "b 10.0.0.0/24");
     let b = network("b", &[]);
     commit(&mut state, 3, vec![Change::remove(&b)]);
@@ -325,7 +325,7 @@ fn a_service_gets_an_address_on_every_network_and_keeps_what_it_has() {
             "none"
         ]
     );
-    // .0 and .7 are nobody's, .1 is the gateway's: five addresses are there.
+    // .0 and .7 are reserved and .1 is the gateway, which leaves five.
     for number in 0..4 {
         commit(
             &mut state,
@@ -537,7 +537,7 @@ fn a_service_has_the_address_that_it_asks_for() {
         settle(&mut state);
         assert_eq!(services(&state), expected);
     }
-    // Nobody else is given it, even who was made before.
+    // No other service gets it, even an older one.
     check(
         &[("a", ""), ("b", "10.5.0.2"), ("c", "")],
         &["a 10.5.0.3", "b 10.5.0.2", "c 10.5.0.4"],

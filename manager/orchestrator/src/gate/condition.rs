@@ -13,7 +13,7 @@ use crate::restart::{self, RestartDecision};
 use crate::scheduler;
 use crate::service::slots::{self, NodeCondition, SlotTasks, Slots};
 
-/// What is seen of a dependency.
+/// A dependency's observed state.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct DependencyStatus {
     /// Its full name.

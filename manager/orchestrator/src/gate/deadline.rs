@@ -22,7 +22,7 @@ fn gate_point_09_a_wait_ends_at_its_deadline_which_stands_still_without_a_leader
         (3_999, 55_001, 0),
         (1, 55_000, 5_000),
         (10_000, 45_000, 15_000),
-        // Nobody looked for longer than ten seconds: nothing has passed.
+        // A gap of over ten seconds between checks doesn't count.
         (10_001, 45_000, 25_001),
         (3_600_000, 45_000, 3_625_001),
         // Another leader's clock is behind.
@@ -83,7 +83,7 @@ fn gate_point_09_the_time_in_which_images_are_pulled_does_not_count() {
     }
     scene.tasks("db", state(TaskState::Starting));
     assert_eq!(left(&mut scene, 5), [295, 295]);
-    // What was tried and has failed is given no more time.
+    // A failed attempt doesn't extend the deadline.
     scene.tasks("db", state(TaskState::Rejected));
     scene.task("db", 1, state(TaskState::Preparing));
     assert_eq!(left(&mut scene, 5), [290, 290]);

@@ -122,7 +122,7 @@ fn gate_point_02_healthy_is_all_replicas_or_as_many_as_it_says() {
         },
         "db service_healthy 2/3",
     );
-    // Where nobody asks, to run is to be healthy.
+    // Without a health check, running counts as healthy.
     check(
         |scene| {
             (1..=3).for_each(|slot| {
@@ -166,7 +166,7 @@ fn gate_point_02_healthy_is_all_replicas_or_as_many_as_it_says() {
         |scene| scene.edit("db", |db| db.spec.mode = replicas(0)),
         "",
     );
-    // Of one task per node every node counts.
+    // For a global service, every node counts.
     check(
         |scene| {
             scene.edit("db", |db| {
@@ -217,7 +217,7 @@ fn gate_point_02_completed_is_every_slot_ended_with_0() {
         &format!("{word} 1/2"),
     );
     check(0, |_| {}, "");
-    // What an earlier run has done is not this run's.
+    // Results of an earlier run don't count.
     check(
         1,
         |scene| {
@@ -363,7 +363,7 @@ fn gate_point_04_an_update_waits_for_the_new_revision_and_stays_when_that_fails(
     scene.reconcile("web");
     assert_eq!(scene.desired("web"), [(1, 1, TaskState::Running)]);
 
-    // Who begins to wait after that takes it as it is.
+    // A service that starts waiting later takes it as it is.
     scene.edit("web", |web| web.waiting = None);
     assert!(scene.gate("web").open);
 
@@ -400,7 +400,7 @@ fn gate_point_05_a_gate_that_has_opened_stays_open() {
     scene.edit("db", |db| db.removing = true);
     assert_eq!(scene.gate("web"), after);
 
-    // A new revision of the service's own is judged anew.
+    // A new revision of the service is checked again.
     scene.update("web");
     assert!(!scene.gate("web").open);
 }

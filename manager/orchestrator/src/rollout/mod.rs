@@ -29,7 +29,7 @@ pub const SLOW_MS: i64 = 60_000;
 pub struct RolloutContext<'a> {
     /// The stored state. `failed` has every failure so far.
     pub rollout: &'a Rollout,
-    /// How it is to go.
+    /// The update config.
     pub config: UpdateConfig,
     /// Whether tasks of the new revision may start.
     pub gate: Gate<'a>,
@@ -227,7 +227,7 @@ fn failure(context: &RolloutContext<'_>) -> Option<String> {
 /// What the slots come to.
 #[derive(Default)]
 struct Tally<'a> {
-    /// Slots that are to be begun, in that order.
+    /// Slots to update, in order.
     old: Vec<usize>,
     under_way: usize,
     /// How many of these have no new task that is ready.

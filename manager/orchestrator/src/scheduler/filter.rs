@@ -49,7 +49,7 @@ pub(super) fn refusal(
         .map(|(at, filter)| (at, filter.explain(group, node)))
 }
 
-/// It answers, and nobody has taken it out.
+/// The node is up and available.
 struct ReadyFilter;
 
 impl Filter for ReadyFilter {
@@ -196,7 +196,7 @@ impl Filter for AddressRangeFilter {
     }
 }
 
-/// There is as much left as is to be set aside.
+/// The node has room for the reservation.
 struct ResourceFilter;
 
 impl ResourceFilter {

@@ -54,7 +54,7 @@ struct PendingTask<'a> {
     bound: &'a str,
 }
 
-/// What a task is told.
+/// The decision for a task.
 #[derive(Clone)]
 enum Decision {
     /// Its node, and what to say of that.

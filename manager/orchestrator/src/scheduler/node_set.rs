@@ -252,7 +252,7 @@ impl NodeInfo {
         self.failures.iter().filter(recent).count()
     }
 
-    /// Whether somebody holds a port.
+    /// Whether a port is taken.
     pub(super) fn holds(&self, port: HostPort) -> bool {
         self.ports.contains_key(&port)
     }

@@ -247,7 +247,7 @@ fn no_more_is_set_aside_than_there_is() {
         3,
         &["b", "b", full],
     );
-    // A task that is told to end has its memory until it has.
+    // A stopping task keeps its memory until it has ended.
     let mut ending = on("a", task("t", 1));
     ending.desired_state = TaskState::Shutdown.into();
     check(&view(nodes(), own(), vec![ending]), 3, &["b", "b", full]);
@@ -328,7 +328,7 @@ fn tasks_are_spread_over_values_and_then_over_values_within() {
         9,
         &["e", "a", "d", "e", "b", "d", "e", "a", "d"],
     );
-    // What is full is passed over, or not where evenness is a must.
+    // Full nodes are skipped, unless an even spread is required.
     let small = |nodes: &[Node], over: &[(&str, u32)]| {
         let wanted = revision("s", |revision| {
             spread(over)(revision);

@@ -54,7 +54,7 @@ pub(crate) fn matches_spec(view: &View, known: &Service, spec: &ServiceSpec) -> 
     revision::is_same(&known.spec, &spec)
 }
 
-/// Marks a service as one that is to go.
+/// Marks a service for removal.
 pub fn remove(service: &Service) -> Vec<Change> {
     if service.removing {
         return Vec::new();

@@ -17,7 +17,7 @@ pub(super) fn of_new(spec: &ServiceSpec) -> Vec<String> {
     vec![format!("image: {}", spec.task.container.image), mode(spec)]
 }
 
-/// What is changed of a service.
+/// The changes to a service.
 pub(super) fn of_change(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
     let mut lines = Lines(Vec::new());
     lines.value("name", &old.name, &new.name);
@@ -51,7 +51,7 @@ pub(super) fn of_change(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
     lines.0
 }
 
-/// The lines that are told.
+/// The output lines.
 struct Lines(Vec<String>);
 
 impl Lines {

@@ -23,7 +23,7 @@ pub(super) fn start_due<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) {
             _ => None,
         };
         let run = service.job_iteration;
-        // Whether a run goes on is no matter of gates.
+        // Gates don't affect a run in progress.
         let rules = Rules::new(draft.view, service, slots, true, draft.now_ms);
         if !job::is_running(&rules, slots, job, run, draft.now_ms) {
             draft.service.job_iteration += 1;

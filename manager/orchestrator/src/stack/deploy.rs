@@ -319,7 +319,7 @@ fn deploy_service(
     Ok(())
 }
 
-/// Services of the stack that are to go.
+/// The stack's services to remove.
 fn no_longer_named(
     view: &View,
     stack_id: &str,

@@ -19,12 +19,12 @@ pub enum StackError {
     /// A dependency cycle; the last service is the first one again.
     #[error("dependency cycle detected: {}", .0.join(" -> "))]
     Cycle(Vec<String>),
-    /// A service depends on one that nobody knows.
+    /// A service depends on an unknown one.
     #[error(
         "service `{service}` depends on `{dependency}`, which does not exist; use a service of the stack, or set `required: false`"
     )]
     UnknownDependency {
-        /// Who depends.
+        /// The dependent service.
         service: String,
         /// On what.
         dependency: String,
@@ -34,7 +34,7 @@ pub enum StackError {
         "service `{service}` waits for `{dependency}` to be healthy, but `{dependency}` has its health check disabled; enable it, or use service_started"
     )]
     NoHealthCheck {
-        /// Who waits.
+        /// The waiting service.
         service: String,
         /// For what.
         dependency: String,
@@ -44,7 +44,7 @@ pub enum StackError {
         "service `{service}` waits for `{dependency}` to complete, but `{dependency}` is restarted whenever it exits; make it a job, or set its restart condition to `on-failure` or `none`"
     )]
     NeverCompletes {
-        /// Who waits.
+        /// The waiting service.
         service: String,
         /// For what.
         dependency: String,
@@ -97,7 +97,7 @@ pub enum StackError {
     /// The stack uses something that does not exist.
     #[error("service `{service}` uses {noun} `{name}`, which does not exist; create it first")]
     Missing {
-        /// Who uses it.
+        /// The service that uses it.
         service: String,
         /// What.
         noun: &'static str,

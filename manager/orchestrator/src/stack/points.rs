@@ -136,7 +136,7 @@ fn gate_point_08_cycles_self_edges_and_unknown_services_are_refused_by_path() {
         "{error}"
     );
 
-    // What another stack, or nobody, has is known too.
+    // Objects of another stack, or of none, are known too.
     let mut scene = Scene::new();
     scene.service("db", |_| {});
     let mut web = service("web");

@@ -538,7 +538,7 @@ pub(super) fn carry_on_until_gone(scene: &mut Scene, stack_id: &str) {
     panic!("the stack stays");
 }
 
-/// The tasks that are told to end do.
+/// Ends the tasks that should stop.
 fn end_tasks(scene: &mut Scene, service: &str) {
     scene.reconcile(service);
     if scene.state.services().get(service).is_some() {

@@ -43,7 +43,7 @@ fn replicas_are_counted() {
         (1, 3, "under way"),
         &["1 starting, 1 running, 1 to be created"],
     );
-    // More than wanted is not as wanted; what is told to end is not meant.
+    // Surplus tasks prevent convergence; stopping ones don't count.
     check(
         |scene| run(scene, 1..=4),
         (4, 3, "under way"),
@@ -76,7 +76,7 @@ fn replicas_are_counted() {
         (2, 3, "under way"),
         &["3 running"],
     );
-    // What is on its way out does not count, and is waited for.
+    // A stopping task doesn't count, but is waited for.
     check(
         |scene| {
             run(scene, 1..=3);
@@ -99,7 +99,7 @@ fn replicas_are_counted() {
         (0, 0, "converged"),
         &[],
     );
-    // What is to go needs no node.
+    // A stopping task needs no node.
     let waits = |task: &mut Task| {
         task.node_id.clear();
         task.status = TaskStatus::default();
@@ -335,7 +335,7 @@ fn what_a_person_must_look_after_has_failed() {
             "given up: its restart condition is none",
         ],
     );
-    // What an update is about to replace is no failure of it.
+    // Tasks that an update will replace don't fail it.
     check(
         |scene| {
             scene.edit("web", |web| {

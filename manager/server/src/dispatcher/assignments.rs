@@ -17,7 +17,7 @@ const NODE_NETWORKS: [&str; 2] = ["host", "none"];
 /// What was sent to a node: each object, and a digest of the parts that matter to the node. It exists for every node, so it is kept small.
 #[derive(Debug, Default)]
 pub(super) struct SentAssignments {
-    /// Whether it has been told everything once.
+    /// Whether the full set has been sent.
     started: bool,
     /// In order.
     sent_objects: Box<[SentObject]>,
@@ -43,7 +43,7 @@ impl SentObject {
 }
 
 impl SentAssignments {
-    /// Whether the node has been told of a thing.
+    /// Whether an object was sent to the node.
     pub(super) fn has(&self, kind: Kind, id: &str) -> bool {
         self.digest(kind, id).is_some()
     }

@@ -107,7 +107,7 @@ fn wake(manager: &Manager, event: &Event) {
     }
 }
 
-/// Wakes the nodes that have been told of a thing.
+/// Wakes the nodes that have received an object.
 fn wake_holders(manager: &Manager, kind: ObjectKind, id: &str) {
     for streams in manager.sessions().all_streams() {
         if streams.sent().has(kind, id) {

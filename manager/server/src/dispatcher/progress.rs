@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub(crate) struct Progress {
     /// How often there was something to send; 0 before the first stream.
     expected: AtomicU64,
-    /// How often of these it was told.
+    /// How many of these were sent.
     done: AtomicU64,
     /// The last version that it has to acknowledge.
     sent: AtomicU64,
@@ -24,7 +24,7 @@ impl Progress {
     /// There is something to send to the node, if it has a stream.
     pub(super) fn expect(&self) {
         let more = |known: u64| (known > 0).then_some(known + 1);
-        // Before the first stream all is still to be told.
+        // Before the first stream, everything is unsent.
         let _ = self
             .expected
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, more);

@@ -190,7 +190,7 @@ impl Drop for Claim {
 impl PendingReport {
     fn confirm(self) {
         for confirmation in self.confirmations {
-            // Who went away will report again.
+            // A disconnected node will report again.
             let _ = confirmation.send(());
         }
     }

@@ -49,7 +49,7 @@ struct Digested<T> {
     digest: u64,
 }
 
-/// Who is on a network.
+/// A network's members.
 #[derive(Debug, Default)]
 struct Members {
     nodes: BTreeSet<String>,

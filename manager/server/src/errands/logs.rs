@@ -219,7 +219,7 @@ impl Collector {
                 let progress = self.started.entry(task_id).or_default();
                 let now = Instant::now();
                 for line in lines {
-                    // What was read before the node was lost comes again.
+                    // Lines from before the node was lost are sent again.
                     if line.at_ns <= source.after_ns {
                         continue;
                     }

@@ -155,7 +155,7 @@ fn each_role_may_call_what_is_its_own() {
         (Some(("gone", Worker)), [ISSUE], "out"),
         (Some(("new", Worker)), [SESSION], "unless others know more"),
         (Some(("new", Manager)), [CONTROL], "unless others know more"),
-        // Who leads by now may be somebody of whom this manager has not heard: only the newest certificate tells.
+        // This manager may not know the current leader yet: only the newest certificate shows it.
         (Some(("new", Manager)), [RAFT], "in"),
         (Some(("new", Worker)), [RAFT], "out"),
     ];

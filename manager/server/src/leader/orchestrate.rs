@@ -21,7 +21,7 @@ use pack::Pack;
 use round::{Planner, Round};
 use timers::Key;
 
-/// How often automatic scaling is looked at.
+/// How often autoscaling is evaluated.
 const SCALE_INTERVAL: Duration = Duration::from_secs(5);
 /// The delay before a refused plan is made again. It doubles each time.
 const MIN_BACKOFF_MS: i64 = 10;
@@ -105,7 +105,7 @@ pub(super) async fn orchestrate(manager: Manager, term: u64) {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
     Done,
-    /// Something else changed first: it is made anew.
+    /// Another change came first: plan again.
     Overtaken,
     /// It could not be committed, so it is planned again after a delay.
     Failed,

@@ -20,7 +20,7 @@ const MAX_RANGES: usize = 4096;
 /// The maximum length of a host name, and so of an address (RFC 1035, section 2.3.4).
 const MAX_NAME_LENGTH: usize = 255;
 
-/// Something that one node alone may have.
+/// A value that only one node may have.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum UniqueValue<'a> {
     Name(&'a str),

@@ -108,7 +108,7 @@ pub(crate) async fn remove(
     loop {
         version.borrow_and_update();
         let view = manager.replica().view();
-        // Who has repeated the request may have been quicker.
+        // A retry of the request may have finished first.
         if view.answered(request_id).is_some() {
             return Ok(RemoveNodeReply {});
         }
@@ -128,7 +128,7 @@ pub(crate) async fn remove(
             Ok(match step {
                 Step::Remove(changes) if is_last => changes,
                 Step::Clear(changes) if !is_last => changes,
-                // Something else came between: it is looked at anew.
+                // Another change came first: check again.
                 _ => Vec::new(),
             })
         };

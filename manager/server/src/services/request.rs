@@ -22,7 +22,7 @@ pub(super) fn check_size(what: &str, changes: &[Change]) -> Result<(), Status> {
     )))
 }
 
-/// Refuses what is no name.
+/// Refuses an invalid name.
 pub(super) fn check_name(noun: &str, name: &str) -> Result<(), Status> {
     let allowed = |character: char| character.is_ascii_alphanumeric() || "._-".contains(character);
     if name.is_empty() || name.len() > 64 || !name.chars().all(allowed) {
@@ -33,7 +33,7 @@ pub(super) fn check_name(noun: &str, name: &str) -> Result<(), Status> {
     Ok(())
 }
 
-/// Who asks; the gate has found out.
+/// The caller that the gate identified.
 pub(super) fn caller<T>(request: &Request<T>) -> Result<Caller, Status> {
     request
         .extensions()

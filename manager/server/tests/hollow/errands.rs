@@ -85,7 +85,7 @@ async fn logs_of_several_tasks_are_merged() {
     }
     let lines = reading.await.expect("read");
     assert_eq!(lines, ["web.1 a", "web.2 b", "web.2 c", "web.1 d"]);
-    // A node that does not answer is told of; one that has left for good is not.
+    // A node that does not answer is reported; one that has left for good is not.
     drop(node);
     for left_running in [true, false] {
         let node = place.worker("w1").await;

@@ -1,4 +1,4 @@
-//! A manager with nodes that only pretend: what people ask of it, what nodes are told, what comes of it.
+//! A manager with fake nodes: user requests, assignments, and their results.
 
 mod errands;
 mod group;

@@ -1,4 +1,4 @@
-//! What is told at once may be more than gRPC's usual four megabytes.
+//! One message may exceed gRPC's usual four megabytes.
 
 use api::v1::*;
 use model::{ConfigSpec, FileReference};

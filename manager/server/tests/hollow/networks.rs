@@ -1,4 +1,4 @@
-//! What nodes are told of each other, and what waits until they have programmed it.
+//! What nodes learn about each other, and what waits until they have programmed it.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

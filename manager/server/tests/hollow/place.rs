@@ -441,7 +441,7 @@ impl Pretended {
         }
     }
 
-    /// What is said of tasks that were told; of those for which the node has no addresses, nothing yet.
+    /// Status updates for assigned tasks, except those that the node has no addresses for yet.
     fn updates(&mut self) -> Vec<TaskUpdate> {
         let told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
         let mut updates = Vec::new();
@@ -488,7 +488,7 @@ fn addresses(told: &Told, node: &str, task: &Task) -> Option<Vec<TaskAddress>> {
         .collect()
 }
 
-/// What a task is to be told as, after it was assigned or told to end.
+/// The status to report after a task was assigned or told to stop.
 pub(crate) fn next(task: &Task) -> Option<TaskStatus> {
     if task.status.state().is_final() {
         return None;

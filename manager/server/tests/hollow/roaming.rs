@@ -28,7 +28,7 @@ pub(crate) struct Processes {
     pub(crate) starts: BTreeMap<String, u32>,
     /// A slot that had two at the same time.
     pub(crate) doubled: Vec<String>,
-    /// Tasks that end by themselves as soon as somebody looks.
+    /// Tasks that end by themselves as soon as they are checked.
     pub(crate) failing: BTreeSet<String>,
     /// Sessions that have begun, by node.
     pub(crate) sessions: BTreeMap<String, u32>,
@@ -101,9 +101,9 @@ impl Roaming {
 struct Node {
     name: String,
     processes: Shared,
-    /// What it was told of each task, and how far that has come.
+    /// Each assigned task and its status.
     tasks: BTreeMap<String, (Task, TaskStatus)>,
-    /// The last version that it was told of: there is nothing to program.
+    /// The last version that it received: there is nothing to program.
     version: u64,
 }
 

@@ -90,7 +90,7 @@ impl World {
         again.recheck_ms
     }
 
-    /// Who has what of the network, and what troubles it.
+    /// The network's allocations and problems.
     fn told(&self) -> String {
         let network = self.state.networks().get("a").expect("it is there");
         let slices = network.slices.iter();

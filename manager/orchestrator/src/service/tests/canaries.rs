@@ -101,7 +101,7 @@ fn a_person_decides_where_no_time_is_given() {
     world.pass(10_000);
     assert_eq!(world.running(&id, 1), 5);
     assert_eq!(state(&world, &id), RolloutState::RolledBack);
-    // Who doesn't want canaries any more lets it go on too.
+    // Turning canaries off also continues it.
     let (mut world, id) = arrange();
     world.up(ServiceSpec {
         canary: None,

@@ -137,7 +137,7 @@ fn the_old_task_ends_when_every_node_knows_that_it_is_draining() {
         world.seen("n3", NodeState::Down);
         world.pass(10_000);
         assert_eq!(told(&world, &id), done, "a node that is down, {order:?}");
-        // What was to go may stay.
+        // A draining task may stay after all.
         let (mut world, id) = arrange();
         let first = world.tasks(&id)[0].id.clone();
         let back = roll_back(&world.state, world.service(&id), world.now_ms);

@@ -98,7 +98,7 @@ fn an_update_starts_no_slot_before_its_gate_opens() {
         message.starts_with("0 of 2 tasks are of revision 2; waits for db"),
         "{message}"
     );
-    // Who is lost meanwhile comes back as it was; what is added is of what may start.
+    // A lost task returns with its revision; new ones use the revision that may start.
     world.end(&id, 1, TaskState::Failed);
     let mut spec = behind("v2", false);
     spec.mode = web("", 3).mode;

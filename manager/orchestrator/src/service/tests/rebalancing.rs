@@ -111,7 +111,7 @@ fn tasks_are_moved_until_nodes_differ_by_one_at_most() {
         });
     };
     check(6, 2, 1, over_zones, third_in_b, &[1, 2, 3]);
-    // What has its data on a node stays with it.
+    // A task with data on a node stays there.
     let with_data = |spec: &mut ServiceSpec| {
         spec.task.container.mounts.push(MountSpec {
             kind: MountKind::Volume.into(),

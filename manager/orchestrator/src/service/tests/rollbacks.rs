@@ -76,7 +76,7 @@ fn a_failed_update_returns_to_the_revision_before() {
         assert!(untouched.count() >= 2, "what was not updated stays");
         assert!(world.plan(&id).is_empty());
         assert_ne!(rollout.reason, "");
-        // Who asks for what it returned to has no failure any more.
+        // Requesting the spec it rolled back to clears the failure.
         world.up(spec("v1", 3));
         let rollout = world.service(&id).rollout.clone();
         assert_eq!(rollout.expect("a rollout").reason, "");

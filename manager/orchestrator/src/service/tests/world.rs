@@ -28,7 +28,7 @@ pub(super) struct World {
     pub(super) stubborn: BTreeSet<String>,
     /// What images do now, when it is not what their name says.
     pub(super) images: BTreeMap<String, &'static str>,
-    /// Nodes that have stopped to program what they are told, and the version up to which they had.
+    /// Nodes that have stopped programming, with their last version.
     pub(super) deaf: BTreeMap<String, u64>,
     /// Tasks that were on a node when that was down.
     cut_off: BTreeSet<String>,
@@ -300,7 +300,7 @@ impl World {
         self.check_taken_out(&before, &acks);
     }
 
-    /// What nodes send to is told to end only after all of them knew that it was draining.
+    /// A task with traffic is stopped only after all nodes know that it is draining.
     fn check_taken_out(&self, before: &State, acks: &Acks) {
         for service in self.state.services().iter() {
             let is_balanced = service
@@ -329,8 +329,7 @@ impl World {
         }
     }
 
-    /// Never two tasks of a slot that are to run and can, but for one that takes the place of the other: and then of a service whose
-    /// tasks may stand beside each other, and no third.
+    /// A slot has at most one runnable task, or two during a replacement if the service allows them to overlap.
     fn check(&self) {
         for service in self.state.services().iter() {
             let slots = Slots::of(&self.state, &service.id);
@@ -353,7 +352,7 @@ impl World {
                     2
                 };
                 assert!(to_run.len() <= most, "{to_run:#?}");
-                // Who was cut off is told to end when it is back.
+                // An unreachable task is stopped when it is back.
                 let live = slot.iter().filter(|task| {
                     task.is_live()
                         && may_live(&self.state, task)
@@ -364,7 +363,7 @@ impl World {
         }
     }
 
-    /// So many ids are not drawn any more.
+    /// Skips this many ids.
     pub(super) fn skip(&mut self, ids: u64) {
         self.drawn += ids;
     }

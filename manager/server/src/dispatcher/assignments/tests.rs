@@ -8,7 +8,7 @@ use store::{Change, State, Transaction, View};
 
 use super::{Kind, SentAssignments, Topology, next};
 
-/// A world that changes, and what a node `n` has been told of it.
+/// A changing world, and the assignments sent to node `n`.
 #[derive(Default)]
 struct World {
     state: State,

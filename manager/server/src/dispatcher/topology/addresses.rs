@@ -43,7 +43,7 @@ impl AddressOwners {
             let there = self.by_address.entry(address.clone()).or_default();
             there.insert(claim.clone());
             self.of.insert(node.id.clone(), (address.clone(), claim));
-            // Who changes twice is as before.
+            // Two changes cancel out.
             let again = self.settle(address);
             changed = changed.symmetric_difference(&again).cloned().collect();
         }

@@ -16,7 +16,7 @@ pub(in crate::dispatcher) struct AffectedNodes {
     pub(in crate::dispatcher) nodes: BTreeSet<String>,
 }
 
-/// What has to be looked at anew, by ids.
+/// The ids of objects to recompute.
 #[derive(Default)]
 struct Dirty {
     nodes: BTreeSet<String>,

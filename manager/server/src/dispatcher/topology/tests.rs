@@ -42,7 +42,7 @@ impl World {
         applied.events
     }
 
-    /// Whom a change concerns. What was carried on is what is worked out anew.
+    /// The nodes that a change affects. The incremental result must match a rebuild.
     fn concerned(&mut self, changes: Vec<Change>) -> String {
         let events = self.change(changes);
         let AffectedNodes { all, nodes } = self.topology.note(&self.state, events.iter());

@@ -19,7 +19,7 @@ const CHANNEL_SIZE: usize = 4;
 /// One task's log, on its way.
 pub(super) struct Source {
     pub(super) number: usize,
-    /// What is not newer was read before.
+    /// Lines up to this time were already read.
     pub(super) after_ns: i64,
     arrivals: mpsc::Receiver<LogMessage>,
     errand_handle: ErrandHandle,

@@ -19,7 +19,7 @@ pub(super) struct Dirty {
     pub(super) allocation: bool,
     /// Services with a task on each node.
     global: BTreeSet<String>,
-    /// Services that are spread anew when nodes come.
+    /// Services to rebalance when nodes join.
     rebalanced: BTreeSet<String>,
     /// Services that scale by themselves.
     scaled: BTreeSet<String>,
@@ -238,7 +238,7 @@ fn digest_network(network: &Network) -> u64 {
     hasher.finish()
 }
 
-/// What of the cluster's settings counts for services.
+/// A digest of the cluster settings that affect services.
 fn digest_cluster(cluster: &Cluster) -> u64 {
     let mut hasher = DefaultHasher::new();
     let spec = &cluster.spec;
