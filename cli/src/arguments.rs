@@ -228,7 +228,7 @@ mod tests {
             "minictl has no command \"strat\" (did you mean start?); see `minictl --help`",
             1,
         );
-        // What begins alike is no mistyped word.
+        // A common prefix doesn't make a typo.
         check(
             "minictl frobnicate",
             "minictl has no command \"frobnicate\"; see `minictl --help`",

@@ -63,7 +63,7 @@ impl Failure {
         self.code
     }
 
-    /// The message, for somebody else to tell.
+    /// The message, for the caller to report.
     pub(crate) fn into_message(self) -> String {
         self.message.unwrap_or_default()
     }
@@ -113,7 +113,7 @@ pub(crate) fn warn(warning: &str) {
     print_error(&format!("warning: {warning}"));
 }
 
-/// Text on standard error; where that is gone there is nobody left to tell.
+/// Prints to standard error, and ignores write errors.
 pub(crate) fn print_stderr(text: &str) {
     use io::Write as _;
     let _ = io::stderr().lock().write_all(text.as_bytes());

@@ -1,5 +1,5 @@
-//! What registries are asked before services are handed to the cluster: what an image's name stands for now, so that all nodes
-//! run the same; and what they have to be shown, so that the nodes may pull it.
+//! Registry lookups before services are deployed: resolves an image's name, so that all nodes run the same image, and finds
+//! the credentials that nodes need to pull it.
 
 use std::collections::BTreeMap;
 use std::thread;

@@ -54,7 +54,7 @@ pub fn file_mode(text: &str) -> Result<u32, ParseError> {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Sharing {
-    /// With nobody.
+    /// Not shared.
     #[default]
     Private,
     /// With the host.

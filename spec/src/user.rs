@@ -1,4 +1,4 @@
-//! As whom a process runs.
+//! The user of a process.
 
 use std::str::FromStr;
 

@@ -71,7 +71,7 @@ pub(crate) fn median(mut values: Vec<f64>) -> f64 {
     }
 }
 
-/// Mebibytes of memory that a process alone accounts for, shared pages divided among those who share them.
+/// A process's proportional set size (PSS), in MiB.
 pub(crate) fn proportional_memory(pid: i32) -> f64 {
     let rollup =
         std::fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).expect("the process's memory");

@@ -197,7 +197,7 @@ fn runtime(bench: &Bench<'_>) -> Vec<Row> {
         Bundle::new(host, "bench", "").set("/process/args", serde_json::json!(["/bin/true"]));
     bundle.write();
     let directory = bundle.directory().display().to_string();
-    // crun refuses a hybrid of cgroup v1 and v2: it gets namespaces of its own in which there is v1 alone.
+    // crun refuses a hybrid of cgroup v1 and v2: it gets namespaces of its own with only v1.
     let namespaces = Namespaces::new();
     namespaces.enter(|| {
         let _ = std::process::Command::new("umount")

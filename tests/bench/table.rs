@@ -9,7 +9,7 @@ pub(crate) struct Row {
     pub(crate) work: String,
     /// How often each was measured.
     pub(crate) rounds: usize,
-    /// Who it is compared with.
+    /// The program to compare with.
     pub(crate) peer_name: &'static str,
     /// Ours, in `unit`.
     pub(crate) ours: f64,

@@ -14,7 +14,7 @@ use crate::report::{LoadResult, QUESTIONS, Waited};
 
 /// Clients of each load: one load for each service and node.
 const CLIENTS: usize = 2;
-/// What is not as it was wanted after so long never will be. What is late before that is told by the verdict.
+/// The timeout for convergence. The verdict reports shorter delays.
 const SETTLE: Duration = Duration::from_secs(90);
 /// Whether each of the [`QUESTIONS`] can be answered with yes: nothing, or what is in the way.
 const ASK: [fn(&ChaosCluster) -> String; QUESTIONS.len()] = [
@@ -36,7 +36,7 @@ pub(crate) struct ChaosCluster {
     updates: usize,
     /// Addresses of nodes that have another one than they began with.
     addresses: BTreeMap<String, String>,
-    /// How long each of the [`QUESTIONS`] had to wait for its yes since that was told last, at most.
+    /// The longest wait for a yes to each of the [`QUESTIONS`] since the last report.
     waited: [Waited; QUESTIONS.len()],
 }
 

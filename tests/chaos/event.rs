@@ -62,7 +62,7 @@ pub(crate) enum Return {
     AnotherDisk,
 }
 
-/// Something that happens, to its end: when it is over, everything is to be as it was wanted.
+/// A complete event. Afterwards the cluster must be back in its desired state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Event {
     /// The processes of so many tasks of a service, one after the other.
@@ -77,9 +77,9 @@ pub(crate) enum Event {
     LoseHost(String, usize),
     /// Two nodes lose what goes between them for so many seconds.
     Cut(Wire, String, String, usize),
-    /// Somebody empties the table of a node.
+    /// A node's table is flushed.
     Flush(String),
-    /// Somebody deletes the device of a node that leads to all others.
+    /// A node's link to the other nodes is deleted.
     DeleteLink(String),
     /// A service has so many tasks from now on.
     Scale(Service, usize),
@@ -91,7 +91,7 @@ pub(crate) enum Event {
     Drain(String),
     /// A node without managers leaves and joins again, while its old entry is still there.
     Rejoin(String, Return),
-    /// A node without managers has another address for a time, and is told nothing of it.
+    /// A node without managers has another address for a time, without notice.
     Readdress(String),
     /// The firewall of a node forwards nothing for so many seconds, and is reloaded.
     Firewall(String, usize),
@@ -208,7 +208,7 @@ pub(crate) fn draw(random: &mut Random, managers: &[String], workers: &[String])
 pub(crate) enum Excused {
     /// None.
     Nothing,
-    /// What was on its way: so many for each client, that ended early, were reset or never answered; none refused.
+    /// Requests in flight: this many per client may be cut short, reset or unanswered; none refused.
     OnTheirWay(usize),
     /// Any number, of any kind.
     Everything,

@@ -11,8 +11,7 @@ use crate::event::{Event, Excused, Service, excused};
 const SOON: f64 = 10.0;
 /// How long a task may take to end: 3 s for its connections (`--drain-timeout`), and 8 s for itself (`--stop-grace-period`).
 const ENDS: f64 = 11.0;
-/// What is asked when an event is over, and after how many seconds a yes is late. What the commands tell can't be so before those tasks have
-/// ended that were replaced meanwhile.
+/// The checks after an event, each with its deadline in seconds. The commands' output can't be right until replaced tasks have ended.
 pub(crate) const QUESTIONS: [(&str, f64); 3] = [
     ("the commands tell what is so", SOON + ENDS),
     ("every node answers", SOON),
@@ -61,7 +60,7 @@ impl Span {
 /// The load on one service by way of one node: a phase for each [`Span`].
 #[derive(Debug)]
 pub(crate) struct LoadResult {
-    /// Whom it asked.
+    /// Its target.
     pub(crate) service: Service,
     /// By which node.
     pub(crate) entry: String,
@@ -78,7 +77,7 @@ pub(crate) struct Report {
     rows: BTreeMap<String, Row>,
     /// What should not have been, one line each.
     pub(crate) broken: Vec<String>,
-    /// What was so too late, one line each.
+    /// Checks that passed late, one per line.
     pub(crate) late: Vec<String>,
 }
 

@@ -277,7 +277,7 @@ fn log_messages_in_the_operations_page_exist() {
     }
 }
 
-/// Who may do what is a promise as long as the tests that docs/security.md names are there.
+/// The promises in docs/security.md only hold while the tests that it names exist.
 #[test]
 fn tests_named_in_the_security_page_exist() {
     let page = std::fs::read_to_string(repository().join("docs/security.md")).expect("the page");

@@ -41,9 +41,9 @@ impl FromStr for Target {
 /// Why a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Failure {
-    /// Nobody took the connection.
+    /// The connection was refused.
     Refused,
-    /// Somebody on the way knew of no way there.
+    /// There was no route.
     Unreachable,
     /// It was reset.
     Reset,
@@ -124,7 +124,7 @@ impl Client {
         let stream = TcpStream::connect_timeout(&self.target.address, self.timeout);
         let stream = stream.map_err(|error| kind(&error));
         if stream.is_err() {
-            // Who is refused would ask again a hundred thousand times a second.
+            // Or a refused client would retry 100,000 times a second.
             std::thread::sleep(Duration::from_millis(5));
         }
         let stream = stream?;

@@ -1,4 +1,4 @@
-//! What ours is compared with, made with `ip` alone: a VXLAN segment of two nodes with a namespace on each, bridged, as Docker lays it.
+//! The baseline, built with plain `ip`: a VXLAN segment of two nodes with a namespace on each, bridged, as in Docker.
 
 use std::process::Command;
 

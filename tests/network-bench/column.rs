@@ -30,7 +30,7 @@ impl Column {
         }
     }
 
-    /// What `-p` is told.
+    /// The value of `-p`.
     pub(crate) fn published(self) -> String {
         let mode = match self {
             Column::Port => "ingress",
@@ -73,7 +73,7 @@ pub(crate) fn until_served(
     }
 }
 
-/// What the first node tells of a network of the cluster.
+/// What the first node reports about a network of the cluster.
 #[track_caller]
 fn told(cluster: &ClusterWithClient, network: &str) -> Value {
     cluster

@@ -10,7 +10,7 @@ use serde_json::Value;
 pub(crate) const CONNECTIONS: usize = 25;
 /// Where the program from npm is: its `autocannon.js`.
 const AUTOCANNON: &str = "MINI_AUTOCANNON";
-/// What is told to `node`.
+/// The script for `node`.
 const SCRIPT: &str = include_str!("cannon.js");
 
 /// How it is asked.
@@ -18,7 +18,7 @@ const SCRIPT: &str = include_str!("cannon.js");
 pub(crate) enum Manner {
     /// By autocannon: connections stay.
     Stays,
-    /// By `load`: connections stay; it is told how requests failed.
+    /// By `load`: connections stay; it reports how requests failed.
     StaysAndTells,
     /// By `load`: a connection for each request.
     New,
@@ -39,7 +39,7 @@ pub(crate) struct Outcome {
     pub(crate) requests: u64,
     /// How many failed: refused, reset, never answered, or not 2xx.
     pub(crate) failed: u64,
-    /// Of a hundred requests that went well, all but one took no longer: milliseconds.
+    /// The 99th percentile latency of successful requests, in milliseconds.
     pub(crate) p99_ms: f64,
     /// How they failed.
     pub(crate) reasons: String,

@@ -13,7 +13,7 @@ const NAME: &str = "web";
 const TASKS: usize = 4;
 const LOST: &str = "node3";
 const OTHERS: [&str; 2] = ["node1", "node2"];
-/// How long it is looked for either.
+/// The timeout for either.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Seconds until nobody sends anything there.
 const OUT: f64 = 2.0;

@@ -1,5 +1,5 @@
 #![forbid(unsafe_code)]
-//! What clients notice of updates and misfortunes, and what a request to a published port costs: measured in a lab on this machine,
+//! What clients notice of updates and faults, and what a request to a published port costs: measured in a lab on this machine,
 //! peers in the same run.
 //!
 //! ```text

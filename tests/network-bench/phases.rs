@@ -1,4 +1,4 @@
-//! Updates and misfortunes under load: how many requests fail.
+//! Updates and faults under load: how many requests fail.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ const KILL: Duration = Duration::from_secs(2);
 /// How long a node's gossip is lost.
 const GOSSIP: Duration = Duration::from_secs(10);
 
-/// What is done during a phase; returns what is to be told of it, and how many failures are excused.
+/// The action of a phase; returns its report, and how many failures are excused.
 type Act = fn(&ClusterWithClient, Duration) -> (String, u64);
 
 struct Phase {
@@ -118,7 +118,7 @@ impl Phase {
         sleep(Duration::from_secs(1));
         let outcome = generator.end();
         remove(cluster, NAME);
-        // What the proxy tries again nobody hears of.
+        // Clients don't see what the proxy retries.
         let excused = if column == Column::Http { 0 } else { excused };
         judge(&outcome, &told, excused)
     }

@@ -49,7 +49,7 @@ impl Kernels {
         Kernels { monitors, told }
     }
 
-    /// Forgets what was told until it is quiet.
+    /// Discards events until it is quiet.
     fn settle(&self) {
         while self.told.recv_timeout(QUIET).is_ok() {}
     }

@@ -1,4 +1,4 @@
-//! Asks at ports as somebody does who knows what is served there, and may not use it.
+//! Probes ports like an attacker who knows their protocols but has no access.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream, UdpSocket};

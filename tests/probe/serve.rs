@@ -22,7 +22,7 @@ pub(crate) enum Manner {
 
 /// Answers each request with `WHO CALLER PATH`; `/fail` with 500, `/slow` after two seconds, `/echo` with what was asked.
 pub(crate) fn serve(port: u16, manner: Manner, who: &str) -> ! {
-    // Of IPv4 and IPv6, where there is such.
+    // Dual-stack, if available.
     let listener =
         TcpListener::bind(("::", port)).or_else(|_| TcpListener::bind(("0.0.0.0", port)));
     let listener = listener.expect("bind the port");
@@ -52,7 +52,7 @@ pub(crate) fn serve(port: u16, manner: Manner, who: &str) -> ! {
     }
     STOPS.store(true, Ordering::SeqCst);
     let begun = Instant::now();
-    // Who is connected asks once more at least; what was accepted by the kernel alone is taken in.
+    // Lets connected clients send one more request, and accepts the kernel's backlog.
     sleep(Duration::from_millis(200));
     while OPEN.load(Ordering::SeqCst) > 0 && begun.elapsed() < Duration::from_secs(5) {
         sleep(Duration::from_millis(5));

@@ -22,7 +22,7 @@ pub struct HostResources<'a> {
     pub data: PathBuf,
     /// The run root.
     pub run: PathBuf,
-    /// Processes of the test itself, which are no leaks.
+    /// Processes of the test itself, which are not leaks.
     pub ignored: Vec<i32>,
 }
 

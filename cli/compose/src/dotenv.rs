@@ -19,8 +19,8 @@ pub(crate) type Variables = BTreeMap<String, String>;
 ///
 /// A value ends with its line, or before ` #`. In single quotes it is taken as it is; in double quotes a backslash escapes as in a
 /// shell's `echo`. In either it may have several lines, and another variable may follow the closing quote. Outside single quotes
-/// `$NAME` and its kin are filled in, from `lookup` and then from the variables read so far. A name alone has the value that `lookup`
-/// knows, and changes nothing where that knows none.
+/// `$NAME` and similar forms are expanded, from `lookup` and then from the variables read so far. A bare name takes its value from
+/// `lookup`, and is ignored if there is none.
 pub(crate) fn parse(
     text: &str,
     lookup: &dyn Fn(&str) -> Option<String>,

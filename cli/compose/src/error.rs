@@ -129,7 +129,7 @@ impl Fault {
         }))
     }
 
-    /// Of nothing that is written in a file.
+    /// A fault without a location in a file.
     pub(crate) fn bare(message: impl Into<String>) -> Fault {
         Fault(Box::new(FaultDetails {
             at: None,

@@ -2,8 +2,8 @@
 //! Compose files: read, filled in, laid over each other, checked, and turned into what the cluster deploys.
 //!
 //! The files become trees whose every node knows its place (`read`), short forms become long ones (`canonical`), several
-//! files one (`project`), and that a [`StackSpec`] (`convert`). Nothing of a file is left unread: what is not done is a
-//! [`Warning`], what nobody knows an [`Error`]. The crate reads files and never writes one, and knows no cluster.
+//! files one (`project`), and that a [`StackSpec`] (`convert`). Nothing of a file is left unread: an unsupported key is
+//! a [`Warning`], an unknown one an [`Error`]. The crate reads files and never writes one, and knows no cluster.
 
 mod canonical;
 mod convert;
@@ -71,7 +71,7 @@ pub enum Source {
 pub struct Loaded {
     /// The stack. `prune` and `allow_dip` are not set, because they are not part of files.
     pub stack: StackSpec,
-    /// What of the files is not done, or not as their author may think, in their order.
+    /// Ignored or surprising settings, in file order.
     pub warnings: Vec<Warning>,
 }
 

@@ -176,7 +176,7 @@ fn file(node: &Node, directory: &str) -> Option<String> {
     }
 }
 
-/// Of what names the same thing only the last, where the first was.
+/// Keeps the last item of each key, in the place of the first.
 fn keep_last(items: &mut Vec<Node>, key: ItemKey, mut dropped: impl FnMut(&Node, &Node)) {
     let mut kept: Vec<Node> = Vec::new();
     let mut indexes = HashMap::new();
@@ -198,7 +198,7 @@ fn keep_last(items: &mut Vec<Node>, key: ItemKey, mut dropped: impl FnMut(&Node,
     *items = kept;
 }
 
-/// Of equal single values only the first.
+/// Keeps the first of equal scalars.
 fn keep_first(items: &mut Vec<Node>) {
     let mut known = std::collections::HashSet::new();
     items.retain(|item| match item.as_text() {

@@ -22,7 +22,7 @@ pub(crate) struct Project {
     pub(crate) at: TextRange,
 }
 
-/// Larger files are no compose files.
+/// Larger files are rejected.
 const MAX_FILE_SIZE: usize = 8 << 20;
 
 pub(crate) fn load_all(request: &Request, notes: &Notes) -> Result<Project> {

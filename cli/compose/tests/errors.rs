@@ -1,4 +1,4 @@
-//! What is told of files that cannot be meant, word for word.
+//! The exact error messages for invalid files.
 
 use compose::{Request, Source, load};
 

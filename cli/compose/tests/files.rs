@@ -1,5 +1,4 @@
-//! The files of `tests/files`, loaded and rendered; what is expected of each lies in `tests/expected`. `UPDATE=1` writes that
-//! anew.
+//! The files of `tests/files`, loaded and rendered; the expected output is in `tests/expected`. `UPDATE=1` rewrites it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -13,7 +13,7 @@ use crate::terminal::session::{self, SessionEnd, SessionOptions, Streams};
 use crate::terminal::signals::Signals;
 use crate::terminal::size;
 
-/// What of us the container gets.
+/// What we forward to the container.
 #[derive(Debug)]
 pub(crate) struct Foreground {
     pub(crate) stdin: bool,
@@ -22,7 +22,7 @@ pub(crate) struct Foreground {
     pub(crate) proxy_signals: bool,
 }
 
-/// Refuses `-t` with `-i` where standard input is no terminal.
+/// Refuses `-t` with `-i` if standard input is not a terminal.
 pub(crate) fn require_terminal() -> Result<(), Failure> {
     if stdin_is_terminal() {
         return Ok(());

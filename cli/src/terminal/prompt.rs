@@ -25,7 +25,7 @@ pub(crate) fn line(question: &str) -> Result<String, Failure> {
     Ok(line.trim().to_owned())
 }
 
-/// Asks for a line that the terminal doesn't show. Where standard input is no terminal, its first line is the answer.
+/// Asks for a line that the terminal doesn't show. If standard input is not a terminal, its first line is the answer.
 pub(crate) fn hidden(question: &str) -> Result<String, Failure> {
     if !stdin().is_terminal() {
         let mut line = String::new();

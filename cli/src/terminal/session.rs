@@ -47,7 +47,7 @@ pub(crate) enum SessionEnd {
     Signalled(Signal),
 }
 
-/// So many SIGINT or SIGTERM in one session mean that the person wants to leave whatever the container does.
+/// This many SIGINT or SIGTERM in one session mean that the user wants to leave whatever the container does.
 const MAX_INTERRUPTS: u32 = 3;
 
 /// Runs the session to its end. `pass_on` sends a signal to the container.

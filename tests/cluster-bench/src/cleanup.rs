@@ -51,7 +51,7 @@ pub(crate) fn at_panic(directory: &Path) {
         }
         for pid in &left.processes {
             let line = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-            // Those that have ended are nobody's or somebody else's by now.
+            // The ids of ended processes may have been reused.
             let directory = left.directory.as_deref().unwrap_or(Path::new("/"));
             if line.contains(&*directory.to_string_lossy()) {
                 let _ = Command::new("kill").args(["-9", &pid.to_string()]).status();

@@ -105,7 +105,7 @@ impl Client for Connection {
     }
 }
 
-/// Members, the ports of their clients, and whom a client believes there.
+/// Members, their client ports, and the root that clients trust.
 pub(crate) struct Etcd {
     ports: Vec<u16>,
     roots: TrustBundle,

@@ -83,7 +83,7 @@ impl Drop for Member {
     }
 }
 
-/// A port that nobody has now.
+/// A port that is free now.
 pub(crate) fn free_port() -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     listener.local_addr().expect("its address").port()

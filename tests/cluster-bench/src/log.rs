@@ -29,7 +29,7 @@ impl Cipher for Sealing {
     }
 }
 
-/// A state machine that forgets everything: what counts is what lies on the disk.
+/// A state machine that forgets everything: only the log on disk matters.
 struct Forgetful;
 
 impl StateMachine for Forgetful {
@@ -52,7 +52,7 @@ impl StateMachine for Forgetful {
     }
 }
 
-/// Of one member there is nobody to speak to.
+/// A single member has no peers.
 #[derive(Clone)]
 struct Nobody;
 

@@ -1,6 +1,6 @@
 //! Numbers from samples, and the memory of a process.
 
-/// The sample below which that part of all lies.
+/// The percentile `part` of the samples.
 pub(crate) fn percentile(samples: &mut [f64], part: f64) -> f64 {
     samples.sort_by(f64::total_cmp);
     let last = samples.len() - 1;

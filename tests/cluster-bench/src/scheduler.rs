@@ -1,5 +1,5 @@
-//! How many tasks a second the scheduler alone gives a node: 1,000 nodes, 100,000 tasks of 100 services, without and with constraints
-//! and spread. What is counted is the scheduler's own time: to place, and to take over what was committed.
+//! How many tasks a second the scheduler places: 1,000 nodes, 100,000 tasks of 100 services, without and with constraints and spread.
+//! Only the scheduler's own time counts: placing tasks and applying commits.
 
 use std::time::{Duration, Instant};
 

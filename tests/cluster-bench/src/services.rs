@@ -90,7 +90,7 @@ impl Watching {
         Watching(hears)
     }
 
-    /// Waits for what is looked for.
+    /// Waits for a condition.
     pub(crate) async fn until<T>(
         &mut self,
         what: &str,

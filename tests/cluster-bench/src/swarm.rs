@@ -24,7 +24,7 @@ const ROUNDS: usize = 3;
 const MANY: u64 = 50;
 /// Set, it leaves Docker Swarm out.
 const ALONE: &str = "MINI_BENCH_ALONE";
-/// How often it is looked whether the containers are gone.
+/// How often to check whether the containers are gone.
 const LOOK: Duration = Duration::from_millis(10);
 
 pub(crate) async fn rows(directory: &Path) -> Vec<Row> {

@@ -10,7 +10,7 @@ use crate::registers::{Action, Command, Reply};
 use crate::rng::Rng;
 use crate::wire::{Address, Body, Message, Outbox};
 
-/// What a client was told.
+/// A client's result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum End {
     Written(Option<Position>, Reply),

@@ -12,7 +12,7 @@ pub(crate) type Time = u64;
 #[derive(Clone, Debug)]
 pub(crate) struct Cut {
     pub(crate) until: Time,
-    /// From whom to whom nothing goes.
+    /// Blocked (sender, receiver) pairs.
     pub(crate) pairs: BTreeSet<(u64, u64)>,
     /// Whether messages are delayed until the end instead of lost.
     pub(crate) holds: bool,

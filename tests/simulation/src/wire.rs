@@ -17,7 +17,7 @@ use crate::power::lock;
 use crate::registers::{Command, Reply};
 use crate::rng::Digest;
 
-/// Who sends and receives.
+/// A sender or receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Address {
     Member(u64),
@@ -52,7 +52,7 @@ pub(crate) enum Body {
     Closed,
     Written(Option<Position>, Reply),
     Value(u64),
-    /// Nothing was done; who leads.
+    /// Nothing was done; names the leader.
     NotLeader(Option<u64>),
     #[expect(dead_code, reason = "it is read where what happens is printed")]
     Unknown(String),
@@ -164,10 +164,10 @@ impl Drop for Forget<'_> {
 }
 
 impl Wire {
-    /// Hands an answer to whom it is for.
+    /// Delivers an answer to its caller.
     pub(crate) fn answered(&self, message: Message) {
         if let Some(waiting) = lock(&self.waiting).remove(&message.id) {
-            // Whoever asked may have given up.
+            // The caller may have given up.
             let _ = waiting.send(message.body);
         }
     }

@@ -66,7 +66,7 @@ enum Event {
     Drain(&'static str),
     Pause(&'static str),
     Activate(&'static str),
-    /// It is removed, and joins anew.
+    /// It is removed, and rejoins.
     Lose(&'static str),
     /// One that was not there joins.
     Join,

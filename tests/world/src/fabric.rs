@@ -11,7 +11,7 @@ const PROGRAM_MS: u64 = 10;
 
 /// What a node has programmed.
 pub(crate) struct Fabric {
-    /// It programs nothing of what it is told.
+    /// It programs none of its assignments.
     pub(crate) deaf: bool,
     /// How long it takes to program something.
     pub(crate) program_ms: u64,
@@ -52,7 +52,7 @@ impl Fabric {
         self.acked
     }
 
-    /// The node is told what there is.
+    /// Sends the node the current state.
     pub(crate) fn listen(&mut self, view: &View, now_ms: i64, rng: &mut Rng) {
         if self.deaf {
             self.coming = None;

@@ -24,7 +24,7 @@ pub struct Behaviour {
     pub unhealthy_ms: u64,
     /// How long it runs, and its exit code; `None` for ever.
     pub ends: Option<(u64, i32)>,
-    /// Until it has ended when it is told to.
+    /// How long it takes to stop.
     pub stop_ms: u64,
 }
 
@@ -69,7 +69,7 @@ pub(crate) struct Machine {
     pub(crate) id: String,
     /// Its power is off.
     pub(crate) crashed: bool,
-    /// Nobody reaches it, and it reaches nobody.
+    /// It is cut off from the network.
     pub(crate) cut: bool,
     /// Since when the leader has not heard of it.
     pub(crate) unheard_ms: Option<i64>,

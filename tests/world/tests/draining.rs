@@ -243,7 +243,7 @@ fn a_node_that_programs_nothing_is_named_and_holds_up_nothing_else() {
     let before = world.commits();
     world.run_for(10 * MINUTE_MS);
     assert_eq!(world.commits(), before, "it only waits");
-    // Who is down is not waited for.
+    // Nothing waits for a down node.
     world.unguard("web");
     world.unguard("api");
     world.partition("n4");

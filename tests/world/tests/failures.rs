@@ -170,7 +170,7 @@ proptest! {
         world.run_for(60_000);
         world.availability(NODES[drained], Availability::Active);
         world.run_for(5 * 60_000);
-        // Who waits is told why, of every node.
+        // A pending task shows a reason for every node.
         for task in world.view().tasks().iter().filter(|task| task.is_wanted() && task.node_id.is_empty()) {
             let told = &task.status.message;
             prop_assert!(told.starts_with("no suitable node ("), "{}", told);

@@ -63,7 +63,7 @@ pub(super) fn connect(services: &mut [Service]) -> Result<()> {
             }
             add(&mut services[called], &alias, &shared);
         }
-        // Of two services with the same one the first keeps it.
+        // If two services share a name, the first keeps it.
         if let Some(name) = names.container
             && *taken.entry(name.clone()).or_insert(caller) == caller
         {

@@ -1,4 +1,4 @@
-//! Volumes, and what of them and of nodes is mounted.
+//! Volumes, volume mounts and bind mounts.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What becomes of a service: the words of a file, and what the cluster is told.
+//! How a service in a file becomes a spec for the cluster.
 
 mod environment;
 mod extensions;

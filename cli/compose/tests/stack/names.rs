@@ -1,4 +1,4 @@
-//! What a file calls things, and what the cluster is told in its place.
+//! How names in a file map to names in the cluster.
 
 use super::deploy;
 

@@ -1,4 +1,4 @@
-//! What is understood, and refused because a service would have other data, reach something else or be less protected than its file
+//! Known settings that are refused because a service would have other data, reach something else or be less protected than its file
 //! says.
 
 use compose::load;

@@ -261,7 +261,7 @@ impl Agent {
         }
     }
 
-    /// Does as a worker does, with nothing behind it, and notes what is to be told of that.
+    /// Acts like a worker without containers, and queues its reports.
     fn obey(&self, message: AssignmentsMessage, news: &mut BTreeMap<String, TaskStatus>) {
         let tasks = message.put.into_iter().filter_map(|put| match put.object {
             Some(Object::Task(task)) => Some(task),
@@ -287,7 +287,7 @@ impl Agent {
         }
     }
 
-    /// What a task is to be told as, after it was assigned or told to end.
+    /// The status to report after a task was assigned or told to stop.
     fn take_on(&self, task: &Task) -> Option<TaskStatus> {
         if task.status.state().is_final() {
             self.drop_task(&task.id);

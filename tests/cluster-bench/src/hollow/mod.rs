@@ -1,9 +1,9 @@
 //! Nodes without containers, by the thousand, at three real managers: how soon ten tasks on each run, what a task costs a manager, and
 //! what is lost when the leader is killed in between.
 //!
-//! Each agent is a node as any other: it joins with the token, has a key and a certificate of its own, its own connections over TLS
-//! from an address of its own, a session, a stream of assignments and heartbeats. It says of each task that it runs as soon as it is
-//! told of it. Agents live in a few processes ([`fleet`]), each of which has 20,000 descriptors.
+//! Each agent is a node like any other: it joins with the token, has a key and a certificate of its own, its own connections over
+//! TLS from an address of its own, a session, a stream of assignments and heartbeats. It reports each task as running as soon as it
+//! is assigned. Agents live in a few processes ([`fleet`]), each of which has 20,000 descriptors.
 
 mod agent;
 mod fleet;
@@ -31,7 +31,7 @@ use fleet::{Fleets, Plan};
 
 pub(crate) use fleet::{FLEET, fleet};
 
-/// Thousands of agents share the processors with the managers that are measured: theirs is to be the least part.
+/// Thousands of agents share the processors with the managers that are measured, so they must use little.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -150,7 +150,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     ]
 }
 
-/// What is deployed goes to the agents alone.
+/// Makes tasks run only on the agents.
 async fn drain(control: &mut ControlClient<Channel>) {
     let nodes = control.list_nodes(ListNodesRequest::default()).await;
     for view in nodes.expect("the nodes").into_inner().nodes {

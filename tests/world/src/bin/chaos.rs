@@ -66,7 +66,7 @@ fn main() -> ExitCode {
         }
     };
     if !parse_arguments.verbose {
-        // What went wrong is told below, in one line.
+        // Failures are reported below, in one line.
         std::panic::set_hook(Box::new(|_| {}));
     }
     let began = Instant::now();

@@ -42,7 +42,7 @@ impl World {
         self.machine(name).fabric.deaf = true;
     }
 
-    /// A node programs again what it is told.
+    /// A node resumes programming.
     pub fn resume_programming(&mut self, name: &str) {
         self.machine(name).fabric.deaf = false;
     }
