@@ -88,7 +88,7 @@ test: lint dev
 ifeq ($(ROOT),)
 	@echo 'not root: the tests that need it are skipped (to run them too: sudo -E make test)'
 else
-	@tests/setup/packages 'the tests' $(TEST_PACKAGES) python3
+	@tests/setup/packages 'the tests' $(TEST_PACKAGES) python3 php-cli ruby ruby-webrick
 	@tests/images/build >/dev/null
 endif
 	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run

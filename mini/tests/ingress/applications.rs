@@ -9,8 +9,8 @@ use tokio::process::Command;
 
 use crate::rig::{Browser, Ingress, Wire, free_port};
 
-/// A WSGI application that answers with the variables made of headers; it prints its port.
-const APPLICATION: &str = "
+const PYTHON: &str = "
+import sys
 from wsgiref.simple_server import make_server
 
 def application(environ, start):
@@ -18,31 +18,68 @@ def application(environ, start):
     return [''.join(f'{name}={environ[name]}\\n' for name in sorted(environ) if name.startswith('HTTP_')).encode()]
 
 server = make_server('127.0.0.1', 0, application)
-print(server.server_port, flush=True)
+print(server.server_port, file=sys.stderr)
 server.serve_forever()
 ";
 
+const PHP: &str = r#"<?php
+$body = '';
+ksort($_SERVER);
+foreach ($_SERVER as $name => $value) if (str_starts_with($name, 'HTTP_')) $body .= "$name=$value\n";
+header('Content-Length: ' . strlen($body));
+echo $body;
+"#;
+
+const RUBY: &str = r##"
+require 'webrick'
+
+server = WEBrick::HTTPServer.new(BindAddress: '127.0.0.1', Port: 0, Logger: WEBrick::Log.new(File::NULL))
+server.mount_proc('/') do |request, response|
+  response.body = request.meta_vars.sort.map { |name, value| "#{name}=#{value}\n" }.grep(/^HTTP_/).join
+end
+warn server.config[:Port]
+server.start
+"##;
+
 #[tokio::test]
-async fn python_believes_nothing_that_a_client_makes_up() {
-    let started = Command::new("python3")
-        .args(["-c", APPLICATION])
+async fn python_sees_no_forged_headers() {
+    sees_no_forged_headers("python3", &[], PYTHON).await;
+}
+
+#[tokio::test]
+async fn php_sees_no_forged_headers() {
+    sees_no_forged_headers("php", &["-n", "-S", "127.0.0.1:0"], PHP).await;
+}
+
+#[tokio::test]
+async fn ruby_sees_no_forged_headers() {
+    sees_no_forged_headers("ruby", &[], RUBY).await;
+}
+
+/// Sends forged headers to an application that answers with its `HTTP_` variables. The last number in the first line of its standard error
+/// is its port.
+async fn sees_no_forged_headers(interpreter: &str, options: &[&str], application: &str) {
+    let directory = tempfile::tempdir().expect("a directory");
+    let script = directory.path().join("application");
+    std::fs::write(&script, application).expect("a script");
+    let started = Command::new(interpreter)
+        .args(options)
+        .arg(&script)
         // Its response includes its environment variables.
         .env_remove("HTTP_PROXY")
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
         .kill_on_drop(true)
         .spawn();
-    let Ok(mut python) = started else {
-        println!("skipped: this test needs python3");
+    let Ok(mut server) = started else {
+        println!("skipped: this test needs {interpreter}");
         return;
     };
-    let stdout = python.stdout.take().expect("its standard output");
+    let mut log = BufReader::new(server.stderr.take().expect("its standard error"));
     let mut line = String::new();
-    BufReader::new(stdout)
-        .read_line(&mut line)
-        .await
-        .expect("a line");
-    let number: u16 = line.trim().parse().expect("a port");
+    log.read_line(&mut line).await.expect("a line");
+    let mut numbers = line.rsplit(|c: char| !c.is_ascii_digit());
+    let number: u16 = numbers.find_map(|it| it.parse().ok()).expect(&line);
     let backend = Backend {
         id: "a".to_owned(),
         address: ([127, 0, 0, 1], number).into(),
@@ -68,10 +105,12 @@ async fn python_believes_nothing_that_a_client_makes_up() {
         "X-Real-IP",
         "X-Rewrite-URL",
     ] {
-        let variable = name.replace('-', "_");
-        request += &format!("{name}: made-up\r\n{variable}: made-up\r\n");
+        // PHP also turns dots into underscores.
+        for separator in ["-", "_", "."] {
+            request += &format!("{}: made-up\r\n", name.replace('-', separator));
+        }
     }
-    request += "X_Forwarded_For: made-up\r\n\r\n";
+    request += "X_Forwarded_For: made-up\r\nX.Forwarded.For: made-up\r\n\r\n";
     let page = Browser::new(port).ask(&request).await.expect("a page");
     assert_eq!(
         page.body.lines().collect::<Vec<_>>(),
