@@ -35,7 +35,7 @@ PROFILE        ?= release
 
 help:
 	@echo 'make build      the programs, optimised: $(RELEASE_BIN)/{minictl,minid,minirun,mini-ingress}'
-	@echo 'make demo       two real images, pulled and run, a cluster that loses its leader, a blog whose version 2 replaces version 1 under load; nothing is left afterwards'
+	@echo 'make demo       runs two containers, a cluster that loses its leader, and a blog that is updated under load; leaves nothing behind'
 	@echo "make shell      opens a shell on the demo's host, to try things out; leaves nothing behind"
 	@echo 'make test       runs lint, unit tests and end-to-end tests (most of these need root, and are skipped without)'
 	@echo "make test-vm    tests a cluster of three virtual machines with Debian 12's kernel and systemd (part of make test)"

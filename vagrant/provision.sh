@@ -37,7 +37,7 @@ install_package() {
             package=$file
         fi
     done
-    [ -n "$package" ] || die "there is no package of mini in $files: put one there (\`make lab-files\` builds it), hand the files over (\`vagrant rsync\`, or \`vagrant/lab up\` anew) and provision again"
+    [ -n "$package" ] || die "there is no package of mini in $files: put one there (\`make lab-files\` builds it), copy the files (\`vagrant rsync\`, or \`vagrant/lab up\`) and provision again"
     sum=$(sha256sum <"$package")
     if [ "$(cat /var/lib/mini-lab/package 2>/dev/null)" = "$sum" ] && [ "$(dpkg-query -W -f '${db:Status-Status}' mini 2>/dev/null)" = installed ]; then
         return
@@ -45,7 +45,7 @@ install_package() {
     say "installs ${package##*/}"
     DEBIAN_FRONTEND=noninteractive dpkg --force-confold --install "$package" >/var/log/lab-package.log 2>&1 </dev/null || {
         cat /var/log/lab-package.log >&2
-        die "the package could not be installed; provision again when its reason (above) is gone"
+        die "the package could not be installed; fix the error above and provision again"
     }
     mkdir -p /var/lib/mini-lab
     echo "$sum" >/var/lib/mini-lab/package
@@ -122,7 +122,7 @@ END
 ask_manager() {
     until answer=$(ssh -i "$1" -o BatchMode=yes -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=ERROR -o ConnectTimeout=60 \
         -o ServerAliveInterval=20 "root@$manager" "$name $(ask NodeID)" 2>/tmp/lab-ssh </dev/null); do
-        [ "$(cut -d. -f1 /proc/uptime)" -lt "$deadline" ] || die "the manager at $manager has not let this machine in within $patience s ($(tail -n 1 /tmp/lab-ssh)): see that node1 is up, provisioned, and reached from here (ping $manager), then provision $name again"
+        [ "$(cut -d. -f1 /proc/uptime)" -lt "$deadline" ] || die "the manager at $manager has not let this machine in within $patience s ($(tail -n 1 /tmp/lab-ssh)): check that node1 is up, provisioned, and reachable from here (ping $manager), then provision $name again"
         sleep 1
     done
     echo "$answer"
@@ -132,7 +132,7 @@ begin_cluster() {
     case $(ask LocalNodeState) in
     inactive)
         # shellcheck disable=SC2086
-        minictl cluster init --advertise-addr "$address" ${LAB_INIT:-} >/dev/null || die 'the cluster could not be made; provision again when the reason (above) is gone'
+        minictl cluster init --advertise-addr "$address" ${LAB_INIT:-} >/dev/null || die 'the cluster could not be created; fix the error above and provision again'
         say "has made a cluster, and is its manager at $address:2377"
         ;;
     active) ;;
@@ -148,13 +148,13 @@ join_cluster() {
     # The old cluster is gone, or has removed this node.
     [ "$(ask LocalNodeState)" = inactive ] || minictl cluster leave --force >/dev/null
     echo "$answer" | minictl cluster join --token-file - --advertise-addr "$address" "$manager:2377" >/dev/null \
-        || die "has not joined the cluster at $manager:2377; provision $name again when the reason (above) is gone"
+        || die "has not joined the cluster at $manager:2377; fix the error above and provision $name again"
     say "has joined the cluster at $manager:2377 as a worker"
 }
 
 [ "$(id -u)" = 0 ] || die 'provisioning needs root'
 address=$(own_address)
-[ -n "$address" ] || die "has no address in ${manager%.*}.0/24: see that its second network is there"
+[ -n "$address" ] || die "has no address in ${manager%.*}.0/24: check its second network interface"
 # A shared folder may have made the key readable to others, which ssh rejects.
 [ -r "$files/key" ] || die "there is no $files/key: \`vagrant up\` and \`vagrant/lab up\` make it"
 umask 077

@@ -40,7 +40,7 @@ pub(crate) enum Reply {
     /// To `Stop` and `Serving`.
     Stopping,
     /// To `TakeOver`: the configuration, and the ports whose sockets follow in batches of [`SOCKETS_PER_MESSAGE`].
-    Handed(Box<Handed>),
+    Handed(Box<HandoverState>),
     /// The request is invalid, or not allowed now.
     Refused(String),
 }
@@ -50,7 +50,7 @@ pub(crate) const SOCKETS_PER_MESSAGE: usize = 128;
 
 /// The state that a process passes to its successor.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Handed {
+pub(crate) struct HandoverState {
     pub(crate) config: Config,
     pub(crate) ports: Vec<u16>,
 }

@@ -107,7 +107,7 @@ async fn serve(options: &Options, detached: bool) -> io::Result<()> {
             _ = tick.tick() => {
                 state.tick();
                 log::flush();
-                control.mend();
+                control.repair();
             }
             _ = terminate.recv() => break,
             _ = interrupt.recv() => break,

@@ -34,7 +34,7 @@ pub(crate) fn describe(options: &Options) -> NodeDescription {
 
 fn used_ranges(options: &Options) -> Vec<AddressRange> {
     worker::used_ranges(&options.data_root, &options.run_root).unwrap_or_else(|failure| {
-        tracing::warn!(%failure, "the managers are not told which addresses this host uses");
+        tracing::warn!(%failure, "can't report this host's addresses to the managers");
         Vec::new()
     })
 }

@@ -42,7 +42,7 @@ async fn take_part(member: &Member, keys: &mut watch::Receiver<Option<Keys>>, po
     };
     let managers = member.state().managers;
     let Some(address) = own_address(&member.state().advertise, &managers) else {
-        tracing::debug!("no manager is reached: nobody to gossip with yet");
+        tracing::debug!("gossip waits until a manager is reachable");
         return false;
     };
     let (seeds, seen) = watch::channel(seeds_of(member));

@@ -229,7 +229,7 @@ async fn run_one(
                     let began_at = *level.get_or_insert(message.feature_level);
                     if began_at < message.feature_level {
                         // The managers have kept only what they all understood when this node registered.
-                        return Status::unavailable("the managers understand more than when the session began");
+                        return Status::unavailable("the cluster's feature level was raised");
                     }
                     if message.speak {
                         // Others cannot reach this node: the leader wants a heartbeat now.

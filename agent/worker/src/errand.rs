@@ -194,7 +194,7 @@ async fn exec(
             tracing::debug!(
                 errand,
                 reason = status.message(),
-                "nobody waits for an exec"
+                "the client of an exec is gone"
             );
             return;
         }

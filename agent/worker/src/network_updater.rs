@@ -18,14 +18,14 @@ use crate::state::WorkerState;
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 /// A failure is reported once the backoff reaches this, because a new node briefly has no number.
-const LASTING: Duration = Duration::from_secs(1);
+const REPORT_AFTER: Duration = Duration::from_secs(1);
 /// The longest and shortest interval between resyncs, and the delay after an external change.
 const RESYNC: Duration = Duration::from_secs(30);
-const CALM: Duration = Duration::from_secs(1);
-const SOON: Duration = Duration::from_millis(50);
+const MIN_RESYNC: Duration = Duration::from_secs(1);
+const RESYNC_DELAY: Duration = Duration::from_millis(50);
 /// How long after a change, and how often, the flows of removed backends are cleaned up.
-const AFTERMATH: Duration = Duration::from_secs(6);
-const LETTING_GO: Duration = Duration::from_millis(2100);
+const CLEANUP_PERIOD: Duration = Duration::from_secs(6);
+const CLEANUP_INTERVAL: Duration = Duration::from_millis(2100);
 
 /// What the managers have assigned last, and the version of the cluster's state that it follows.
 #[derive(Clone, Debug, Default)]
@@ -114,8 +114,8 @@ impl Updater {
     async fn run(mut self, mut changes: watch::Receiver<AssignedVersion>) {
         let mut again: Option<Instant> = None;
         let mut resync = Instant::now() + RESYNC;
-        let mut calm = Instant::now();
-        let mut aftermath = calm;
+        let mut earliest_resync = Instant::now();
+        let mut cleanup_until = earliest_resync;
         let executor = self.executor.clone();
         // Maintain an earlier daemon's state until assignments arrive.
         self.resync().await;
@@ -128,7 +128,7 @@ impl Updater {
                     Err(_) => return,
                 },
                 () = executor.network_changed(), if self.shares() => {
-                    resync = resync.min(calm.max(Instant::now() + SOON));
+                    resync = resync.min(earliest_resync.max(Instant::now() + RESYNC_DELAY));
                     continue;
                 }
                 () = sleep_until(at) => again.is_none_or(|again| again > resync),
@@ -136,8 +136,13 @@ impl Updater {
             if is_resync {
                 self.resync().await;
                 let now = Instant::now();
-                resync = now + if now < aftermath { LETTING_GO } else { RESYNC };
-                calm = now + CALM;
+                resync = now
+                    + if now < cleanup_until {
+                        CLEANUP_INTERVAL
+                    } else {
+                        RESYNC
+                    };
+                earliest_resync = now + MIN_RESYNC;
                 continue;
             }
             let assigned = changes.borrow_and_update().clone();
@@ -146,14 +151,14 @@ impl Updater {
                     self.pause = FIRST_PAUSE;
                     self.state.set_programmed(assigned.version);
                     let now = Instant::now();
-                    resync = resync.min(now + LETTING_GO);
-                    aftermath = now + AFTERMATH;
+                    resync = resync.min(now + CLEANUP_INTERVAL);
+                    cleanup_until = now + CLEANUP_PERIOD;
                     None
                 }
                 Err(reason) => {
                     self.state.programming_failed();
                     let text = format!("this node can't program what the managers want: {reason}");
-                    if self.pause >= LASTING {
+                    if self.pause >= REPORT_AFTER {
                         self.state.set_problems(vec![Problem {
                             text: text.clone(),
                             ..Problem::default()

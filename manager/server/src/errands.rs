@@ -93,9 +93,9 @@ impl Errands {
     pub(crate) fn take(&self, id: &str, node_id: &str) -> Result<CallerChannels, Status> {
         let mut open = self.open();
         let known = open.get_mut(id).filter(|open| open.node_id == node_id);
-        known.and_then(|open| open.ends.take()).ok_or_else(|| {
-            Status::not_found("this node has no such errand: nobody waits for it any more")
-        })
+        known
+            .and_then(|open| open.ends.take())
+            .ok_or_else(|| Status::not_found("this node has no such errand: its client is gone"))
     }
 
     /// The node has finished, so there is nothing to cancel.

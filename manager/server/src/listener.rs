@@ -151,7 +151,7 @@ async fn shake_hands(stream: TcpStream, address: SocketAddr, tls: &Tls) -> Optio
     let peer = match certificate.map(|certificate| peer(certificate)).transpose() {
         Ok(peer) => peer,
         Err(error) => {
-            tracing::warn!(%address, %error, "a certificate of this cluster that is no node's");
+            tracing::warn!(%address, %error, "a certificate of this cluster does not name a node");
             return None;
         }
     };

@@ -49,7 +49,7 @@ pub(super) fn of(fabric: &Fabric, balance: &Balance) -> Vec<Chain> {
         chains.push(destinations(bridge, network));
     }
     // Create spare chains: adding a chain costs much more than changing an element.
-    for of in 1..=balance.most().max(1).next_multiple_of(STOCK) {
+    for of in 1..=balance.most().max(1).next_multiple_of(CHAIN_BATCH) {
         chains.push(choose_one_of(vip(of), of, |of| {
             Clause::ToOneOfAddress(of, BACKENDS)
         }));
@@ -61,7 +61,7 @@ pub(super) fn of(fabric: &Fabric, balance: &Balance) -> Vec<Chain> {
 }
 
 /// Chains that pick a backend are created in multiples of this.
-const STOCK: usize = 16;
+const CHAIN_BATCH: usize = 16;
 
 /// Connection tracking runs at -200, DNAT at -100.
 const RAW: i32 = -300;

@@ -32,7 +32,7 @@ pub(crate) enum Event {
 }
 
 /// How long the old process may take to release the lock.
-const LETTING_GO: Duration = Duration::from_secs(5);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Control {
     /// Opens the socket if no other process has it.
@@ -64,7 +64,7 @@ impl Control {
 
     /// Waits for the lock.
     pub(crate) async fn locked(mut self) -> io::Result<Self> {
-        let deadline = tokio::time::Instant::now() + LETTING_GO;
+        let deadline = tokio::time::Instant::now() + LOCK_TIMEOUT;
         loop {
             self.lock = lock(&self.path)?;
             if self.lock.is_some() {
@@ -90,7 +90,7 @@ impl Control {
     }
 
     /// Recreates the socket if it was removed. Call it every second.
-    pub(crate) fn mend(&mut self) {
+    pub(crate) fn repair(&mut self) {
         if inode(&self.path) != Some(self.inode)
             && let Ok((inode, accepting)) = bind(&self.path, &self.sender)
         {
@@ -138,7 +138,7 @@ fn bind(path: &Path, events: &mpsc::Sender<Event>) -> io::Result<(u64, JoinHandl
         loop {
             match listener.accept().await {
                 Ok((stream, _)) => {
-                    tokio::spawn(converse(stream, events.clone()));
+                    tokio::spawn(serve_client(stream, events.clone()));
                 }
                 Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
             }
@@ -148,7 +148,7 @@ fn bind(path: &Path, events: &mpsc::Sender<Event>) -> io::Result<(u64, JoinHandl
 }
 
 /// Serves one client until it disconnects or sends an invalid message.
-async fn converse(mut stream: UnixStream, events: mpsc::Sender<Event>) {
+async fn serve_client(mut stream: UnixStream, events: mpsc::Sender<Event>) {
     loop {
         let reply = match receive(&mut stream).await {
             Ok(Some(Request::TakeOver)) => {

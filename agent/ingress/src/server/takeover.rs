@@ -18,23 +18,23 @@ use tokio::time::timeout;
 
 use super::state::State;
 use crate::config::Config;
-use crate::protocol::{Handed, Reply, Request, SOCKETS_PER_MESSAGE, receive, send};
+use crate::protocol::{HandoverState, Reply, Request, SOCKETS_PER_MESSAGE, receive, send};
 
 /// How long either side waits for the other.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The state that the old process hands over.
-pub(crate) struct Inheritance {
+pub(crate) struct InheritedState {
     pub(crate) config: Config,
     pub(crate) sockets: BTreeMap<u16, TcpListener>,
-    pub(crate) old: Old,
+    pub(crate) old: OldProcess,
 }
 
 /// The old process, which serves until it is told that the new one does.
-pub(crate) struct Old(UnixStream);
+pub(crate) struct OldProcess(UnixStream);
 
 /// Asks the process at this socket to hand over.
-pub(crate) async fn ask(socket: &Path) -> io::Result<Inheritance> {
+pub(crate) async fn ask(socket: &Path) -> io::Result<InheritedState> {
     let exchange = async {
         let mut stream = UnixStream::connect(socket).await?;
         send(&mut stream, &Request::TakeOver).await?;
@@ -51,14 +51,14 @@ pub(crate) async fn ask(socket: &Path) -> io::Result<Inheritance> {
             }
             sockets.extend(received);
         }
-        Ok(Inheritance {
+        Ok(InheritedState {
             config: handed.config,
             sockets: handed
                 .ports
                 .into_iter()
                 .zip(sockets.into_iter().map(TcpListener::from))
                 .collect(),
-            old: Old(stream),
+            old: OldProcess(stream),
         })
     };
     timeout(PATIENCE, exchange)
@@ -72,7 +72,7 @@ pub(crate) async fn ask(socket: &Path) -> io::Result<Inheritance> {
         })
 }
 
-impl Old {
+impl OldProcess {
     /// Tells the old process to stop, now that the new one serves.
     pub(crate) async fn confirm(mut self) -> io::Result<()> {
         let confirmed = async {
@@ -91,7 +91,7 @@ impl Old {
 pub(crate) async fn hand(mut stream: UnixStream, state: &State) -> io::Result<()> {
     let handed = async {
         let sockets = state.sockets();
-        let message = Handed {
+        let message = HandoverState {
             config: state.config().clone(),
             ports: sockets.iter().map(|(port, _)| *port).collect(),
         };

@@ -70,7 +70,7 @@ pub(super) async fn run(
         }
     };
     let typing = async {
-        type_in(&mut input, stdin, master.as_ref(), pid).await;
+        forward_input(&mut input, stdin, master.as_ref(), pid).await;
         std::future::pending::<()>().await;
     };
     let ended = async {
@@ -195,7 +195,7 @@ async fn show_terminal(master: &AsyncFd<OwnedFd>, output: &mpsc::Sender<ExecOutp
 }
 
 /// Forwards input: data, EOF, a resize, or a signal.
-async fn type_in(
+async fn forward_input(
     input: &mut mpsc::Receiver<ExecInput>,
     mut stdin: Option<ChildStdin>,
     master: Option<&AsyncFd<OwnedFd>>,

@@ -8,7 +8,7 @@ use model::Health;
 use crate::step::Observed;
 
 /// How many characters of a health check's output are reported: the last ones, which usually show the error.
-const TOLD: usize = 300;
+const MAX_REPORTED_CHARS: usize = 300;
 
 /// The observed state of a running container.
 pub(super) fn of(state: &State) -> Observed {
@@ -36,10 +36,12 @@ fn output(check: &HealthLog) -> String {
     let length = line.chars().count();
     match length {
         0 => format!("exit code {}", check.exit_code),
-        1..=TOLD => line,
+        1..=MAX_REPORTED_CHARS => line,
         _ => format!(
             "...{}",
-            line.chars().skip(length - TOLD).collect::<String>()
+            line.chars()
+                .skip(length - MAX_REPORTED_CHARS)
+                .collect::<String>()
         ),
     }
 }
