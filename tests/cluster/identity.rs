@@ -138,6 +138,11 @@ fn a_worker_that_nobody_has_approved_gets_nothing() {
     };
     let on = |words: &str| cluster.on("node1", words);
     on("cluster init --approve-workers").ok();
+    let secret = token(&cluster, "worker");
+    let mistake = ["cluster", "join", "--token-file", &secret, "10.66.0.11"];
+    let refused = cluster.on("node2", mistake);
+    assert!(!refused.stderr.contains(&secret), "{refused}");
+    refused.refused(1, &["takes a file"]);
     join(&cluster, "node2", &token(&cluster, "worker"), "10.66.0.11")
         .ok()
         .has("minictl node approve ");
@@ -160,13 +165,28 @@ fn a_worker_that_nobody_has_approved_gets_nothing() {
     // Without the gossip key, the node does not take part in gossip.
     let gossip = || cluster.sh("node2", "ss -Hltn sport = :7946").ok().text();
     assert_eq!(gossip(), "");
+    cluster
+        .on("node2", "doctor")
+        .code(1)
+        .has("waiting for approval");
+    let wait_for_state = |state: &str| {
+        cluster.eventually(&format!("its own state is {state}"), || {
+            let info = cluster.on("node2", "info --format '{{.Swarm.LocalNodeState}}'");
+            (info.text() == state).then_some(())
+        });
+    };
+    wait_for_state("pending");
     on("node approve node2").ok().prints("Node node2 approved.");
+    wait_for_state("active");
     cluster.eventually("it gets the task", || {
         told("Node").stdout.contains("node2").then_some(())
     });
     cluster.eventually("it takes part in the gossip", || {
         (!gossip().is_empty()).then_some(())
     });
+    on("service rm web").ok();
+    on("node rm --force node2").ok();
+    wait_for_state("error");
 }
 
 #[test]

@@ -15,7 +15,7 @@ use leave::report_departure;
 use crate::daemon::{Daemon, Phase};
 use crate::description::{describe, hostname};
 use crate::files::NodeState;
-use crate::member::Member;
+use crate::member::{Admission, Member};
 use crate::session::join_group;
 use crate::{addresses, join};
 
@@ -159,6 +159,13 @@ impl Host {
         reply.error = Some(member.manager_error())
             .filter(|error| !error.is_empty())
             .unwrap_or_else(|| member.session_error());
+        let admission = member.admission();
+        if reply.error.is_empty() && admission == Admission::Pending {
+            reply.error = format!(
+                "it is waiting for approval: run `minictl node approve {}` on a manager",
+                member.peer().node_id
+            );
+        }
         let mut settled = reply.error.is_empty();
         if let Some(manager) = member.manager() {
             let status = manager.status();
@@ -174,10 +181,10 @@ impl Host {
             reply.nodes = u32::try_from(count(false)).unwrap_or(u32::MAX);
             settled |= status.leadership.leader.is_some();
         }
-        reply.set_state(if settled {
-            State::Active
-        } else {
-            State::Pending
+        reply.set_state(match admission {
+            Admission::Removed => State::Error,
+            _ if settled => State::Active,
+            _ => State::Pending,
         });
     }
 

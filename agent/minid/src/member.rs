@@ -29,6 +29,7 @@ struct Inner {
     manager_error: Mutex<String>,
     /// Why it has no session with the managers; empty while it has one.
     session_error: watch::Sender<String>,
+    admission: Mutex<Admission>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
     /// The gossip keys; none before the managers have sent them, and once the node was removed.
     gossip_keys: watch::Sender<Option<gossip::Keys>>,
@@ -36,6 +37,15 @@ struct Inner {
     gossip_peers: Mutex<Vec<IpAddr>>,
     /// Runs the assigned tasks.
     worker: Worker,
+}
+
+/// Whether the managers accept this node, as they last reported.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Admission {
+    Accepted,
+    /// It waits for `minictl node approve`.
+    Pending,
+    Removed,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -61,6 +71,7 @@ impl Member {
             settings_task: Mutex::default(),
             manager_error: Mutex::default(),
             session_error: watch::Sender::new("it has not reached a manager yet".to_owned()),
+            admission: Mutex::new(Admission::Accepted),
             tasks: Mutex::default(),
             gossip_keys: watch::Sender::default(),
             gossip_peers: Mutex::default(),
@@ -82,6 +93,14 @@ impl Member {
 
     pub(crate) fn state(&self) -> NodeState {
         lock(&self.0.state).clone()
+    }
+
+    pub(crate) fn admission(&self) -> Admission {
+        *lock(&self.0.admission)
+    }
+
+    pub(crate) fn set_admission(&self, admission: Admission) {
+        *lock(&self.0.admission) = admission;
     }
 
     pub(crate) fn worker(&self) -> &Worker {

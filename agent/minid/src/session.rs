@@ -22,7 +22,7 @@ use crate::description::describe;
 use crate::host_state::{self, HostState};
 use crate::join::with_cause;
 use crate::manager::new_raft_id;
-use crate::member::Member;
+use crate::member::{Admission, Member};
 use crate::work::WorkerStreams;
 
 /// The maximum pause before the next attempt, doubled each time. Usually an election takes less. Random, so that thousands of nodes don't
@@ -81,6 +81,7 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
                 tracing::error!(address, reason, "this node ends its tasks");
                 // They were replaced by now, or aren't needed.
                 member.worker().removed();
+                member.set_admission(Admission::Removed);
                 member.set_gossip_keys(None);
                 if member.manager().is_some() {
                     // It was demoted before, but didn't learn that. Its data stays on disk until the node leaves.
@@ -213,6 +214,7 @@ async fn run_one(
                 Ok(Some(message)) => {
                     *pause = FIRST_PAUSE;
                     connection.is_good = true;
+                    member.set_admission(if message.pending { Admission::Pending } else { Admission::Accepted });
                     member.set_session_error("");
                     let is_new = session_id != message.session_id;
                     let interval = period(message.heartbeat_ms);

@@ -41,6 +41,11 @@ pub(crate) fn join(args: Args, context: &Context) -> Outcome {
     let token = match (args.token, args.token_file.as_deref()) {
         (Some(token), _) => token,
         (None, None | Some("-")) => hidden("Join token: ")?,
+        (None, Some(path)) if path.parse::<identity::JoinToken>().is_ok() => {
+            return Err(Failure::new(
+                "--token-file takes a file, not the token itself: use `--token-file -` and paste the token",
+            ));
+        }
         (None, Some(path)) => fs::read_to_string(path)
             .map_err(|error| Failure::new(format!("read {path}: {error}")))?,
     };

@@ -153,6 +153,7 @@ fn message(
         next_gossip_key: next_gossip_key.into(),
         feature_level: common.feature_level,
         speak,
+        pending: node.pending,
     })
 }
 
