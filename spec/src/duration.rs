@@ -9,6 +9,8 @@ use crate::ParseError;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Span(pub Duration);
 
+const EXAMPLES: &str = "30s, 1m30s or 500ms";
+
 /// Units in nanoseconds. If one unit is the beginning of another, the longer one comes first.
 const UNITS: [(&str, u64); 9] = [
     ("ns", 1),
@@ -27,7 +29,7 @@ impl FromStr for Span {
 
     /// Decimal numbers, each with `ns`, `us`, `ms`, `s`, `m`, `h` or `d`; or `0`.
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let fail = |why: &str| ParseError::new("duration", text, why, "30s, 1m30s or 500ms");
+        let fail = |why: &str| ParseError::new("duration", text, why, EXAMPLES);
         if text == "0" {
             return Ok(Span(Duration::ZERO));
         }
@@ -57,9 +59,13 @@ impl FromStr for Span {
     }
 }
 
-/// Milliseconds, rounded up, so that a very short duration doesn't become 0.
+/// Parses a duration as milliseconds, rounded up. It must be 0 or at least 1 ms.
 pub fn milliseconds(text: &str) -> Result<u64, ParseError> {
     let span: Span = text.parse()?;
+    if !span.0.is_zero() && span.0 < Duration::from_millis(1) {
+        let why = "it must be at least 1ms";
+        return Err(ParseError::new("duration", text, why, EXAMPLES));
+    }
     let milliseconds = span.0.as_nanos().div_ceil(1_000_000);
     Ok(u64::try_from(milliseconds).unwrap_or(u64::MAX))
 }
@@ -126,7 +132,8 @@ mod tests {
         }
         check("1.5s", Some(1_500));
         check("1h30m", Some(5_400_000));
-        check("1us", Some(1));
+        check("1001us", Some(2));
+        check("999us", None);
         check("0", Some(0));
         check("10", None);
     }

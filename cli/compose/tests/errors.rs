@@ -308,6 +308,12 @@ fn values_of_a_service() {
     service("platform: a/b/c/d", "platform", "not a valid platform");
     service("pid: service:x", "pid", "can't share a namespace");
     service("oom_score_adj: 2000", "oom_score_adj", "from -1000 to 1000");
+    service("mem_limit: 512", "mem_limit", "is too low");
+    service(
+        "logging: {options: {max-size: x}}",
+        "logging",
+        "`max-size`: invalid size",
+    );
     service("mem_limit: 1x", "mem_limit", "invalid size \"1x\"");
     service("tmpfs: run", "tmpfs[0]", "not an absolute path");
     service("env_file: none.env", "env_file[0].path", "no such file");

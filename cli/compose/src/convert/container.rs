@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::{CommandLine, ContainerSpec, MountSpec};
-use spec::container::check_oom_score;
+use spec::container::{ContainerConfig, check_oom_score};
 use spec::device::DeviceSpec;
 use spec::limit::Ulimit;
 use spec::mount::{self, MountSource};
@@ -178,7 +178,7 @@ fn namespace(view: &View<'_>, words: &[&'static str]) -> Result<String> {
 fn logging(view: &View<'_>) -> Result<BTreeMap<String, String>> {
     let fields = view.fields()?;
     let driver = fields.maybe("driver", |view| Ok((view.string()?, view.clone())))?;
-    let mut options = fields.or_default("options", View::pairs)?;
+    let options = fields.or_default("options", View::pairs)?;
     fields.finish()?;
     if let Some((driver, view)) = driver
         && !matches!(driver.as_str(), "" | "json-file" | "local")
@@ -186,7 +186,12 @@ fn logging(view: &View<'_>) -> Result<BTreeMap<String, String>> {
         view.warn(format!(
             "logging driver `{driver}` is not supported: logs stay on the task's node, and `service logs` shows them"
         ));
-        options.clear();
+        return Ok(BTreeMap::new());
+    }
+    for (name, value) in &options {
+        ContainerConfig::default()
+            .set_log_option(name, value)
+            .map_err(|error| view.fault(format!("`{name}`: {error}")))?;
     }
     Ok(options)
 }

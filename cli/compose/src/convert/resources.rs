@@ -4,6 +4,8 @@ use model::{ResourceSpec, Resources};
 use spec::ParseError;
 use spec::device::{CdiDevice, Gpus};
 use spec::limit::Cpus;
+use spec::resources::MIN_MEMORY;
+use spec::size::ByteSize;
 
 use crate::error::Result;
 use crate::tree::Value;
@@ -40,7 +42,7 @@ pub(super) fn resources(fields: &Fields<'_>, deploy: &Fields<'_>) -> Result<Task
     let quota = quota(fields)?;
     let limits = ResourceValues {
         cpus: short("cpus", limits.cpus, cpus)?,
-        memory: short("mem_limit", limits.memory, memory)?,
+        memory: short("mem_limit", limits.memory, memory_limit)?,
         pids: short("pids_limit", limits.pids, pids)?,
         gpus: limits.gpus,
     };
@@ -87,7 +89,7 @@ fn part(view: &View<'_>, limits: bool) -> Result<ResourceValues> {
     let fields = view.fields()?;
     let mut part = ResourceValues {
         cpus: fields.or_default("cpus", cpus)?,
-        memory: fields.or_default("memory", memory)?,
+        memory: fields.or_default("memory", if limits { memory_limit } else { memory })?,
         ..ResourceValues::default()
     };
     if limits {
@@ -110,6 +112,16 @@ fn cpus(view: &View<'_>) -> Result<i64> {
 fn memory(view: &View<'_>) -> Result<i64> {
     let bytes = view.bytes()?;
     i64::try_from(bytes).map_err(|_| view.fault("is too large"))
+}
+
+fn memory_limit(view: &View<'_>) -> Result<i64> {
+    match view.bytes()? {
+        1..MIN_MEMORY => Err(view.fault(format!(
+            "is too low; the minimum is {}",
+            ByteSize(MIN_MEMORY)
+        ))),
+        _ => memory(view),
+    }
 }
 
 /// `cpu_quota` in each `cpu_period`, both in microseconds.
