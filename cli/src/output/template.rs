@@ -39,6 +39,14 @@ impl Template {
                 let lenient = self.0.clone().missing_key(MissingKey::Invalid);
                 lenient.execute_to_string(&data)
             }
+            // The field that Docker's JSON calls `Id` is `ID` in its Go types, and templates may use both.
+            Err(TemplateError::MissingKey { key })
+                if key == "ID" && value.get("ID").is_none() && value.get("Id").is_some() =>
+            {
+                let mut both = value.clone();
+                both["ID"] = value["Id"].clone();
+                return self.render(&both);
+            }
             text => text,
         };
         Ok(text.map_err(reason)?.replace("<no value>", ""))

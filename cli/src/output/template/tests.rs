@@ -42,6 +42,7 @@ fn dockers_templates_give_what_docker_prints() {
     }
     check("", "");
     check("plain", "plain");
+    check("{{.ID}} {{.Name}}", "0123456789abcdef /web");
     check("{{.Name}} {{ .State.ExitCode }}", "/web 3");
     check(r"{{.Name}}\t{{.State.Running}}\n", "/web\ttrue\n");
     check("a {{- .Name -}} b", "a/webb");
