@@ -190,6 +190,17 @@ fn a_worker_that_nobody_has_approved_gets_nothing() {
 }
 
 #[test]
+fn a_worker_that_needs_approval_cannot_take_the_name_of_a_node_that_is_down() {
+    let cluster = tests::cluster!(1, 1);
+    cluster.on("node1", "cluster update --approve-workers").ok();
+    cluster.on("node2", "cluster leave").ok();
+    let token = token(&cluster, "worker");
+    join(&cluster, "node2", &token, "10.66.0.11").refused(1, &["minictl node rm"]);
+    cluster.on("node1", "node rm node2").ok();
+    join(&cluster, "node2", &token, "10.66.0.11").ok();
+}
+
+#[test]
 fn a_host_can_change_its_address() {
     let Some(cluster) = Cluster::unjoined_hosts(2) else {
         return;

@@ -99,7 +99,7 @@ impl Authority {
         let mut reserved = None;
         if is_new {
             let name = UniqueValue::Name(&checked.hostname);
-            reserved = description::reserve(&self.0, &node.id, name, true).await?;
+            reserved = description::reserve(&self.0, &node.id, name, !node.pending).await?;
         }
         Ok((checked, reserved))
     }

@@ -30,8 +30,9 @@ pub(super) enum UniqueValue<'a> {
 impl UniqueValue<'_> {
     fn is_of(&self, node: &Node) -> bool {
         match self {
-            UniqueValue::Name(name) => node.description.hostname == *name,
-            UniqueValue::Address(address) => node.status.address == *address,
+            // Constraints ignore case.
+            UniqueValue::Name(name) => node.description.hostname.eq_ignore_ascii_case(name),
+            UniqueValue::Address(address) => node.status.address.eq_ignore_ascii_case(address),
         }
     }
 
@@ -96,7 +97,8 @@ pub(super) async fn reserve(
     if own.is_shared() {
         return Ok(None);
     }
-    let lock = manager.sessions().reservation(format!("{own:?}"));
+    let key = format!("{own:?}").to_ascii_lowercase();
+    let lock = manager.sessions().reservation(key);
     let reservation = lock.lock_owned().await;
     // The view is read after the reservation, so that it includes what the previous holder stored.
     let holders = holders(&manager.replica().view(), node_id, own, takes_over);
@@ -208,6 +210,7 @@ mod tests {
                 takes_over,
                 Some("up"),
             );
+            check("evil", UniqueValue::Name("UP-Host"), takes_over, Some("up"));
             check("up", UniqueValue::Name("up-host"), takes_over, None);
             check("evil", UniqueValue::Name("free"), takes_over, None);
             check(

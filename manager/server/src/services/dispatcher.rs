@@ -394,7 +394,7 @@ impl Dispatcher {
         let known = view.nodes().get(node_id);
         let known = known.ok_or_else(|| refusal::removed(node_id))?;
         // A reinstalled host has just joined with a token.
-        let is_new = known.status.state() == NodeState::Unknown;
+        let is_new = known.status.state() == NodeState::Unknown && !known.pending;
         if known.description.hostname != name {
             let name = UniqueValue::Name(name);
             reserved[0] = description::reserve(&self.0, node_id, name, is_new).await?;

@@ -153,16 +153,13 @@ pub(crate) fn find<'a>(view: &'a View, name_or_id: &str) -> Result<&'a Arc<Node>
     if let Some(node) = view.nodes().get(name_or_id) {
         return Ok(node);
     }
-    let named: Vec<_> = view
-        .nodes()
-        .iter()
-        .filter(|node| node.description.hostname == name_or_id)
-        .collect();
-    let found = if named.is_empty() {
-        view.nodes().with_prefix(name_or_id).collect()
-    } else {
-        named
-    };
+    let is_named = |node: &&Arc<Node>| node.description.hostname == name_or_id;
+    let mut found: Vec<_> = view.nodes().iter().filter(is_named).collect();
+    // A node chooses its own name, so a name must not hide another node's short ID. One or two letters match IDs by chance.
+    if found.is_empty() || name_or_id.len() > 2 {
+        let by_id = view.nodes().with_prefix(name_or_id);
+        found.extend(by_id.filter(|node| !is_named(node)));
+    }
     match found.as_slice() {
         [node] => Ok(*node),
         [] => Err(Status::not_found(format!(
@@ -268,4 +265,34 @@ fn may_demote(node: &Node, view: &View, status: &consensus::Status) -> Result<()
         )));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use store::{State, Transaction};
+
+    use super::*;
+
+    #[test]
+    fn a_name_does_not_hide_the_short_id_of_another_node() {
+        let nodes = [("db12345", "vault"), ("e0", "db123"), ("f0", "db")].map(|(id, name)| {
+            let mut node = Node {
+                id: id.to_owned(),
+                ..Node::default()
+            };
+            node.description.hostname = name.to_owned();
+            Change::create(node)
+        });
+        let mut state = State::default();
+        let applied = state.apply(Transaction {
+            changes: nodes.into(),
+            ..Transaction::default()
+        });
+        assert_eq!(applied.reply.refusal, None);
+        for (word, id) in [("vault", "db12345"), ("db12", "db12345"), ("db", "f0")] {
+            assert_eq!(find(&state, word).expect(word).id, id);
+        }
+        let refused = find(&state, "db123").expect_err("two nodes match");
+        assert!(refused.message().contains("ambiguous"), "{refused}");
+    }
 }
