@@ -105,7 +105,10 @@ fn clients_without_a_certificate_cannot_use_up_connections() {
 fn messages_and_configs_that_are_too_large_are_refused() {
     let cluster = tests::cluster!(1, 0);
     let before = peak(&cluster, "node1");
-    // A gRPC message starts with its length.
+    // A gRPC message starts with its length. Without a certificate, 1 MiB is refused before it is sent.
+    let announce = "printf '\\000\\000\\020\\000\\000' | curl -sik -H 'content-type: application/grpc' \
+        --data-binary @- https://10.66.0.11:2377/mini.v1.Authority/Issue";
+    cluster.sh("node1", announce).has("grpc-status: 11");
     let answer = cluster.sh(
         "node1",
         "{ printf '\\000\\100\\000\\000\\000'; head -c 1073741824 /dev/zero; } | curl -sS --http2-prior-knowledge \

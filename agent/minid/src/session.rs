@@ -18,7 +18,6 @@ use worker::AddressChanges;
 
 use crate::addresses;
 use crate::daemon::Daemon;
-use crate::description::describe;
 use crate::host_state::{self, HostState};
 use crate::join::with_cause;
 use crate::manager::new_raft_id;
@@ -280,7 +279,7 @@ async fn run_one(
             }
             status = streams.ended() => return status,
             () = tokio::time::sleep(renewal.wait()) => {
-                if renewal.is_due() && let Err(status) = renew(daemon, member, &address).await {
+                if renewal.is_due() && let Err(status) = renew(member, &address).await {
                     return status;
                 }
             }
@@ -385,7 +384,7 @@ async fn apply(
     }
     let current = member.peer().role;
     if role != current || member.state().issuer != message.issuer {
-        renew(daemon, member, address)
+        renew(member, address)
             .await
             .map_err(|status| status.message().to_owned())?;
         member.change_state(|state| state.issuer.clone_from(&message.issuer))?;
@@ -402,12 +401,11 @@ async fn apply(
 }
 
 /// Asks for another certificate with the one that the node has.
-async fn renew(daemon: &Daemon, member: &Member, address: &str) -> Result<(), Status> {
+async fn renew(member: &Member, address: &str) -> Result<(), Status> {
     let invalid = |error: identity::IdentityError| Status::internal(error.to_string());
     let key = NodeKey::generate().map_err(invalid)?;
     let request = IssueRequest {
         request_pem: key.request_pem().map_err(invalid)?,
-        description: Some(describe(daemon.options())),
         ..IssueRequest::default()
     };
     let reply = AuthorityClient::new(member.channel(address))

@@ -22,14 +22,13 @@ use crate::clock::now_ms;
 use crate::complete_body::CompleteBody;
 use crate::gate::{Caller, Connection, Refusal, admit};
 use crate::manager::{Leader, Manager};
+use crate::unauthenticated::MAX_UNAUTHENTICATED_BYTES;
 
 /// How long a request waits for a leader to be found.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The path of the request with which a node registers, and its maximum size.
 const SESSION: &str = "/mini.v1.Dispatcher/Session";
 const MAX_SESSION_BYTES: usize = 4 << 20;
-/// The maximum size of a request without a certificate. It contains a certificate request and the description of the host.
-const MAX_UNAUTHENTICATED_BYTES: usize = 128 << 10;
 /// Longest request id.
 pub(crate) const MAX_ID_LENGTH: usize = 64;
 

@@ -9,12 +9,16 @@ use std::time::{Duration, Instant};
 use connections::{Client, Connections};
 use tokio::sync::Notify;
 
-/// The maximum number of them. An idle one takes about 35 KB.
+/// The maximum size of a request without a certificate. It contains a certificate request and the description of the host.
+pub(crate) const MAX_UNAUTHENTICATED_BYTES: usize = 64 << 10;
+/// The maximum number of connections without a certificate. An idle one takes about 35 KB.
 const MAX_CONNECTIONS: usize = 512;
 /// Most of these from one address.
 const MAX_PER_ADDRESS: usize = 128;
 /// The minimum time before a connection may be closed to make room. A handshake takes some milliseconds, and some round trips.
 const MIN_TIME: Duration = Duration::from_secs(1);
+/// Connections of an address that has more than this get no minimum time. Otherwise a few addresses could keep all others waiting.
+const MAX_PROTECTED: usize = 4;
 /// The maximum number of connections of one worker. It needs at most two, but broken ones count until they are noticed.
 const MAX_PER_WORKER: usize = 32;
 
@@ -42,8 +46,8 @@ pub(crate) struct Permit {
 }
 
 impl UnauthenticatedConnections {
-    /// Waits for a permit for a connection. If an address has too many, its oldest one is closed. If there are too many in total, the
-    /// oldest of all is closed after its minimum time.
+    /// Waits for a permit for a connection. If an address has too many, its oldest one is closed. If there are too many in total, one
+    /// of an address with many is closed, or else the oldest of all after its minimum time.
     pub(crate) async fn admit(&self, address: IpAddr, connection: OwnedFd) -> Permit {
         let client = Client::from(address);
         while let Err(due) = self.make_room(client, Instant::now()) {
@@ -58,15 +62,21 @@ impl UnauthenticatedConnections {
     /// Closes a connection to make room, or returns when that will be possible.
     fn make_room(&self, client: Client, now: Instant) -> Result<(), Instant> {
         let mut all = self.all();
-        let Some(surplus) = all.surplus(&client, MAX_PER_ADDRESS, MAX_CONNECTIONS) else {
+        let Some(mut surplus) = all.surplus(&client, MAX_PER_ADDRESS, MAX_CONNECTIONS) else {
             return Ok(());
         };
-        let has_share = all.count(&client) >= MAX_PER_ADDRESS;
-        let due = all
-            .get(surplus)
-            .map(|connection| connection.since + MIN_TIME);
-        if let Some(due) = due.filter(|due| !has_share && *due > now) {
-            return Err(due);
+        if all.count(&client) < MAX_PER_ADDRESS {
+            let unprotected = all
+                .starting_at(0)
+                .find(|(_, holder, _)| all.count(holder) > MAX_PROTECTED);
+            let due = all
+                .get(surplus)
+                .map_or(now, |oldest| oldest.since + MIN_TIME);
+            match unprotected {
+                Some((number, ..)) => surplus = number,
+                None if due > now => return Err(due),
+                None => {}
+            }
         }
         if let Some(connection) = all.remove(surplus) {
             // It may have ended by itself.
@@ -218,6 +228,19 @@ mod tests {
         assert_eq!(connections.make_room(new, now), Ok(()));
         drop((permit, all));
         assert!(connections.all().is_empty());
+    }
+
+    #[test]
+    fn a_few_addresses_cannot_keep_others_waiting() {
+        let (connections, now) = (UnauthenticatedConnections::default(), Instant::now());
+        let (oldest, its_end) = connect();
+        let _node = connections.enter(client("198.51.100.1"), oldest, now);
+        let _flood: Vec<_> = (1..MAX_CONNECTIONS)
+            .map(|number| crowd(&connections, &format!("192.0.2.{}", number % 5), 1, now))
+            .collect();
+        assert_eq!(connections.make_room(client("198.51.100.2"), now), Ok(()));
+        assert_eq!(connections.all().len(), MAX_CONNECTIONS - 1);
+        assert!(!has_ended(&its_end));
     }
 
     #[test]

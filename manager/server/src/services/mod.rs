@@ -36,6 +36,7 @@ use api::v1::raft_server::RaftServer;
 use tonic::service::Routes;
 
 use crate::manager::Manager;
+use crate::unauthenticated::MAX_UNAUTHENTICATED_BYTES;
 
 pub(crate) use cluster::trust;
 pub use cluster::{check_pools, check_spec, refuse_beside_majority};
@@ -47,9 +48,12 @@ pub(crate) fn routes(manager: &Manager) -> Routes {
         .max_encoding_message_size(1 << 30);
     let control = ControlServer::new(control::Control(manager.clone()))
         .max_decoding_message_size(MAX_MESSAGE_BYTES);
+    // tonic reserves memory for the length that a message announces, before the message has arrived.
+    let authority = AuthorityServer::new(authority::Authority(manager.clone()))
+        .max_decoding_message_size(MAX_UNAUTHENTICATED_BYTES);
     Routes::new(raft)
         .add_service(control)
-        .add_service(AuthorityServer::new(authority::Authority(manager.clone())))
+        .add_service(authority)
         .add_service(MembershipServer::new(membership::Membership(
             manager.clone(),
         )))
