@@ -116,6 +116,10 @@ async fn forward(
     let target = find(&record.client, &host, path.path())?;
     let requested_path = path.clone();
     record.target = Some(target.clone());
+    if parts.version == Version::HTTP_2 && record.client.activity().requests() > 1 {
+        let refused = || error(StatusCode::TOO_MANY_REQUESTS, "too many open requests");
+        record.permit = Some(record.client.permit.for_stream().ok_or_else(refused)?);
+    }
 
     let origin = Origin {
         client: &record.client.address,
@@ -139,11 +143,6 @@ async fn forward(
     parts.version = Version::HTTP_11;
     parts.extensions.clear();
 
-    let is_repeatable = is_idempotent(&parts.method);
-    let body = tokio::time::timeout(target.timeout, Upload::take(body, is_repeatable))
-        .await
-        .map_err(|_| failed(&target, &Failure::Stalled))?
-        .map_err(|_| failed(&target, &Failure::BadBody))?;
     let next_target = |record: &mut Record| {
         // The request was built for the tasks' earlier protocol.
         let found = find(&record.client, &host, requested_path.path())
@@ -153,10 +152,36 @@ async fn forward(
         record.target = Some(found.clone());
         found
     };
-    let request = Request::from_parts(parts, body);
-    let answer = exchange(&target, next_target, request, record)
+    let body = Upload::new(body);
+    // gRPC streams may be silent for long, and they share one connection to their task.
+    let upload = body.progress().filter(|_| target.protocol != Protocol::H2c);
+    let client = record.client.clone();
+    let evicted = async move {
+        match upload {
+            Some(upload) => client.permit.upload_evicted(upload).await,
+            None => std::future::pending().await,
+        }
+    };
+    let answer = async {
+        let body = body.buffered(is_idempotent(&parts.method));
+        let body = tokio::time::timeout(target.timeout, body)
+            .await
+            .map_err(|_| Failure::Stalled)?
+            .map_err(|_| Failure::BadBody)?;
+        exchange(
+            &target,
+            next_target,
+            Request::from_parts(parts, body),
+            record,
+        )
         .await
-        .map_err(|failure| failed(&target, &failure))?;
+    };
+    let answer = tokio::select! {
+        biased;
+        answer = answer => answer,
+        () = evicted => Err(Failure::Stalled),
+    };
+    let answer = answer.map_err(|failure| failed(&target, &failure))?;
     if answer.response.status() == StatusCode::SWITCHING_PROTOCOLS {
         return switch(answer, client_upgrade, &target);
     }

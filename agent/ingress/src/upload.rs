@@ -27,6 +27,7 @@ pub(crate) enum Upload {
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     moved: AtomicU64,
+    waiting: AtomicBool,
     done: AtomicBool,
     broken: AtomicBool,
 }
@@ -35,6 +36,11 @@ impl Progress {
     /// When data was last forwarded; `None` if never.
     pub(crate) fn moved(&self) -> Option<u64> {
         Some(self.moved.load(Relaxed)).filter(|moved| *moved > 0)
+    }
+
+    /// Whether more data is wanted, and the client has not sent it yet.
+    pub(crate) fn waits_for_client(&self) -> bool {
+        self.waiting.load(Relaxed)
     }
 
     /// Whether all data was forwarded.
@@ -49,18 +55,25 @@ impl Progress {
 }
 
 impl Upload {
-    /// Takes a body, and buffers it if it is short and may be resent. A truncated body is the client's fault.
-    pub(crate) async fn take(body: Incoming, twice: bool) -> Result<Self, hyper::Error> {
-        if body.is_end_stream() {
-            return Ok(Self::Empty);
+    pub(crate) fn new(body: Incoming) -> Self {
+        match body.is_end_stream() {
+            true => Self::Empty,
+            false => Self::Stream(body, Arc::default()),
         }
-        if !twice || body.size_hint().exact().is_none_or(|length| length > KEPT) {
-            return Ok(Self::Stream(body, Arc::default()));
+    }
+
+    /// Buffers the body if it is short and may be resent. A truncated body is the client's fault.
+    pub(crate) async fn buffered(mut self, is_repeatable: bool) -> Result<Self, hyper::Error> {
+        let is_short = self
+            .size_hint()
+            .exact()
+            .is_some_and(|length| length <= KEPT);
+        if self.is_end_stream() || !is_repeatable || !is_short {
+            return Ok(self);
         }
-        let mut body = body;
         let mut whole = Vec::new();
         while let Some(frame) =
-            std::future::poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await
+            std::future::poll_fn(|context| Pin::new(&mut self).poll_frame(context)).await
         {
             if let Ok(data) = frame?.into_data() {
                 whole.extend_from_slice(&data);
@@ -98,9 +111,11 @@ impl Body for Upload {
             Self::Empty => Poll::Ready(None),
             Self::Whole(whole) => Poll::Ready(whole.take().map(|whole| Ok(Frame::data(whole)))),
             Self::Stream(body, progress) => {
+                let polled = Pin::new(&mut *body).poll_frame(context);
+                progress.waiting.store(polled.is_pending(), Relaxed);
                 // Drop trailers: they are not filtered, and some servers merge them into the headers.
-                let frame = ready!(Pin::new(&mut *body).poll_frame(context))
-                    .filter(|frame| !frame.as_ref().is_ok_and(Frame::is_trailers));
+                let frame =
+                    ready!(polled).filter(|frame| !frame.as_ref().is_ok_and(Frame::is_trailers));
                 progress.moved.store(clock::now(), Relaxed);
                 if matches!(frame, Some(Err(_))) {
                     progress.broken.store(true, Relaxed);

@@ -95,15 +95,21 @@ async fn sees_no_forged_headers(interpreter: &str, options: &[&str], application
         "Forwarded",
         "Front-End-Https",
         "Proxy",
+        "Remote-Addr",
+        "Script-Name",
+        "X-Accel-Mapping",
         "X-Forwarded-Host",
         "X-Forwarded-Port",
         "X-Forwarded-Prefix",
         "X-Forwarded-Proto",
         "X-Forwarded-Server",
         "X-Forwarded-Ssl",
+        "X-Host",
+        "X-Original-Forwarded-For",
         "X-Original-URL",
         "X-Real-IP",
         "X-Rewrite-URL",
+        "X-Sendfile-Type",
     ] {
         // PHP also turns dots into underscores.
         for separator in ["-", "_", "."] {

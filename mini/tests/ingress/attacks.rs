@@ -3,7 +3,10 @@
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
+use hyper::client::conn::http2::handshake;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpSocket;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::rig::{App, Browser, Ingress, PATIENCE, Wire, connect, free_port};
@@ -200,6 +203,61 @@ async fn nobody_keeps_others_out() {
         let mut more = connect(port).await.expect("a connection");
         assert!(more.closed(PATIENCE).await);
     }
+}
+
+#[tokio::test]
+async fn a_client_with_too_many_slow_uploads_loses_one() {
+    let mut ingress = Ingress::start().await;
+    let port = free_port();
+    let app = App::start("a").await;
+    ingress.serve(1, port, vec![app.backend(true)]).await;
+    let (resume, resumed) = tokio::sync::watch::channel(());
+    let mut uploads = JoinSet::new();
+    // The proxy buffers the body of a PUT, and streams that of a POST.
+    for method in ["PUT", "PUT", "POST"].iter().cycle().take(251) {
+        let mut wire = connect(port).await.expect("a connection");
+        let half = format!("{method} / HTTP/1.1\r\nhost: a\r\ncontent-length: 2\r\n\r\na");
+        wire.send(half.as_bytes()).await.expect("sent");
+        let mut resumed = resumed.clone();
+        uploads.spawn(async move {
+            tokio::select! {
+                head = wire.head() => return head,
+                _ = resumed.changed() => {}
+            }
+            wire.send(b"b").await?;
+            wire.head().await
+        });
+    }
+    let mut expected = "HTTP/1.1 408";
+    while let Some(head) = timeout(PATIENCE, uploads.join_next())
+        .await
+        .expect(expected)
+    {
+        let head = head.expect("joined").expect("a head");
+        assert!(head.starts_with(expected), "{head}");
+        expected = "HTTP/1.1 200";
+        resume.send_replace(());
+    }
+}
+
+#[tokio::test]
+async fn http2_streams_count_as_connections() {
+    let mut ingress = Ingress::start_with(&["--connections", "12"]).await;
+    let port = free_port();
+    let app = App::start("a").await;
+    ingress.serve(1, port, vec![app.backend(true)]).await;
+    let io = TokioIo::new(connect(port).await.expect("a connection").stream);
+    let (mut sender, connection) = handshake(TokioExecutor::new(), io).await.expect("HTTP/2");
+    tokio::spawn(connection);
+    let mut responses = JoinSet::new();
+    for _ in 0..13 {
+        let request = http::Request::get("http://a/never").body(String::new());
+        responses.spawn(sender.send_request(request.expect("a request")));
+    }
+    let Ok(Some(Ok(Ok(first)))) = timeout(PATIENCE, responses.join_next()).await else {
+        panic!("one request should be refused");
+    };
+    assert_eq!(first.status(), 429);
 }
 
 #[tokio::test]

@@ -138,7 +138,7 @@ fn may_pass(name: &str) -> bool {
         let name = name.replace(is_odd, "-");
         let is_ours = matches!(
             name.as_str(),
-            "content-length" | "transfer-encoding" | "x-forwarded-for"
+            "content-length" | "content-type" | "transfer-encoding" | "x-forwarded-for"
         );
         return !is_ours && may_pass(&name);
     }
@@ -153,8 +153,13 @@ fn may_pass(name: &str) -> bool {
         | "forwarded"
         | "forwarded-for"
         | "front-end-https"
+        | "remote-addr"
+        | "script-name"
+        | "x-accel-mapping"
         | "x-client-ip"
         | "x-cluster-client-ip"
+        | "x-host"
+        | "x-original-forwarded-for"
         | "x-original-host"
         | "x-original-uri"
         | "x-original-url"
@@ -162,6 +167,7 @@ fn may_pass(name: &str) -> bool {
         | "x-rewrite-url"
         | "x-scheme"
         | "x-script-name"
+        | "x-sendfile-type"
         | "x-url-scheme" => false,
         // It would become HTTP_PROXY, which sets a CGI program's outgoing proxy (https://httpoxy.org).
         "proxy" => false,

@@ -10,6 +10,7 @@ use hyper::client::conn::http1;
 use crate::backend::{Lease, Target};
 use crate::log::{self, Fields};
 use crate::server::client_connection::ClientConnection;
+use crate::server::permits::Permit;
 use crate::upload::Upload;
 
 /// A request in flight. Dropping it marks the request as done.
@@ -23,6 +24,8 @@ pub(crate) struct Record {
     pub(crate) host: Option<HeaderValue>,
     pub(crate) target: Option<Arc<Target>>,
     pub(crate) lease: Option<Lease>,
+    /// Its own permit, if it shares its connection with other requests.
+    pub(crate) permit: Option<Permit>,
     /// How often it was given to a task.
     pub(crate) tries: u32,
     status: u16,
@@ -44,6 +47,7 @@ impl Record {
             host: None,
             target: None,
             lease: None,
+            permit: None,
             tries: 0,
             status: 0,
             head: Duration::ZERO,

@@ -23,7 +23,7 @@ pub(crate) struct ClientConnection {
     served: AtomicBool,
     /// It speaks HTTP/2.
     multiplexed: AtomicBool,
-    permit: Permit,
+    pub(crate) permit: Permit,
     _counted: Counted,
 }
 

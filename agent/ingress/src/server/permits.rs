@@ -1,7 +1,7 @@
 //! The limit on connections of clients. When it is reached, the client that has the most loses one: no client can keep others out.
 //!
 //! A client is an IP address. Many users may share one (a proxy, an office), so it may use all spare permits, but not for idle connections:
-//! each takes about 25 KB.
+//! each takes about 25 KB. Every additional request on an HTTP/2 connection needs a permit too, because it costs as much as a connection.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
@@ -10,8 +10,10 @@ use std::sync::{Arc, Mutex};
 use connections::{Client, Connections};
 use tokio::task::AbortHandle;
 
+use super::slow_uploads::SlowUploads;
 use crate::backend::lock;
 use crate::clock;
+use crate::upload::Progress;
 
 /// The sample size for an eviction: large enough to include a client with many connections.
 const COMPARED: usize = 64;
@@ -24,6 +26,7 @@ pub(crate) struct Permits {
     most: usize,
     share: usize,
     open: Mutex<OpenConnections>,
+    slow_uploads: SlowUploads,
 }
 
 #[derive(Debug, Default)]
@@ -53,6 +56,7 @@ struct Service {
 #[derive(Debug)]
 pub(crate) struct Permit {
     permits: Arc<Permits>,
+    client: Client,
     number: u64,
     pub(crate) activity: Arc<Activity>,
 }
@@ -63,10 +67,11 @@ impl Permits {
             most,
             share: SHARE,
             open: Mutex::default(),
+            slow_uploads: SlowUploads::default(),
         }
     }
 
-    /// How many connections there are.
+    /// How many permits are in use.
     pub(crate) fn in_use(&self) -> usize {
         lock(&self.open).connections.len()
     }
@@ -75,22 +80,30 @@ impl Permits {
     /// if nothing can be evicted: a client never evicts one that has fewer connections. A client over its share loses one of its own idle
     /// connections.
     pub(crate) fn acquire(self: &Arc<Self>, address: IpAddr) -> Option<Permit> {
-        let client = Client::from(address);
-        let mut open = lock(&self.open);
-        let evicted = if open.connections.len() >= self.most {
-            let number = open.find_evictable(client)?;
-            Some(number)
-        } else if open.connections.count(&client) >= self.share {
-            open.longest_idle(client)
-        } else {
-            None
-        };
-        let ended = evicted.and_then(|number| open.connections.remove(number));
         let activity = Arc::new(Activity {
             requests: AtomicU32::new(0),
             since: AtomicU64::new(clock::now()),
             service: Mutex::default(),
         });
+        self.acquire_for(address.into(), activity, self.share)
+    }
+
+    fn acquire_for(
+        self: &Arc<Self>,
+        client: Client,
+        activity: Arc<Activity>,
+        share: usize,
+    ) -> Option<Permit> {
+        let mut open = lock(&self.open);
+        let evicted = if open.connections.len() >= self.most {
+            let number = open.find_evictable(client)?;
+            Some(number)
+        } else if open.connections.count(&client) >= share {
+            open.longest_idle(client)
+        } else {
+            None
+        };
+        let ended = evicted.and_then(|number| open.connections.remove(number));
         let number = open.connections.add(client, activity.clone());
         drop(open);
         if let Some(ended) = ended {
@@ -98,6 +111,7 @@ impl Permits {
         }
         Some(Permit {
             permits: self.clone(),
+            client,
             number,
             activity,
         })
@@ -157,6 +171,11 @@ impl Activity {
         self.requests.fetch_sub(1, Relaxed);
     }
 
+    /// The number of requests in progress.
+    pub(crate) fn requests(&self) -> u32 {
+        self.requests.load(Relaxed)
+    }
+
     /// The idle time in milliseconds; `None` during a request.
     pub(crate) fn idle_ms(&self) -> Option<u64> {
         let idle = clock::now().saturating_sub(self.since.load(Relaxed));
@@ -178,6 +197,19 @@ impl Activity {
         if let Some(task) = service.task.take() {
             task.abort();
         }
+    }
+}
+
+impl Permit {
+    /// Acquires a permit for an additional request on this connection. Evicting it closes the connection.
+    pub(crate) fn for_stream(&self) -> Option<Permit> {
+        self.permits
+            .acquire_for(self.client, self.activity.clone(), usize::MAX)
+    }
+
+    /// Returns if an upload on this connection is evicted, because its client has too many slow ones.
+    pub(crate) async fn upload_evicted(&self, upload: Arc<Progress>) {
+        self.permits.slow_uploads.evicted(self.client, upload).await;
     }
 }
 
