@@ -37,7 +37,11 @@ pub(crate) async fn request_certificate(
     let request = IssueRequest {
         request_pem: key.request_pem().map_err(invalid)?,
         token: token.to_string(),
-        description: Some(description.clone()),
+        // The request must be small, and a router has many ranges. The first session reports them.
+        description: Some(NodeDescription {
+            used_ranges: Vec::new(),
+            ..description.clone()
+        }),
         availability,
     };
     let deadline = tokio::time::Instant::now() + TOTAL_TIMEOUT;
