@@ -249,6 +249,12 @@ impl Runtime {
         Cgroups::from_paths(&record.cgroups).update(resources)
     }
 
+    /// Whether a running container is on cgroup v1 and has no soft memory limit. Linux 7.3 accepts such a limit there, and discards it.
+    pub fn lacks_soft_limit(&self, id: &ContainerId) -> bool {
+        self.running_init(id)
+            .is_ok_and(|(record, _)| Cgroups::from_paths(&record.cgroups).lacks_soft_limit())
+    }
+
     /// Resource usage of a container.
     ///
     /// # Errors

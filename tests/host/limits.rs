@@ -33,8 +33,6 @@ fn limits_are_written_to_the_cgroup() {
         &[
             "--memory",
             "64m",
-            "--memory-reservation",
-            "32m",
             "--cpus",
             "0.5",
             "--cpu-shares",
@@ -50,11 +48,6 @@ fn limits_are_written_to_the_cgroup() {
             "memory",
             &["memory.limit_in_bytes", "memory.max"],
             &["memory.limit_in_bytes 67108864", "memory.max 67108864"],
-        ),
-        (
-            "memory",
-            &["memory.soft_limit_in_bytes", "memory.low"],
-            &["memory.soft_limit_in_bytes 33554432", "memory.low 33554432"],
         ),
         (
             "cpu",
@@ -77,6 +70,43 @@ fn limits_are_written_to_the_cgroup() {
         );
     }
     host.minictl("rm -f limited").ok();
+}
+
+#[test]
+fn a_memory_reservation_is_set_or_reported_as_ignored() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let run = format!("run -d --network none --memory-reservation 32m {image} sleep 1000");
+    let started = host.minictl(run).ok();
+    let id = started.text();
+    let file = host.cgroup_file(&id, "memory", &["memory.soft_limit_in_bytes", "memory.low"]);
+    let file = file.expect("a memory cgroup");
+    let read = || std::fs::read_to_string(&file).expect("a cgroup file");
+    let at_start = read();
+    // Ask the kernel directly: Linux 7.3 discards the value on cgroup v1.
+    std::fs::write(&file, "1048576").expect("a cgroup file");
+    let is_supported = read().trim() == "1048576";
+
+    let update = |amount: &str| {
+        host.minictl(["update", "--memory-reservation", amount, &id])
+            .ok()
+    };
+    for (output, seen, bytes) in [
+        (started, at_start, "33554432"),
+        (update("16m"), read(), "16777216"),
+    ] {
+        assert_eq!(seen.trim() == bytes, is_supported, "{seen}");
+        let is_warned = output.stderr.contains("--memory-reservation has no effect");
+        assert_eq!(is_warned, !is_supported, "{output}");
+    }
+    assert_eq!(update("0").stderr, "");
+    let none = if file.ends_with("memory.low") {
+        "0"
+    } else {
+        "92233720"
+    };
+    assert!(read().starts_with(none), "{}", read());
+    host.minictl(["rm", "-f", &id]).ok();
 }
 
 #[test]
@@ -262,18 +292,6 @@ fn limits_of_a_running_container_can_be_changed() {
     host.minictl("update --memory 256m --cpuset-cpus 999 limited")
         .refused(1, &["999"]);
     check(&host);
-    let reserved = |amount: &str| {
-        host.minictl(format!("update --memory-reservation {amount} limited"))
-            .ok();
-        let files = ["memory.soft_limit_in_bytes", "memory.low"];
-        value(&host, &id, "memory", &files)
-    };
-    assert!(reserved("32m").ends_with(" 33554432"));
-    let none = reserved("0");
-    assert!(
-        none == "memory.low 0" || none.starts_with("memory.soft_limit_in_bytes 92233720"),
-        "{none}"
-    );
     host.minictl("update --memory 1k limited")
         .refused(1, &["memory", "6m"]);
     // A limit below the used memory is refused: on cgroup v2, it would kill the container.

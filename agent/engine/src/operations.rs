@@ -225,8 +225,8 @@ impl Engine {
         connect::disconnect(self, container, network)
     }
 
-    /// Changes the given limits of a container, immediately if it is running. Other limits stay.
-    pub fn update(&self, container: &str, limits: &Resources) -> Result<()> {
+    /// Changes the given limits of a container, immediately if it is running. Other limits stay. Returns a warning if the kernel ignores one.
+    pub fn update(&self, container: &str, limits: &Resources) -> Result<Option<String>> {
         update::update(self, container, limits)
     }
 

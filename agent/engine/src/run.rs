@@ -2,6 +2,7 @@
 
 use oci_spec::runtime::LinuxResources;
 use runtime::{ContainerId, Runtime};
+use spec::resources::Resources;
 
 use crate::container::{Record, Status};
 use crate::engine::Engine;
@@ -26,6 +27,14 @@ pub(crate) fn status(runtime: &Runtime, id: &str) -> Option<RunStatus> {
     (state.pid > 0).then_some(RunStatus {
         pid: state.pid,
         status,
+    })
+}
+
+/// A warning if the kernel has discarded one of the `requested` limits of a running container.
+pub(crate) fn ignored_limit(runtime: &Runtime, id: &str, requested: &Resources) -> Option<String> {
+    requested.memory_reservation.filter(|size| size.0 > 0)?;
+    runtime.lacks_soft_limit(&container_id(id).ok()?).then(|| {
+        "--memory-reservation has no effect: this kernel supports it only with cgroup v2".to_owned()
     })
 }
 

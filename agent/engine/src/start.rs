@@ -31,6 +31,7 @@ use crate::records;
 use crate::remove;
 use crate::request::{RunSpec, Stdio};
 use crate::rootfs;
+use crate::run;
 use crate::volume::MountedVolumes;
 use crate::volume::mounted::{self, PreparedVolumes};
 
@@ -188,6 +189,9 @@ fn run_once(
         inherited,
     })?;
     drop(volumes.locks);
+    let limits = &record.spec.container.resources;
+    let ignored = run::ignored_limit(&engine.runtime, &record.id, limits);
+    network.warnings.extend(ignored);
     Ok((attach, network.warnings))
 }
 

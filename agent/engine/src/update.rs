@@ -14,9 +14,10 @@ use crate::oci::resources::{BlockDevices, CPU_PERIOD, resources};
 use crate::request::RunSpec;
 use crate::run;
 
-pub(crate) fn update(engine: &Engine, name: &str, requested: &Resources) -> Result<()> {
+pub(crate) fn update(engine: &Engine, name: &str, requested: &Resources) -> Result<Option<String>> {
     let (_lock, record) = change::lock(engine, name)?;
-    apply(engine, &record, requested)
+    apply(engine, &record, requested)?;
+    Ok(run::ignored_limit(&engine.runtime, &record.id, requested))
 }
 
 /// Changes the record and, if the container runs, the cgroup. The caller holds its lock. If the kernel refuses, nothing changes.

@@ -6,7 +6,7 @@ use crate::container::options::ChangeableLimits;
 use crate::container::request;
 use crate::container::suggest::explain;
 use crate::context::Context;
-use crate::failure::{Failure, Outcome, for_each, print};
+use crate::failure::{Failure, Outcome, for_each, print, warn};
 
 /// Change the limits of containers, at once if they run
 #[derive(Debug, clap::Args)]
@@ -26,9 +26,12 @@ pub(crate) fn update(args: Args, context: &Context) -> Outcome {
     }
     let engine = context.engine()?;
     for_each(&args.containers, |name| {
-        engine
+        let warning = engine
             .update(name, &limits)
             .map_err(explain(context, "update", name))?;
+        if let Some(warning) = warning {
+            warn(&warning);
+        }
         print(&format!("{name}\n"))
     })
 }

@@ -221,6 +221,14 @@ impl Cgroups {
         }))
     }
 
+    /// Whether this is cgroup v1, and the soft limit of memory reads as unlimited.
+    pub(crate) fn lacks_soft_limit(&self) -> bool {
+        // The kernel prints `i64::MAX`, rounded down to a page.
+        self.find_any(Controller::Memory)
+            .and_then(|group| files::number(&group.path.join("memory.soft_limit_in_bytes")))
+            .is_some_and(|limit| limit >= 1 << 62)
+    }
+
     /// Whether the OOM killer has killed a process of the container.
     pub(crate) fn oom_killed(&self) -> bool {
         let Some(group) = self.find_any(Controller::Memory) else {
