@@ -224,8 +224,11 @@ fn a_crash_loop_is_slowed_down_and_reported() {
     stack
         .up(&yaml("condition: any"), &[])
         .refused(1, &["bad", "non-zero exit (3)", "stack shop failed"]);
-    let state = stack.on("node1", "stack ls --format '{{.State}}'").ok();
-    state.prints("degraded");
+    // During each new attempt it is `converging`.
+    stack.wait_until("it is listed as degraded", || {
+        let state = stack.on("node1", "stack ls --format '{{.State}}'").ok();
+        state.text() == "degraded"
+    });
     stack.wait_until("it is started again and again", || {
         stack.log_count("up bad") >= 3
     });
@@ -243,7 +246,9 @@ fn a_crash_loop_is_slowed_down_and_reported() {
     assert!(down.took < Duration::from_secs(10), "{down}");
 
     let before = stack.log_count("up bad");
-    stack.up(&yaml("max_attempts: 2"), &[]).refused(
+    // After `monitor`, two crashes would end `stack up` before the last attempt.
+    let limited = yaml("max_attempts: 2").replace("monitor: 1s", "monitor: 8s");
+    stack.up(&limited, &[]).refused(
         1,
         &[
             "bad",
