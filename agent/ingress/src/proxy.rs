@@ -214,8 +214,9 @@ fn requested(parts: &Parts) -> Result<(HeaderValue, PathAndQuery), ErrorResponse
         (None, None) => return Err(bad("no Host header")),
     };
     let path = match parts.uri.path_and_query() {
-        Some(path) => path.clone(),
-        None => PathAndQuery::from_static("/"),
+        // An empty path compares equal to `/`, but would be sent as nothing (RFC 9112, section 3.2.1).
+        Some(path) if path != "/" => path.clone(),
+        _ => PathAndQuery::from_static("/"),
     };
     Ok((host, path))
 }
