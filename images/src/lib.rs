@@ -2,7 +2,7 @@
 //! Container images: registry client, image store, layers and snapshots.
 //!
 //! [`pull`] downloads an image into a [`Store`]. [`Store::prepare`] creates the directories for a container's root file system, which the
-//! runtime mounts with overlayfs inside the container's mount namespace.
+//! runtime mounts with overlayfs inside the container's mount namespace. [`Store::draft_layer`] and [`Store::create_image`] make new images.
 //!
 //! Registries are not trusted: sizes are limited, content is used only after its digest was checked, and no archive can write outside the
 //! directory that it is unpacked in. Mounts are never visible to other processes. This crate knows containers only as names of snapshots.
@@ -13,6 +13,7 @@ mod digest;
 mod error;
 mod gc;
 pub mod layer;
+mod local;
 mod login;
 mod media_type;
 mod options;
@@ -30,6 +31,8 @@ pub use config_file::CredentialLocation;
 pub use digest::{Digest, DigestError};
 pub use error::{Error, ErrorKind, Result};
 pub use gc::{GcItem, GcKind, GcOptions, GcOutcome, GcReport};
+pub use layer::{Change, ChangeKind, LayerOptions};
+pub use local::{Layer, LayerDraft};
 pub use login::{log_in, log_out, registry_of};
 pub use options::{CredentialSource, Policy, PullOptions};
 pub use platform::{Platform, PlatformError};

@@ -6,6 +6,9 @@ pub(crate) const DOCKER_MANIFEST: &str = "application/vnd.docker.distribution.ma
 /// An index of manifests.
 pub(crate) const OCI_INDEX: &str = "application/vnd.oci.image.index.v1+json";
 pub(crate) const DOCKER_LIST: &str = "application/vnd.docker.distribution.manifest.list.v2+json";
+/// The configuration and the layers of images that are created here.
+pub(crate) const OCI_CONFIG: &str = "application/vnd.oci.image.config.v1+json";
+pub(crate) const OCI_LAYER_GZIP: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
 
 /// The `Accept` header of requests for manifests.
 pub(crate) const ACCEPT: &str = "application/vnd.oci.image.index.v1+json, \
@@ -47,6 +50,16 @@ pub(crate) fn is_layer(media_type: &str) -> bool {
             | "application/vnd.docker.image.rootfs.diff.tar.zstd"
             | "application/vnd.docker.image.rootfs.diff.tar+zstd"
     )
+}
+
+/// The media type that a layer has in an OCI manifest.
+pub(crate) fn oci_layer(media_type: &str) -> &str {
+    match media_type.strip_prefix("application/vnd.docker.image.rootfs.diff.tar") {
+        Some("") => "application/vnd.oci.image.layer.v1.tar",
+        Some(".gzip") => OCI_LAYER_GZIP,
+        Some(".zstd" | "+zstd") => "application/vnd.oci.image.layer.v1.tar+zstd",
+        _ => media_type,
+    }
 }
 
 /// The media type without parameters, in lower case.

@@ -16,8 +16,8 @@ use nix::sys::utsname::uname;
 use sys::error::at;
 use sys::mount::MountContext;
 
-use crate::layer::Attributes;
-use crate::store::{Image, SnapshotRecord, Store, StoreError, StoreResult, to_json};
+use crate::layer::{Attributes, Change, Lower, Upper};
+use crate::store::{Image, SnapshotRecord, StagingDir, Store, StoreError, StoreResult, to_json};
 
 /// How many lower layers overlayfs supports (fs/overlayfs/params.h, `OVL_MAX_STACK`).
 const MAX_LOWER: usize = 500;
@@ -50,17 +50,7 @@ impl Store {
             ));
         }
         let chain: Vec<String> = image.layers.iter().map(ToString::to_string).collect();
-        let lower = self.lower(&chain)?;
-        let staging = self.staging()?;
-        let upper = staging.path().join("upper");
-        let work = staging.path().join("work");
-        let content = staging.path().join("fs");
-        fs::rename(&content, &upper).map_err(StoreError::io("rename", &content))?;
-        DirBuilder::new()
-            .mode(0o755)
-            .create(&work)
-            .map_err(StoreError::io("create", &work))?;
-        copy_root_attributes(&lower[0], staging.path())?;
+        let (staging, Snapshot { lower, .. }) = self.stage_snapshot(&chain)?;
         let record = SnapshotRecord {
             image: image.id.to_string(),
             manifest: image.manifest.to_string(),
@@ -123,6 +113,22 @@ impl Store {
         trash.map_or(Ok(()), |path| self.delete(&path))
     }
 
+    /// Creates the directories of a snapshot on top of these layers in a staging directory.
+    pub(crate) fn stage_snapshot(&self, chain: &[String]) -> StoreResult<(StagingDir, Snapshot)> {
+        let lower = self.lower(chain)?;
+        let staging = self.staging()?;
+        let upper = staging.path().join("upper");
+        let work = staging.path().join("work");
+        let content = staging.path().join("fs");
+        fs::rename(&content, &upper).map_err(StoreError::io("rename", &content))?;
+        DirBuilder::new()
+            .mode(0o755)
+            .create(&work)
+            .map_err(StoreError::io("create", &work))?;
+        copy_root_attributes(&lower[0], staging.path())?;
+        Ok((staging, Snapshot { lower, upper, work }))
+    }
+
     /// The directories of the layers, topmost first, ending with the first that hides all layers below it.
     fn lower(&self, chain: &[String]) -> StoreResult<Vec<PathBuf>> {
         let mut lower = Vec::new();
@@ -151,6 +157,35 @@ impl Store {
 }
 
 impl Snapshot {
+    /// Options for every writable mount of a snapshot. Some kernels have other defaults, with which the writable layer would not hold
+    /// all of its changes itself, and could not become a layer of an image.
+    pub const OPTIONS: [(&str, &str); 3] = [
+        ("index", "off"),
+        ("metacopy", "off"),
+        ("redirect_dir", "nofollow"),
+    ];
+
+    /// What the writable layer changes in the layers below, sorted by path. `exclude` is as in [`crate::LayerOptions`].
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn changes(&self, exclude: &[PathBuf]) -> StoreResult<Vec<Change>> {
+        self.open_upper(exclude)?.changes()
+    }
+
+    /// Bytes of the files in the writable layer.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn size(&self) -> StoreResult<u64> {
+        self.open_upper(&[])?.size()
+    }
+
+    pub(crate) fn open_upper(&self, exclude: &[PathBuf]) -> StoreResult<Upper> {
+        let root = File::open(&self.upper).map_err(StoreError::io("open", &self.upper))?;
+        Upper::new(root.into(), Lower::open(&self.lower)?, exclude)
+    }
+
     /// Mounts the overlay without attaching it to a directory. It is accessible through the descriptor, and is unmounted when that is closed.
     ///
     /// With `read_only`, the writable layer is not written to either, and a running container may use it.
@@ -250,6 +285,9 @@ fn assemble(
         Some((upper, work)) => {
             context.set(c"upperdir", &by_descriptor(upper)?)?;
             context.set(c"workdir", &by_descriptor(work)?)?;
+            for (key, value) in Snapshot::OPTIONS {
+                context.set(&CString::new(key)?, &CString::new(value)?)?;
+            }
         }
         None => context.flag(c"ro")?,
     }

@@ -3,22 +3,24 @@
 //! The `tar` crate decodes single headers. Headers that describe the *next* entry (long names, PAX records, sparse maps) are combined here,
 //! with limits for their size, and in the same way as other tools do it.
 
+use std::fs::File;
 use std::io;
+use std::os::unix::fs::FileExt;
 
 use tar::{EntryType, Header};
 
 use super::attributes::{Attributes, MAX_ID};
-use super::pax::Pax;
+use super::pax::{Pax, decimal};
 use super::stream::Stream;
 use crate::store::{StoreError, StoreResult};
 
-const BLOCK: u64 = 512;
+pub(super) const BLOCK: u64 = 512;
 /// Largest long name or set of PAX records, in bytes. Go's `archive/tar` has the same limit.
 const MAX_EXTENSION: u64 = 1 << 20;
 /// The maximum number of pieces of a sparse file.
 const MAX_PIECES: usize = 1 << 16;
 
-/// An entry. If it is a file, [`Archive::data`] reads its content.
+/// An entry. If it is a file, [`Archive::write_content`] reads its content.
 #[derive(Debug)]
 pub(super) struct Entry {
     /// The name as in the archive.
@@ -109,16 +111,38 @@ impl<'a> Archive<'a> {
         }
     }
 
+    /// Writes the content of the current entry to an empty file.
+    pub(super) fn write_content(&mut self, entry: &Entry, file: &File) -> StoreResult<()> {
+        let failed = |source| StoreError::Io {
+            operation: "unpack",
+            object: String::from_utf8_lossy(&entry.name).into_owned(),
+            source,
+        };
+        let pieces = match &entry.kind {
+            Kind::File { size } => &[(0, *size)][..],
+            Kind::Sparse { pieces, size } => {
+                file.set_len(*size).map_err(failed)?;
+                pieces
+            }
+            _ => &[],
+        };
+        for (offset, length) in pieces {
+            let mut done = 0;
+            while done < *length {
+                done += self.data(length - done, |bytes| {
+                    file.write_all_at(bytes, offset + done).map_err(failed)
+                })?;
+            }
+        }
+        Ok(())
+    }
+
     /// Passes up to `want` bytes of the current file to `take`, and returns their number. An early end is an error.
-    pub(super) fn data<E: From<StoreError>>(
-        &mut self,
-        want: u64,
-        take: impl FnOnce(&[u8]) -> Result<(), E>,
-    ) -> Result<u64, E> {
+    fn data(&mut self, want: u64, take: impl FnOnce(&[u8]) -> StoreResult<()>) -> StoreResult<u64> {
         let chunk = self.stream.chunk(want.min(self.unread)).map_err(failed)?;
         let length = chunk.len();
         if length == 0 {
-            return Err(broken("the archive ends within a file").into());
+            return Err(broken("the archive ends within a file"));
         }
         take(chunk)?;
         self.stream.consume(length);
@@ -175,7 +199,7 @@ impl<'a> Archive<'a> {
         while (bytes.len() as u64) < size {
             self.data(size, |chunk| {
                 bytes.extend_from_slice(chunk);
-                Ok::<(), StoreError>(())
+                Ok(())
             })?;
         }
         Ok(bytes)
@@ -197,16 +221,18 @@ impl<'a> Archive<'a> {
         long_link: Option<Vec<u8>>,
         pax: Pax,
     ) -> StoreResult<Entry> {
-        let name = long_name
+        let name = pax
+            .sparse_name
+            .or(long_name)
             .or(pax.path)
             .unwrap_or_else(|| header.path_bytes().into_owned());
         let refuse = |reason: String| StoreError::Entry {
             entry: String::from_utf8_lossy(&name).into_owned(),
             reason,
         };
-        if pax.sparse {
+        if pax.sparse && pax.sparse_size.is_none() {
             return Err(refuse(
-                "sparse files in a PAX encoding are not supported".to_owned(),
+                "sparse files in the PAX encodings 0.0 and 0.1 are not supported".to_owned(),
             ));
         }
         let link = long_link
@@ -266,7 +292,14 @@ impl<'a> Archive<'a> {
         };
         // Only files have content; the size of other entries is ignored, like in Go's `archive/tar`, which most layers are built with.
         match &mut kind {
-            Kind::File { .. } => self.expect(size)?,
+            Kind::File { .. } => {
+                self.expect(size)?;
+                if let Some(size) = pax.sparse_size {
+                    let pieces = self.pax_sparse_map()?;
+                    check_sparse_map(&pieces, self.unread, size)?;
+                    kind = Kind::Sparse { pieces, size };
+                }
+            }
             Kind::Sparse {
                 pieces,
                 size: whole,
@@ -324,21 +357,57 @@ impl<'a> Archive<'a> {
             }
             extended = more.is_extended();
         }
-        let mut end = 0u64;
-        let mut sum = 0u64;
-        for (offset, length) in &pieces {
-            let next = offset
-                .checked_add(*length)
-                .filter(|_| *offset >= end)
-                .ok_or_else(|| broken("pieces of a sparse file overlap"))?;
-            end = next;
-            sum = sum.saturating_add(*length);
-        }
-        if end > real || sum != stored || real > i64::MAX as u64 {
-            return Err(broken("the map of a sparse file does not fit its size"));
-        }
+        check_sparse_map(&pieces, stored, real)?;
         Ok((pieces, real))
     }
+
+    /// The map of a sparse file in the PAX encoding 1.0. It fills the first blocks of the content, with one number in each line: the count
+    /// of pieces, then the offset and length of each.
+    fn pax_sparse_map(&mut self) -> StoreResult<Vec<(u64, u64)>> {
+        let malformed = || broken("the map of a sparse file is malformed");
+        let stored = self.unread;
+        let mut number = || {
+            let mut line = Vec::new();
+            while line.last() != Some(&b'\n') && line.len() <= 20 {
+                self.data(1, |byte| {
+                    line.extend_from_slice(byte);
+                    Ok(())
+                })?;
+            }
+            line.strip_suffix(b"\n")
+                .and_then(decimal)
+                .ok_or_else(malformed)
+        };
+        let count = number()?;
+        if count > MAX_PIECES as u64 {
+            return Err(broken("a sparse file has too many pieces"));
+        }
+        let mut pieces = Vec::new();
+        for _ in 0..count {
+            pieces.push((number()?, number()?));
+        }
+        while !(stored - self.unread).is_multiple_of(BLOCK) {
+            self.data(1, |_| Ok(()))?;
+        }
+        Ok(pieces)
+    }
+}
+
+/// Checks that the pieces are in order, have `stored` bytes together, and fit in a file of `real` bytes.
+fn check_sparse_map(pieces: &[(u64, u64)], stored: u64, real: u64) -> StoreResult<()> {
+    let mut end = 0u64;
+    let mut sum = 0u64;
+    for (offset, length) in pieces {
+        end = offset
+            .checked_add(*length)
+            .filter(|_| *offset >= end)
+            .ok_or_else(|| broken("pieces of a sparse file overlap"))?;
+        sum = sum.saturating_add(*length);
+    }
+    if end > real || sum != stored || real > i64::MAX as u64 {
+        return Err(broken("the map of a sparse file does not fit its size"));
+    }
+    Ok(())
 }
 
 fn once<T>(slot: &mut Option<T>, value: T) -> StoreResult<()> {

@@ -1,12 +1,13 @@
 //! Reads and sets the attributes of files: mode, owner, time, and extended attributes.
 
 use std::ffi::{CStr, CString, OsStr};
+use std::fs::File;
 use std::io;
-use std::os::fd::BorrowedFd;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::sync::OnceLock;
 
-use nix::fcntl::AtFlags;
+use nix::fcntl::{AtFlags, OFlag, openat};
 use nix::sys::stat::{
     FchmodatFlags, FileStat, Mode, UtimensatFlags, fchmod, fchmodat, futimens, utimensat,
 };
@@ -58,10 +59,37 @@ impl Attributes {
         })
     }
 
-    /// Sets the attributes of a file that this process has just created. The owner is set first, because that removes setuid bits and
-    /// capabilities.
+    /// Whether both have the same mode, owner and extended attributes.
+    pub(crate) fn same_access(&self, other: &Attributes) -> bool {
+        (self.mode, self.uid, self.gid) == (other.mode, other.uid, other.gid)
+            && self.portable_xattrs().eq(other.portable_xattrs())
+    }
+
+    /// A copy without the extended attributes that belong to this host.
+    pub(crate) fn portable(&self) -> Attributes {
+        let xattrs = self.portable_xattrs();
+        Attributes {
+            xattrs: xattrs
+                .map(|(name, value)| (name.into(), value.into()))
+                .collect(),
+            ..*self
+        }
+    }
+
+    /// The extended attributes without the SELinux label, which each host chooses itself.
+    pub(crate) fn portable_xattrs(&self) -> impl Iterator<Item = (&CStr, &[u8])> {
+        self.kept_xattrs()
+            .filter(|(name, _)| *name != c"security.selinux")
+    }
+
+    /// Sets the attributes of a file that this process has just created.
     pub(crate) fn apply_to_file(&self, file: BorrowedFd<'_>) -> io::Result<()> {
-        if !self.is_own() {
+        self.apply_to_open(file, !self.is_own())
+    }
+
+    /// Sets the attributes of an open file or directory. The owner is set first, because that removes setuid bits and capabilities.
+    pub(crate) fn apply_to_open(&self, file: BorrowedFd<'_>, set_owner: bool) -> io::Result<()> {
+        if set_owner {
             fchown(
                 file,
                 Some(Uid::from_raw(self.uid)),
@@ -118,7 +146,8 @@ impl Attributes {
         self.finish_at(directory, name, false)
     }
 
-    fn chown_at(&self, directory: BorrowedFd<'_>, name: &[u8]) -> io::Result<()> {
+    /// Sets the owner of `name` in `directory`. A symlink is not followed.
+    pub(crate) fn chown_at(&self, directory: BorrowedFd<'_>, name: &[u8]) -> io::Result<()> {
         fchownat(
             directory,
             name,
@@ -129,7 +158,8 @@ impl Attributes {
         Ok(())
     }
 
-    fn finish_at(
+    /// Sets the extended attributes and the time of `name` in `directory`. A symlink is not followed.
+    pub(crate) fn finish_at(
         &self,
         directory: BorrowedFd<'_>,
         name: &[u8],
@@ -173,6 +203,13 @@ impl Attributes {
     fn time(&self) -> TimeSpec {
         TimeSpec::new(self.mtime.0, self.mtime.1.into())
     }
+}
+
+/// Creates a file that only its owner may open until its attributes are set.
+pub(crate) fn new_file(directory: impl AsFd, name: &[u8]) -> nix::Result<File> {
+    let flags =
+        OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
+    openat(directory, name, flags, Mode::S_IRUSR | Mode::S_IWUSR).map(File::from)
 }
 
 /// The user and group of new files. Cached, because there are many files.

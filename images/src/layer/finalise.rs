@@ -10,7 +10,7 @@ use nix::fcntl::{AtFlags, OFlag, openat, readlinkat};
 use nix::sys::stat::{Mode, SFlag, mknodat};
 use nix::unistd::{linkat, symlinkat};
 
-use super::attributes::{Attributes, is_directory, set_opaque};
+use super::attributes::{Attributes, is_directory, new_file, set_opaque};
 use super::lower::{Lower, LowerEntry};
 use super::path;
 use super::tree::{OpenError, Tree};
@@ -260,10 +260,7 @@ fn copy_file(
         OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC,
         Mode::empty(),
     )?;
-    let flags =
-        OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-    let target = openat(directory, name, flags, Mode::S_IRUSR | Mode::S_IWUSR)?;
-    let mut target = File::from(target);
+    let mut target = new_file(directory, name)?;
     let copied = io::copy(&mut File::from(source), &mut target)?;
     attributes.apply_to_file(target.as_fd())?;
     Ok(copied)

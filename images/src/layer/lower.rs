@@ -1,13 +1,19 @@
 //! Looks up files in the layers below, as overlayfs will merge them.
 
+use std::collections::BTreeSet;
+use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
+use std::path::PathBuf;
 
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, OFlag, openat};
 use nix::sys::stat::{FileStat, Mode, fstatat};
 
 use super::attributes::{Attributes, is_directory, is_opaque, is_whiteout};
+use super::path;
+use super::walk::sorted_names;
+use crate::store::{StoreError, StoreResult};
 
 /// The roots of the layers below, topmost first, ending with the first that hides all layers below it.
 #[derive(Debug, Default)]
@@ -28,6 +34,11 @@ impl LowerEntry {
     pub(super) fn attributes(&self) -> io::Result<Attributes> {
         Attributes::read(self.above.as_fd(), &self.name, &self.stat)
     }
+
+    /// Opens a directory that is not the layer's root.
+    pub(super) fn open_directory(&self) -> io::Result<OwnedFd> {
+        open_directory(&self.above, &self.name)
+    }
 }
 
 /// The result of looking up a path in one layer.
@@ -42,6 +53,38 @@ enum Lookup {
 impl Lower {
     pub(crate) fn new(layers: Vec<OwnedFd>) -> Lower {
         Lower { layers }
+    }
+
+    /// Opens the roots of the layers, topmost first.
+    pub(crate) fn open(roots: &[PathBuf]) -> StoreResult<Lower> {
+        let mut layers = Vec::new();
+        for root in roots {
+            layers.push(
+                File::open(root)
+                    .map_err(StoreError::io("open", root))?
+                    .into(),
+            );
+        }
+        Ok(Lower::new(layers))
+    }
+
+    /// The visible names in a directory that is not the root, sorted.
+    pub(super) fn names(&self, directory: &[u8]) -> io::Result<Vec<Vec<u8>>> {
+        let mut candidates = BTreeSet::new();
+        for layer in &self.layers {
+            if let Lookup::Found(entry) = lookup_in_layer(layer, directory)?
+                && is_directory(&entry.stat)
+            {
+                candidates.extend(sorted_names(entry.open_directory()?)?);
+            }
+        }
+        let mut names = Vec::new();
+        for name in candidates {
+            if self.lookup(&path::join(directory, &name))?.is_some() {
+                names.push(name);
+            }
+        }
+        Ok(names)
     }
 
     /// Looks up a path that has no `..`. Symlinks are not followed.
@@ -95,12 +138,12 @@ fn lookup_in_layer(layer: &OwnedFd, path: &[u8]) -> io::Result<Lookup> {
             return Ok(Lookup::Hidden);
         }
         hides_below |= is_opaque(above.as_fd(), name)?;
-        above = openat(
-            &above,
-            *name,
-            OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC,
-            Mode::empty(),
-        )?;
+        above = open_directory(&above, name)?;
     }
     Ok(Lookup::NotInLayer)
+}
+
+fn open_directory(above: &OwnedFd, name: &[u8]) -> io::Result<OwnedFd> {
+    let flags = OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
+    Ok(openat(above, name, flags, Mode::empty())?)
 }

@@ -1,17 +1,22 @@
-//! Unpacks compressed layers into directories for overlayfs.
+//! Converts between tar archives and directories: unpacks layers for overlayfs, writes new ones, and copies files.
 //!
 //! [`unpack`] writes the entries of a layer to a staging directory while they are downloaded. It does not need the layers below, so all
 //! layers of an image can be unpacked at once. `finalise` does the rest when the image is committed: whiteouts, hard links to files of lower
 //! layers, and directories that the archive has no entry for.
 //!
+//! `upper` is the way back, from a writable layer to an archive. [`write_tar`] and [`Extractor`] use the same parts for plain trees.
+//!
 //! Invariant: no name, link, device or attribute in an archive can affect anything outside the staging directory.
 
 mod archive;
 mod attributes;
+mod extract;
 mod finalise;
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) mod fuzz;
+mod gzip;
 mod lower;
+mod pack;
 mod path;
 mod pax;
 mod stream;
@@ -19,13 +24,20 @@ mod stream;
 mod tests;
 mod tree;
 mod unpack;
+mod upper;
+mod walk;
 
 use std::io::Read;
 
 pub(crate) use attributes::Attributes;
+pub use extract::{Extractor, Owner};
 pub(crate) use finalise::finalise;
+pub(crate) use gzip::GzipWriter;
 pub(crate) use lower::Lower;
+pub use pack::{write_tar, write_tar_of};
 pub(crate) use unpack::Pending;
+pub(crate) use upper::{Afterwards, Upper};
+pub use upper::{Change, ChangeKind, LayerOptions};
 
 use crate::digest::Digest;
 use crate::store::{StagingDir, StoreError, StoreResult};
@@ -49,7 +61,7 @@ impl Default for Limits {
             entries: 5_000_000,
             expanded: 256 << 30,
             xattrs: 256,
-            depth: 512,
+            depth: walk::MAX_DEPTH,
         }
     }
 }

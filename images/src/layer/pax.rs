@@ -18,6 +18,9 @@ pub(super) struct Pax {
     pub(super) xattrs: Vec<(CString, Vec<u8>)>,
     /// The entry is a sparse file in one of GNU tar's PAX encodings.
     pub(super) sparse: bool,
+    /// The real name and size of a sparse file. Only the encoding 1.0 has both.
+    pub(super) sparse_name: Option<Vec<u8>>,
+    pub(super) sparse_size: Option<u64>,
 }
 
 impl Pax {
@@ -40,6 +43,8 @@ impl Pax {
             b"uid" => self.uid = number(key, value)?,
             b"gid" => self.gid = number(key, value)?,
             b"mtime" => self.mtime = time(value)?,
+            b"GNU.sparse.name" => self.sparse_name = text(key, value)?,
+            b"GNU.sparse.realsize" => self.sparse_size = number(key, value)?,
             _ if key.starts_with(b"GNU.sparse.") => self.sparse = true,
             _ => {
                 if let Some(name) = key.strip_prefix(b"SCHILY.xattr.") {
@@ -82,7 +87,7 @@ fn record(bytes: &[u8]) -> Result<Record<'_>, String> {
     Ok((&body[..equals], &body[equals + 1..], &bytes[length..]))
 }
 
-fn decimal(digits: &[u8]) -> Option<u64> {
+pub(super) fn decimal(digits: &[u8]) -> Option<u64> {
     if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
         return None;
     }

@@ -1,19 +1,17 @@
 //! Writes the entries of a layer to its staging directory, without knowing the layers below it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io::{self, Write};
+use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 
 use nix::errno::Errno;
-use nix::fcntl::{AtFlags, OFlag, openat};
+use nix::fcntl::AtFlags;
 use nix::sys::stat::{Mode, SFlag, fstatat, makedev, mkdirat, mknodat};
 use nix::unistd::{linkat, symlinkat};
 
 use super::archive::{Archive, Entry, Kind};
-use super::attributes::{Attributes, is_directory};
+use super::attributes::{Attributes, is_directory, new_file};
 use super::path::{self, NameKind};
 use super::tree::{OpenError, Tree, is_at_or_below};
 use super::{Limits, stream::Stream};
@@ -232,29 +230,9 @@ impl Writer<'_, '_> {
     ) -> Result<(), CreateError> {
         let attributes = &entry.attributes;
         match &entry.kind {
-            Kind::File { size } => {
-                let mut file = new_file(directory, name)?;
-                let mut rest = *size;
-                while rest > 0 {
-                    rest -= self
-                        .archive
-                        .data(rest, |bytes| file.write_all(bytes).map_err(CreateError::Io))?;
-                }
-                self.size += size;
-                attributes.apply_to_file(file.as_fd())?;
-            }
-            Kind::Sparse { pieces, size } => {
+            Kind::File { size } | Kind::Sparse { size, .. } => {
                 let file = new_file(directory, name)?;
-                file.set_len(*size)?;
-                for (offset, length) in pieces {
-                    let mut done = 0;
-                    while done < *length {
-                        done += self.archive.data(length - done, |bytes| {
-                            file.write_all_at(bytes, offset + done)
-                                .map_err(CreateError::Io)
-                        })?;
-                    }
-                }
+                self.archive.write_content(entry, &file)?;
                 self.size += size;
                 attributes.apply_to_file(file.as_fd())?;
             }
@@ -437,12 +415,6 @@ fn reserved_parent(above: &[u8]) -> NameKind<'_> {
         .map(path::name_kind)
         .find(|name_kind| *name_kind != NameKind::Normal)
         .unwrap_or(NameKind::Normal)
-}
-
-fn new_file(directory: &OwnedFd, name: &[u8]) -> Result<File, Errno> {
-    let flags =
-        OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-    openat(directory, name, flags, Mode::S_IRUSR | Mode::S_IWUSR).map(File::from)
 }
 
 fn create_node(

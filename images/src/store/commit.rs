@@ -2,9 +2,8 @@
 
 use std::fs::{self, File, Permissions};
 use std::io;
-use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use oci_spec::image::ImageConfiguration;
 use sha2::{Digest as _, Sha256};
@@ -104,6 +103,30 @@ impl Store {
         self.image(&record)
     }
 
+    /// Syncs a complete layer and the file with its blob to the disk, and moves both to their final names.
+    pub(crate) fn commit_layer(
+        &self,
+        staging: StagingDir,
+        id: &Digest,
+        blob: &Path,
+        digest: &Digest,
+    ) -> StoreResult<()> {
+        self.sync()?;
+        let locked = self.lock()?;
+        let target = self.blob_path(digest);
+        fs::rename(blob, &target).map_err(StoreError::io("rename to", &target))?;
+        self.seal(&[target])?;
+        let target = self.layer_path(id);
+        // If the store has the layer, the new copy is deleted, and that must not happen under the lock.
+        if self.has_layer(id) {
+            drop(locked);
+            return Ok(());
+        }
+        let trash = self.publish_layers(&locked, vec![StagedLayer { staging, target }])?;
+        drop(locked);
+        trash.iter().try_for_each(|path| self.delete(path))
+    }
+
     /// Reads an image's configuration.
     pub(crate) fn config(&self, digest: &Digest) -> StoreResult<ImageConfiguration> {
         let bytes = self.read_blob(digest)?;
@@ -168,19 +191,7 @@ impl Store {
         blob: &Descriptor,
         below: &[PathBuf],
     ) -> StoreResult<bool> {
-        let roots = below
-            .iter()
-            .map(|path| {
-                File::open(path)
-                    .map(OwnedFd::from)
-                    .map_err(StoreError::io("open", path))
-            })
-            .collect::<StoreResult<Vec<_>>>()?;
-        let finalised = finalise(
-            staging.root().as_fd(),
-            &mut unpacked.pending,
-            &Lower::new(roots),
-        )?;
+        let finalised = finalise(staging.root(), &mut unpacked.pending, &Lower::open(below)?)?;
         let meta = LayerMeta {
             chain_id: id.to_string(),
             diff_id: unpacked.diff_id.to_string(),
@@ -213,6 +224,7 @@ impl Store {
         let blob = Descriptor {
             media_type: meta.media_type.clone(),
             digest: meta.blob.clone(),
+            size: 0,
         };
         self.complete_layer(staging, unpacked, (&id, parent.as_ref()), &blob, below)
             .map(drop)

@@ -80,6 +80,10 @@ impl Store {
 }
 
 impl Lease {
+    pub(crate) fn store(&self) -> &Store {
+        &self.store
+    }
+
     /// Adds digests of blobs and chain IDs of layers. Whatever the store has of them after this call is kept.
     ///
     /// # Errors

@@ -48,7 +48,7 @@ pub(crate) use records::{
     LayerMeta, Manifest, RefRecord, SnapshotRecord, parse_digest, to_json, unix_now,
 };
 pub use staging::StagingDir;
-pub(crate) use staging::is_locked;
+pub(crate) use staging::{is_locked, unique_name};
 pub(crate) use usage::disk_size;
 
 use crate::digest::Digest;

@@ -70,6 +70,8 @@ pub(crate) struct Descriptor {
     #[serde(default)]
     pub(crate) media_type: String,
     pub(crate) digest: String,
+    #[serde(default)]
+    pub(crate) size: u64,
 }
 
 /// Programs in Go write `null` for an empty list.

@@ -120,6 +120,13 @@ impl StagingDir {
         &self.path
     }
 
+    /// Deletes something in the directory.
+    pub(crate) fn remove(&self, name: &str) -> StoreResult<()> {
+        File::open(&self.path)
+            .and_then(|directory| removal::remove_at(directory.as_fd(), name.as_bytes()))
+            .map_err(StoreError::io("delete", &self.path.join(name)))
+    }
+
     /// Moves the directory to its final name.
     pub(crate) fn publish(mut self, target: &Path) -> StoreResult<()> {
         fs::rename(&self.path, target).map_err(StoreError::io("rename to", target))?;

@@ -54,11 +54,12 @@ fn root(input: &Input<'_>) -> OciMount {
         .iter()
         .map(|path| path.display().to_string())
         .collect();
-    let options = vec![
+    let mut options = vec![
         format!("lowerdir={}", lower.join(":")),
         format!("upperdir={}", root.upper.display()),
         format!("workdir={}", root.work.display()),
     ];
+    options.extend(images::Snapshot::OPTIONS.map(|(key, value)| format!("{key}={value}")));
     mount("/", "overlay", "overlay", options)
 }
 

@@ -71,7 +71,7 @@ fn a_plain_container() {
     assert_eq!(mounts[0].destination(), Path::new("/"));
     assert_eq!(
         options(&spec, "/"),
-        "lowerdir=/l/2:/l/1,upperdir=/a/upper,workdir=/a/work"
+        "lowerdir=/l/2:/l/1,upperdir=/a/upper,workdir=/a/work,index=off,metacopy=off,redirect_dir=nofollow"
     );
     assert_eq!(options(&spec, "/sys"), "nosuid,noexec,nodev,ro");
     assert_eq!(

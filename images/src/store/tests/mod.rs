@@ -3,6 +3,7 @@
 mod collecting;
 mod crashes;
 mod images;
+mod local;
 mod snapshots;
 
 use std::fs;

@@ -1,0 +1,163 @@
+//! Compresses a layer on several threads, and computes its digests.
+//!
+//! The input is cut into blocks of a fixed size. Each is deflated on its own and ends at a byte boundary, so that the results form one
+//! gzip member (RFC 1952), as with pigz. The output does not depend on the number of threads.
+
+use std::collections::VecDeque;
+use std::io::{self, Write};
+use std::thread::{self, JoinHandle};
+
+use flate2::{Compress, Compression, Crc, FlushCompress};
+use sha2::{Digest as _, Sha256};
+
+use crate::digest::Digest;
+
+const BLOCK: usize = 1 << 20;
+/// Limits the memory: each thread needs about 2.5 MiB.
+const MAX_THREADS: usize = 8;
+/// About twice as fast as gzip's default, for a few percent more bytes.
+const LEVEL: u32 = 3;
+/// Deflate; no name, no time, unknown system.
+const HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
+
+/// The digests and the size of a compressed layer.
+pub(crate) struct Compressed {
+    /// The digest of the input.
+    pub(crate) diff_id: Digest,
+    /// The digest of the output.
+    pub(crate) digest: Digest,
+    /// Bytes of the output.
+    pub(crate) size: u64,
+}
+
+pub(crate) struct GzipWriter<W> {
+    out: W,
+    /// Input that does not fill a block yet.
+    block: Vec<u8>,
+    /// Blocks that are being compressed, oldest first.
+    running: VecDeque<JoinHandle<io::Result<Vec<u8>>>>,
+    threads: usize,
+    crc: Crc,
+    input_hash: Sha256,
+    output_hash: Sha256,
+    size: u64,
+}
+
+impl<W: Write> GzipWriter<W> {
+    pub(crate) fn new(out: W) -> io::Result<GzipWriter<W>> {
+        let processors = thread::available_parallelism().map_or(1, usize::from);
+        let mut writer = GzipWriter {
+            out,
+            block: Vec::with_capacity(BLOCK),
+            running: VecDeque::new(),
+            threads: processors.min(MAX_THREADS),
+            crc: Crc::new(),
+            input_hash: Sha256::new(),
+            output_hash: Sha256::new(),
+            size: 0,
+        };
+        writer.emit(&HEADER)?;
+        Ok(writer)
+    }
+
+    pub(crate) fn finish(mut self) -> io::Result<Compressed> {
+        let last = deflate(&self.take_block(), FlushCompress::Finish)?;
+        self.wait_until_running(0)?;
+        self.emit(&last)?;
+        self.emit(&self.crc.sum().to_le_bytes())?;
+        self.emit(&self.crc.amount().to_le_bytes())?;
+        self.out.flush()?;
+        Ok(Compressed {
+            diff_id: Digest::from_sha256(self.input_hash.finalize().into()),
+            digest: Digest::from_sha256(self.output_hash.finalize().into()),
+            size: self.size,
+        })
+    }
+
+    fn take_block(&mut self) -> Vec<u8> {
+        self.crc.update(&self.block);
+        self.input_hash.update(&self.block);
+        std::mem::replace(&mut self.block, Vec::with_capacity(BLOCK))
+    }
+
+    /// Writes finished blocks until at most `count` are left.
+    fn wait_until_running(&mut self, count: usize) -> io::Result<()> {
+        while self.running.len() > count
+            && let Some(oldest) = self.running.pop_front()
+        {
+            let ended = |_| io::Error::other("the thread that compresses ended early");
+            self.emit(&oldest.join().map_err(ended)??)?;
+        }
+        Ok(())
+    }
+
+    fn emit(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.output_hash.update(bytes);
+        self.size += bytes.len() as u64;
+        self.out.write_all(bytes)
+    }
+}
+
+impl<W: Write> Write for GzipWriter<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.block.len() == BLOCK {
+            let block = self.take_block();
+            self.wait_until_running(self.threads - 1)?;
+            let thread = thread::Builder::new().name("compress layer".to_owned());
+            self.running
+                .push_back(thread.spawn(move || deflate(&block, FlushCompress::Sync))?);
+        }
+        let length = bytes.len().min(BLOCK - self.block.len());
+        self.block.extend_from_slice(&bytes[..length]);
+        Ok(length)
+    }
+
+    /// Does nothing: ending a block early would change the output.
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn deflate(block: &[u8], end: FlushCompress) -> io::Result<Vec<u8>> {
+    // More than deflate needs for any input, so that one call is enough.
+    let mut output = Vec::with_capacity(block.len() + block.len() / 4 + 1024);
+    let mut compress = Compress::new(Compression::new(LEVEL), false);
+    compress.compress_vec(block, &mut output, end)?;
+    if compress.total_in() != block.len() as u64 || output.len() == output.capacity() {
+        return Err(io::Error::other("a block grew too much when compressed"));
+    }
+    Ok(output)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+
+    use super::*;
+
+    #[test]
+    fn the_output_is_one_member_whatever_the_number_of_threads() {
+        let noise = (0..40_000u32).flat_map(|number| Sha256::digest(number.to_le_bytes()));
+        let mut input: Vec<u8> = noise.collect();
+        input.extend(b"text ".repeat(BLOCK / 2));
+        for length in [0, 1, BLOCK, BLOCK + 1, input.len()] {
+            let input = &input[..length];
+            let [one, three] = [1, 3].map(|threads| {
+                let mut output = Vec::new();
+                let mut writer = GzipWriter::new(&mut output).unwrap();
+                writer.threads = threads;
+                writer.write_all(input).unwrap();
+                let compressed = writer.finish().unwrap();
+                assert_eq!(compressed.diff_id, Digest::of(input));
+                assert_eq!(compressed.digest, Digest::of(&output));
+                assert_eq!(compressed.size, output.len() as u64);
+                output
+            });
+            assert!(one == three, "{length}");
+            let mut expanded = Vec::new();
+            let mut decoder = flate2::read::GzDecoder::new(&one[..]);
+            decoder.read_to_end(&mut expanded).unwrap();
+            assert!(expanded == input, "{length}");
+        }
+    }
+}

@@ -1,0 +1,349 @@
+//! Creates layers and images on this host, for `build`, `commit` and `import`.
+//!
+//! A new layer gets its final names after everything was synced, like a pulled one. Until an image refers to it, the caller's lease protects
+//! it from garbage collection.
+
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::digest::Digest;
+use crate::layer::{self, Afterwards, GzipWriter, LayerOptions, Limits, Lower, Upper};
+use crate::media_type;
+use crate::reference::Reference;
+use crate::snapshot::Snapshot;
+use crate::store::{
+    Image, ImageCommit, LayerMeta, Lease, StagingDir, Store, StoreError, StoreResult, chain_id,
+    parse_digest, to_json,
+};
+
+/// A layer in the store: its blob, and its unpacked files.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Layer {
+    /// Identifies it together with all layers below it.
+    pub chain_id: Digest,
+    /// The digest of its uncompressed archive.
+    pub diff_id: Digest,
+    /// The digest of its blob.
+    pub blob: Digest,
+    /// Bytes of its blob.
+    pub blob_size: u64,
+    /// The media type of its blob.
+    pub media_type: String,
+    /// Bytes of its files.
+    pub size: u64,
+}
+
+/// A writable layer that is to become a [`Layer`]. It is deleted on drop, or by the next process if this one is killed.
+#[derive(Debug)]
+pub struct LayerDraft {
+    store: Store,
+    staging: StagingDir,
+    snapshot: Snapshot,
+    parent: Option<Digest>,
+}
+
+impl Store {
+    /// The layers of an image, bottom first.
+    ///
+    /// # Errors
+    /// [`StoreError::Missing`] if a layer is missing, a damaged store, or I/O errors.
+    pub fn layers_of(&self, image: &Image) -> StoreResult<Vec<Layer>> {
+        let descriptors = self.manifest(&image.manifest)?.layers;
+        let mut layers = Vec::new();
+        for (id, descriptor) in image.layers.iter().zip(descriptors) {
+            let meta = self.layer_meta(id)?.ok_or_else(|| missing_layer(id))?;
+            let mut layer = Layer {
+                chain_id: id.clone(),
+                diff_id: parse_digest("layer record", &meta.diff_id)?,
+                blob: parse_digest("manifest", &descriptor.digest)?,
+                blob_size: descriptor.size,
+                media_type: descriptor.media_type,
+                size: meta.size,
+            };
+            // A pull skips layers that are unpacked already, even if they came from a blob with another compression.
+            let unpacked_from = parse_digest("layer record", &meta.blob)?;
+            if self.blob_size(&layer.blob)?.is_none()
+                && let Some(size) = self.blob_size(&unpacked_from)?
+            {
+                layer.blob = unpacked_from;
+                layer.blob_size = size;
+                layer.media_type = meta.media_type;
+            }
+            layers.push(layer);
+        }
+        Ok(layers)
+    }
+
+    /// Creates an empty writable layer on top of `parents`, bottom first, and adds them to the lease.
+    ///
+    /// # Errors
+    /// [`StoreError::Missing`] if a layer is missing, [`StoreError::TooManyLayers`], or I/O errors.
+    pub fn draft_layer(&self, parents: &[Layer], lease: &Lease) -> StoreResult<LayerDraft> {
+        lease.keep(parents)?;
+        let chain: Vec<String> = parents
+            .iter()
+            .map(|layer| layer.chain_id.to_string())
+            .collect();
+        let (staging, snapshot) = self.stage_snapshot(&chain)?;
+        Ok(LayerDraft {
+            store: self.clone(),
+            staging,
+            snapshot,
+            parent: parents.last().map(|layer| layer.chain_id.clone()),
+        })
+    }
+
+    /// Takes the writable layer away from a container that has ended. `parents` are the layers of its snapshot.
+    ///
+    /// # Errors
+    /// As [`Store::draft_layer`], or the container has no snapshot.
+    pub fn draft_from_snapshot(
+        &self,
+        container: &str,
+        parents: &[Layer],
+        lease: &Lease,
+    ) -> StoreResult<LayerDraft> {
+        let snapshot = self
+            .snapshot(container)?
+            .ok_or_else(|| StoreError::Missing {
+                object: format!("snapshot of container {container}"),
+            })?;
+        let draft = self.draft_layer(parents, lease)?;
+        rename(&snapshot.upper, &draft.snapshot.upper)?;
+        Ok(draft)
+    }
+
+    /// Creates a layer from a copy of a snapshot's writable layer. `parents` are the layers of the snapshot. A container may be using it.
+    ///
+    /// # Errors
+    /// As [`LayerDraft::commit`].
+    pub fn layer_from_snapshot(
+        &self,
+        snapshot: &Snapshot,
+        parents: &[Layer],
+        options: &LayerOptions,
+        lease: &Lease,
+    ) -> StoreResult<Layer> {
+        lease.keep(parents)?;
+        let staging = self.staging()?;
+        let parent = parents.last().map(|layer| &layer.chain_id);
+        let upper = snapshot.open_upper(&options.exclude)?;
+        let (layer, entries) =
+            write_blob(&staging, &upper, parent, options, Afterwards::Unchanged)?;
+        let blob = staging.path().join(BLOB);
+        let blob = File::open(&blob).map_err(StoreError::io("open", &blob))?;
+        unpack(blob, &staging, &Lower::open(&snapshot.lower)?)?;
+        self.publish_layer(staging, &layer, parent, entries, lease)?;
+        Ok(layer)
+    }
+
+    /// Creates a bottom layer from a tar archive, which may be compressed with gzip or zstd.
+    ///
+    /// The archive is written anew, because many tools refuse layers with sparse files or repeated names. So its digest changes.
+    ///
+    /// # Errors
+    /// A damaged or malicious archive, or I/O errors.
+    pub fn import_layer(&self, archive: impl Read + Send, lease: &Lease) -> StoreResult<Layer> {
+        let staging = self.staging()?;
+        unpack(archive, &staging, &Lower::default())?;
+        let root = staging.root().try_clone_to_owned();
+        let root = root.map_err(StoreError::io("open", staging.path()))?;
+        let upper = Upper::new(root, Lower::default(), &[])?;
+        let options = LayerOptions::default();
+        let (layer, entries) = write_blob(&staging, &upper, None, &options, Afterwards::Unpacked)?;
+        self.publish_layer(staging, &layer, None, entries, lease)?;
+        Ok(layer)
+    }
+
+    /// Creates an image from its configuration (image-spec, config.md) and its layers, bottom first. `rootfs` of the configuration is set
+    /// here. Without a name, it is an untagged image.
+    ///
+    /// # Errors
+    /// An invalid configuration, [`StoreError::Missing`] if a layer is missing, or I/O errors.
+    pub fn create_image(
+        &self,
+        mut config: Value,
+        layers: &[Layer],
+        names: &[Reference],
+    ) -> StoreResult<Image> {
+        let Some(fields) = config.as_object_mut() else {
+            return Err(StoreError::malformed(
+                "image configuration",
+                "not an object",
+            ));
+        };
+        let diff_ids: Vec<&Digest> = layers.iter().map(|layer| &layer.diff_id).collect();
+        let rootfs = json!({"type": "layers", "diff_ids": diff_ids});
+        fields.insert("rootfs".to_owned(), rootfs);
+        let config = config.to_string().into_bytes();
+        let manifest = manifest(&config, layers).to_string().into_bytes();
+
+        let lease = self.lease("new image")?;
+        lease.keep(layers)?;
+        for blob in [&config, &manifest] {
+            let digest = Digest::of(blob);
+            lease.add([&digest])?;
+            self.put_blob(&digest, blob)?;
+        }
+        let manifest = Digest::of(&manifest);
+        let image = self.commit_image(ImageCommit {
+            reference: names.first(),
+            target: &manifest,
+            manifest: &manifest,
+            layers: layers.iter().map(|_| None).collect(),
+        })?;
+        for name in names.iter().skip(1) {
+            self.tag(&image, name)?;
+        }
+        Ok(image)
+    }
+
+    /// Moves the blob and the files in `staging` to their final names.
+    fn publish_layer(
+        &self,
+        staging: StagingDir,
+        layer: &Layer,
+        parent: Option<&Digest>,
+        entries: u64,
+        lease: &Lease,
+    ) -> StoreResult<()> {
+        let meta = LayerMeta {
+            chain_id: layer.chain_id.to_string(),
+            diff_id: layer.diff_id.to_string(),
+            parent: parent.map(ToString::to_string),
+            blob: layer.blob.to_string(),
+            media_type: layer.media_type.clone(),
+            size: layer.size,
+            entries,
+            opaque_root: false,
+        };
+        let path = staging.path().join("meta");
+        fs::write(&path, to_json(&meta)?).map_err(StoreError::io("write", &path))?;
+        lease.add([&layer.chain_id, &layer.blob])?;
+        let blob = staging.path().join(BLOB);
+        self.commit_layer(staging, &layer.chain_id, &blob, &layer.blob)
+    }
+}
+
+impl LayerDraft {
+    /// The directories to mount, with the options [`Snapshot::OPTIONS`].
+    pub fn snapshot(&self) -> &Snapshot {
+        &self.snapshot
+    }
+
+    /// Compresses the changes to a blob, and moves the writable layer itself into the store. It must not be mounted any more. The new layer
+    /// is added to the lease.
+    ///
+    /// # Errors
+    /// [`StoreError::Entry`] for a file that a layer can't have, or I/O errors such as a full disk.
+    pub fn commit(self, options: &LayerOptions, lease: &Lease) -> StoreResult<Layer> {
+        let LayerDraft {
+            store,
+            staging,
+            snapshot,
+            parent,
+        } = self;
+        let parent = parent.as_ref();
+        let upper = snapshot.open_upper(&options.exclude)?;
+        let (layer, entries) = write_blob(&staging, &upper, parent, options, Afterwards::Unpacked)?;
+        rename(&snapshot.upper, &staging.path().join("fs"))?;
+        staging.remove("work")?;
+        store.publish_layer(staging, &layer, parent, entries, lease)?;
+        Ok(layer)
+    }
+}
+
+impl Lease {
+    /// Adds the blobs and files of layers, and returns whether the store still has all of them.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn keep(&self, layers: &[Layer]) -> StoreResult<bool> {
+        self.add(
+            layers
+                .iter()
+                .flat_map(|layer| [&layer.chain_id, &layer.blob]),
+        )?;
+        let store = self.store();
+        for layer in layers {
+            if !store.has_layer(&layer.chain_id) || store.blob_size(&layer.blob)?.is_none() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// The name of a new blob in its staging directory.
+const BLOB: &str = "blob";
+
+/// Writes the blob of a layer to `staging`. Also returns the number of its entries.
+fn write_blob(
+    staging: &StagingDir,
+    upper: &Upper,
+    parent: Option<&Digest>,
+    options: &LayerOptions,
+    afterwards: Afterwards,
+) -> StoreResult<(Layer, u64)> {
+    let path = staging.path().join(BLOB);
+    let mut gzip = File::create_new(&path)
+        .and_then(GzipWriter::new)
+        .map_err(StoreError::io("create", &path))?;
+    let totals = upper.write_archive(&mut gzip, options.latest_time, afterwards)?;
+    let compressed = gzip.finish().map_err(StoreError::io("write", &path))?;
+    let layer = Layer {
+        chain_id: chain_id(parent, &compressed.diff_id),
+        diff_id: compressed.diff_id,
+        blob: compressed.digest,
+        blob_size: compressed.size,
+        media_type: media_type::OCI_LAYER_GZIP.to_owned(),
+        size: totals.size,
+    };
+    Ok((layer, totals.entries))
+}
+
+fn unpack(archive: impl Read + Send, staging: &StagingDir, lower: &Lower) -> StoreResult<()> {
+    let media_type = media_type::OCI_LAYER_GZIP;
+    let mut unpacked = layer::unpack(
+        archive,
+        media_type,
+        staging,
+        &Limits::default(),
+        &mut |_| {},
+    )?;
+    layer::finalise(staging.root(), &mut unpacked.pending, lower).map(drop)
+}
+
+fn manifest(config: &[u8], layers: &[Layer]) -> Value {
+    let layers = layers.iter().map(|layer| {
+        json!({
+            "mediaType": media_type::oci_layer(&layer.media_type),
+            "digest": layer.blob,
+            "size": layer.blob_size,
+        })
+    });
+    json!({
+        "schemaVersion": 2,
+        "mediaType": media_type::OCI_MANIFEST,
+        "config": {
+            "mediaType": media_type::OCI_CONFIG,
+            "digest": Digest::of(config),
+            "size": config.len(),
+        },
+        "layers": layers.collect::<Vec<_>>(),
+    })
+}
+
+fn rename(from: &Path, to: &Path) -> StoreResult<()> {
+    fs::rename(from, to).map_err(StoreError::io("rename", from))
+}
+
+fn missing_layer(id: &Digest) -> StoreError {
+    StoreError::Missing {
+        object: format!("layer {id}"),
+    }
+}
