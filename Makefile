@@ -201,10 +201,13 @@ install: build
 	ln -f $(DESTDIR)$(PREFIX)/bin/minictl $(DESTDIR)$(PREFIX)/bin/mini-ingress
 	install -m 755 $(RELEASE_BIN)/minirun $(DESTDIR)$(PREFIX)/bin/minirun
 	install -d $(DESTDIR)$(PREFIX)/lib/systemd/system
-	sed 's|@BINDIR@|$(PREFIX)/bin|' packaging/minid.service >$(DESTDIR)$(PREFIX)/lib/systemd/system/minid.service
+	for unit in minid.service mini-containers.service; do \
+		sed 's|@BINDIR@|$(PREFIX)/bin|' packaging/$$unit >$(DESTDIR)$(PREFIX)/lib/systemd/system/$$unit; \
+	done
 
 uninstall:
-	rm -f $(DESTDIR)$(PREFIX)/bin/minictl $(DESTDIR)$(PREFIX)/bin/minid $(DESTDIR)$(PREFIX)/bin/minirun $(DESTDIR)$(PREFIX)/bin/mini-ingress $(DESTDIR)$(PREFIX)/lib/systemd/system/minid.service
+	rm -f $(DESTDIR)$(PREFIX)/bin/minictl $(DESTDIR)$(PREFIX)/bin/minid $(DESTDIR)$(PREFIX)/bin/minirun $(DESTDIR)$(PREFIX)/bin/mini-ingress
+	rm -f $(DESTDIR)$(PREFIX)/lib/systemd/system/minid.service $(DESTDIR)$(PREFIX)/lib/systemd/system/mini-containers.service
 
 clean:
 	$(CARGO) clean

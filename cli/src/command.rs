@@ -42,7 +42,7 @@ Containers:
   unpause     Resume paused containers
   rm          Remove containers
   rename      Rename a container
-  update      Update the limits of containers
+  update      Update the limits or the restart policy of containers
   ps          List containers
   logs        Show the logs of a container
   exec        Run a command in a running container

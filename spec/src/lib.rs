@@ -19,6 +19,7 @@ pub mod mount;
 pub mod network;
 pub mod port;
 pub mod resources;
+pub mod restart;
 pub mod schedule;
 pub mod security;
 pub mod share;

@@ -20,6 +20,7 @@ mod ports;
 mod process;
 mod pull;
 mod registries;
+mod restarts;
 mod security;
 mod state;
 mod terminal;

@@ -36,7 +36,8 @@ minictl run --pull never --sysctl nonsense alpine
 minictl run --pull never --env-file nothing alpine
 minictl run --pull never --health-interval soon alpine
 minictl run --pull never --stop-signal SIGNONSENSE alpine
-minictl run --pull never --restart always alpine
+minictl run --pull never --restart always --rm alpine
+minictl run --pull never --restart often alpine
 minictl run --pull never --network nothing alpine
 minictl run --detach-keys ctrl- alpine
 minictl start nothing

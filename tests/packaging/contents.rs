@@ -44,6 +44,7 @@ fn the_package_has_what_a_host_needs_and_the_same_binaries_make_the_same_package
     }
     for name in [
         "/etc/mini/minid.toml",
+        "/lib/systemd/system/mini-containers.service",
         "/lib/systemd/system/minid.service",
         "/usr/lib/modules-load.d/mini.conf",
         "/usr/lib/sysctl.d/60-mini.conf",
@@ -107,13 +108,13 @@ fn the_package_has_what_a_host_needs_and_the_same_binaries_make_the_same_package
     readable(&at.to_string());
 }
 
-/// systemd accepts the unit.
+/// systemd accepts the units.
 fn verified(root: &str) {
     let said = sh(&format!(
         "for unit in basic sysinit network-online multi-user shutdown; do
              cp /lib/systemd/system/$unit.target {root}/lib/systemd/system/
          done
-         systemd-analyze --root={root} verify --man=no --recursive-errors=no minid.service"
+         systemd-analyze --root={root} verify --man=no --recursive-errors=no minid.service mini-containers.service"
     ))
     .ok();
     assert_eq!(said.stderr, "", "{said}");

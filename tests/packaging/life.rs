@@ -27,6 +27,10 @@ fn a_package_is_installed_upgraded_under_running_containers_removed_purged_and_n
         .ok()
         .prints("/lib/systemd/system/minid.service");
     debian
+        .sh("readlink /etc/systemd/system/multi-user.target.wants/mini-containers.service")
+        .ok()
+        .prints("/lib/systemd/system/mini-containers.service");
+    debian
         .sh(&format!(
             "minictl pull -q {busybox}
              minictl run -d --name kept --network none -v data:/data {busybox} sh -c 'date >/data/began; exec sleep 1000'"

@@ -210,6 +210,7 @@ fn files(resources: &HostResources<'_>) -> Vec<String> {
     }
     let run = [
         "containers",
+        "restarts",
         "runtime",
         "network/endpoints",
         "network/netns",

@@ -12,6 +12,7 @@ use crate::container::{Record, short};
 use crate::container_network;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::events::Event;
 use crate::json;
 use crate::lock::Lock;
 use crate::network_files;
@@ -101,6 +102,9 @@ pub(crate) fn detach(engine: &Engine, record: Record, network: &str) -> Result<(
         // Before the endpoint is removed: if this is interrupted, the next attempt still finds its address.
         update_files(engine, &record, &present, &kept)?;
         engine.networks.leave(&record.id, network, &namespace)?;
+        if let Some(left) = present.iter().find(|endpoint| endpoint.network == network) {
+            engine.record_event(Event::endpoint("disconnect", left));
+        }
     }
     change::end(engine, &record.id)
 }

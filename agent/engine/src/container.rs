@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use network::Endpoint;
@@ -180,9 +181,20 @@ pub struct State {
     /// How it is, while it runs and is probed.
     #[serde(default)]
     pub health: Option<Health>,
+    /// Its restarts by the restart policy; `None` if there was none.
+    #[serde(default)]
+    pub backoff: Option<Backoff>,
+    /// Whether a person has stopped or killed it since its last start.
+    #[serde(default)]
+    pub stopped: bool,
 }
 
 impl State {
+    /// How often its policy has restarted it since a person or a boot has started it.
+    pub fn restart_count(&self) -> u32 {
+        self.backoff.as_ref().map_or(0, |backoff| backoff.count)
+    }
+
     pub(crate) fn new(status: Status) -> Self {
         State {
             status,
@@ -194,6 +206,8 @@ impl State {
             started_at: None,
             finished_at: None,
             health: None,
+            backoff: None,
+            stopped: false,
         }
     }
 }
@@ -208,6 +222,8 @@ pub enum Status {
     Running,
     /// Frozen.
     Paused,
+    /// Its first process has ended, and its restart policy will start it again.
+    Restarting,
     /// Its first process has ended.
     Exited,
 }
@@ -218,6 +234,7 @@ impl fmt::Display for Status {
             Status::Created => "created",
             Status::Running => "running",
             Status::Paused => "paused",
+            Status::Restarting => "restarting",
             Status::Exited => "exited",
         })
     }
@@ -246,4 +263,26 @@ pub struct ExitStatus {
     /// Why the exit was not observed.
     #[serde(default)]
     pub error: Option<String>,
+}
+
+impl ExitStatus {
+    /// How long the container has run; zero if that is unknown.
+    pub fn run_time(&self) -> Duration {
+        let times = self.started_at.zip(self.finished_at);
+        let ran = times.and_then(|(start, end)| end.duration_since(start).try_into().ok());
+        ran.unwrap_or_default()
+    }
+}
+
+/// The restarts of a container since a person or a boot has started it: `restart.json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Backoff {
+    /// The number of restarts, including one that is still waited for.
+    pub count: u32,
+    /// The delay before the latest restart.
+    pub delay: Duration,
+    /// When the latest restart is or was due.
+    pub due: Timestamp,
+    /// The exit that caused it.
+    pub exit: ExitStatus,
 }

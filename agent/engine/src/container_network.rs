@@ -14,6 +14,7 @@ use crate::conflicts;
 use crate::container::{Record, short};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::events::Event;
 use crate::json;
 use crate::network_plan::{NetworkPlan, Publish, plan, published};
 use crate::records;
@@ -140,7 +141,9 @@ pub(crate) fn join(
         ports,
         of_cluster: record.spec.of_cluster,
     });
-    attachment.map_err(|error| conflicts::of_network(engine, error))
+    let attachment = attachment.map_err(|error| conflicts::of_network(engine, error))?;
+    engine.record_event(Event::endpoint("connect", &attachment.endpoint));
+    Ok(attachment)
 }
 
 /// Reserves the published ports: the sockets go to the monitor, which keeps them as long as the container lives. Notes them for

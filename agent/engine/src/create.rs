@@ -23,6 +23,7 @@ use crate::container::{Mount, MountKind, Record};
 use crate::engine::Engine;
 use crate::env_file::read_env_file;
 use crate::error::{Error, Result};
+use crate::events::Event;
 use crate::health;
 use crate::host;
 use crate::id;
@@ -35,6 +36,7 @@ use crate::oci::resources::{BlockDevices, resources};
 use crate::records;
 use crate::remove;
 use crate::request::RunSpec;
+use crate::restart;
 use crate::rootfs;
 use crate::volume::{self, copy_up, mounted};
 
@@ -61,6 +63,7 @@ fn check(engine: &Engine, spec: &RunSpec) -> Result<()> {
         id::check_name(name)?;
     }
     spec.container.check().map_err(Error::Invalid)?;
+    restart::check(spec.restart, spec)?;
     cdi::edits(&spec.container.devices)?;
     match plan(spec)? {
         NetworkPlan::Networks(endpoints) => {
@@ -180,6 +183,7 @@ fn make(
         Durable::Content
     };
     json::write(&layout.record(id), &record, durable)?;
+    engine.record_event(Event::container("create", &record));
     Ok(record)
 }
 
@@ -267,7 +271,7 @@ fn mount(engine: &Engine, requested: &MountSpec, id: &str) -> Result<Mount> {
         }
         MountSource::Volume { name, made, .. } => {
             let owner = name.is_none().then_some(id);
-            let volume = volume::create(&engine.layout.volumes(), name.as_deref(), made, owner)?;
+            let volume = engine.ensure_volume(name.as_deref(), made, owner)?;
             volume.check_options(&made.options)?;
             MountKind::Volume {
                 anonymous: name.is_none(),

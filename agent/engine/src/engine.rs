@@ -116,6 +116,11 @@ impl Engine {
         internal(&self.config, &["cleanup", id])
     }
 
+    /// The command that the monitor runs when the health of a container has changed. It adds the new status as an argument.
+    pub(crate) fn health_command(&self, id: &str) -> Vec<OsString> {
+        internal(&self.config, &["health", id])
+    }
+
     /// The command that monitors run after the host's packet filter has changed or the resolver has ended.
     pub(crate) fn firewall_command(&self) -> Vec<OsString> {
         internal(&self.config, &["firewall"])

@@ -17,6 +17,7 @@ use crate::container_network::hostname_of;
 use crate::create;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::events::Event;
 use crate::host::Host;
 use crate::oci::{self, capabilities};
 use crate::records;
@@ -77,6 +78,10 @@ pub(crate) fn command(engine: &Engine, name: &str, requested: &ExecSpec) -> Resu
     }
     command.arg(&record.id);
     inherit(&mut command, vec![descriptor]);
+    for action in ["exec_create", "exec_start"] {
+        let action = format!("{action}: {}", requested.command.join(" "));
+        engine.record_event(Event::container(&action, &record));
+    }
     Ok(command)
 }
 

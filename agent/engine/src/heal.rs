@@ -1,4 +1,4 @@
-//! Cleans up after killed processes and reboots. If there is nothing to do, this only lists three directories.
+//! Cleans up after killed processes and reboots. If there is nothing to do, this only lists four directories.
 
 use std::fs;
 
@@ -14,6 +14,7 @@ use crate::json;
 use crate::lock::{self, Lock};
 use crate::records::{self, UNKNOWN_EXIT_CODE};
 use crate::remove;
+use crate::restart;
 use crate::volume;
 
 /// Exit code of a container whose monitor was killed: the kernel kills its processes too.
@@ -45,7 +46,20 @@ pub(crate) fn heal(engine: &Engine) -> Result<HealReport> {
             json::write_bytes(&mark, boot.as_bytes(), Durable::No)?;
         }
     }
+    restarts(engine, &mut report)?;
     Ok(report)
+}
+
+/// Starts a process for each pending restart that has none.
+fn restarts(engine: &Engine, report: &mut HealReport) -> Result<()> {
+    for id in json::names(&engine.layout.pending_restarts())? {
+        if id::is_id(&id)
+            && let Err(error) = restart::attend(engine, &id)
+        {
+            note(report, id, Err(error));
+        }
+    }
+    Ok(())
 }
 
 /// Removes containers whose creation or removal was interrupted.

@@ -149,6 +149,7 @@ fn arguments(command: &mut Command, launch: &Launch<'_>) {
             .arg(layout.health_check(id))
             .arg("--health-file")
             .arg(layout.health(id));
+        words(command, "--health-command=", engine.health_command(id));
     }
     words(command, "--exit-command=", engine.exit_command(id));
     // One without networks may be connected to some later.

@@ -68,6 +68,16 @@ impl Layout {
         self.container(id).join("started")
     }
 
+    /// Exists from a stop by a person to the next start.
+    pub(crate) fn stopped_mark(&self, id: &str) -> PathBuf {
+        self.container(id).join("stopped")
+    }
+
+    /// The number of restarts, and the latest delay.
+    pub(crate) fn backoff(&self, id: &str) -> PathBuf {
+        self.container(id).join("restart.json")
+    }
+
     pub(crate) fn exit(&self, id: &str) -> PathBuf {
         self.container(id).join("exit.json")
     }
@@ -95,6 +105,24 @@ impl Layout {
 
     pub(crate) fn volumes(&self) -> PathBuf {
         self.data.join("volumes")
+    }
+
+    pub(crate) fn events(&self) -> PathBuf {
+        self.data.join("events")
+    }
+
+    pub(crate) fn pending_restarts(&self) -> PathBuf {
+        self.run.join("restarts")
+    }
+
+    /// Exists from the exit of a container until its restart has succeeded or is cancelled.
+    pub(crate) fn pending_restart(&self, id: &str) -> PathBuf {
+        self.pending_restarts().join(id)
+    }
+
+    /// Exists while a container is being stopped because the host shuts down.
+    pub(crate) fn shutdown_mark(&self, id: &str) -> PathBuf {
+        self.run_container(id).join("shutdown")
     }
 
     pub(crate) fn run_containers(&self) -> PathBuf {

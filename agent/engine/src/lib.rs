@@ -13,6 +13,7 @@
 
 mod apparmor;
 mod attach;
+mod boot;
 mod cdi;
 mod change;
 mod config;
@@ -24,6 +25,7 @@ mod create;
 mod engine;
 mod env_file;
 mod error;
+mod events;
 mod exec;
 mod heal;
 mod health;
@@ -49,6 +51,7 @@ mod prune;
 mod records;
 mod remove;
 mod request;
+mod restart;
 mod rootfs;
 mod run;
 mod start;
@@ -63,11 +66,12 @@ pub use apparmor::apparmor_problem;
 pub use attach::AttachClient;
 pub use config::Config;
 pub use container::{
-    Container, ExitStatus, Mount, MountKind, ProcessConfig, Record, State, Status,
+    Backoff, Container, ExitStatus, Mount, MountKind, ProcessConfig, Record, State, Status,
 };
 pub use engine::Engine;
 pub use env_file::read_env_file;
 pub use error::{Error, ErrorKind, Result};
+pub use events::{Event, EventKind, EventReader};
 pub use heal::HealReport;
 pub use health::{Health, HealthLog, HealthStatus};
 pub use images::{

@@ -7,11 +7,13 @@ use std::process::Command;
 use network::{Network, NetworkSpec, Networks, OverlaySpec};
 use spec::network::NetworkEndpoint;
 use spec::resources::Resources;
+use spec::restart::RestartPolicy;
 
 use crate::attach::AttachClient;
 use crate::container::{Container, ExitStatus, Record, Status};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::events::Event;
 use crate::heal::HealReport;
 use crate::logs::LogEntry;
 use crate::prune::{PruneReport, PruneSpec};
@@ -30,13 +32,13 @@ impl Engine {
         heal::heal(self)
     }
 
-    /// All containers, newest first; without `all`, only running and paused ones.
+    /// All containers, newest first; without `all`, only running, paused and restarting ones.
     pub fn containers(&self, all: bool) -> Result<Vec<Container>> {
         let endpoints = self.networks.endpoints()?;
         let mut result = Vec::new();
         for record in records::readable(&self.layout)?.0 {
             let container = records::container(&self.layout, &self.runtime, record, &endpoints)?;
-            if all || container.is_alive() {
+            if all || container.is_alive() || container.state.status == Status::Restarting {
                 result.push(container);
             }
         }
@@ -97,7 +99,9 @@ impl Engine {
         let room = start::reserve_space(self, &record)?;
         stop::stop(self, &record.id, timeout)?;
         drop(room);
-        start::start(self, &record.id, Stdio::Detached).map(drop)
+        start::start(self, &record.id, Stdio::Detached)?;
+        self.record_event(Event::container("restart", &record));
+        Ok(())
     }
 
     /// Sends a signal, e.g. `SIGHUP`, `HUP` or `1`; `None` is SIGKILL.
@@ -106,7 +110,7 @@ impl Engine {
         stop::kill(self, name, signal)
     }
 
-    /// Waits until the container doesn't run any more.
+    /// Waits until the container doesn't run any more. For one that is restarting, that is its next exit.
     pub fn wait(&self, name: &str) -> Result<ExitStatus> {
         stop::wait(self, name)
     }
@@ -192,15 +196,27 @@ impl Engine {
 
     /// Cleans up after a container has exited: removes its network, and the container itself if it was run with `--rm`. Idempotent. Only
     /// for the exit command's own process: it closes inherited descriptors before the slow part, so that a client that waits for that
-    /// doesn't wait longer.
+    /// doesn't wait longer. If the restart policy asks for it, this then waits for the delay and starts the container again.
     pub fn cleanup(&self, id: &str) -> Result<()> {
         let inherited = sys::process::inherited().map_err(Error::io("list", "/proc/self/fd"))?;
         let cleaned = remove::cleanup(self, id);
         drop(inherited);
         let cleaned = cleaned.and_then(|()| Ok(self.networks.sweep()?));
+        let restarted = start::when_due(self, id);
         // This process was the monitor, and is in the cgroup of the monitors.
         runtime::detach::end(&self.config.cgroup_parent);
-        cleaned
+        cleaned.and(restarted)
+    }
+
+    /// Records that the health of a container has changed to `status`. The monitor runs it.
+    pub fn record_health(&self, id: &str, status: &str) -> Result<()> {
+        let recorded = records::find(&self.layout, id).map(|record| {
+            let action = format!("health_status: {status}");
+            self.record_event(Event::container(&action, &record));
+        });
+        // This process was a fork of the monitor, and is in the cgroup of the monitors.
+        runtime::detach::end(&self.config.cgroup_parent);
+        recorded
     }
 
     /// Removes the rest of the network of an exited container. The monitor runs it when the last connection has closed. Idempotent.
@@ -225,9 +241,15 @@ impl Engine {
         connect::disconnect(self, container, network)
     }
 
-    /// Changes the given limits of a container, immediately if it is running. Other limits stay. Returns a warning if the kernel ignores one.
-    pub fn update(&self, container: &str, limits: &Resources) -> Result<Option<String>> {
-        update::update(self, container, limits)
+    /// Changes the given limits of a container, immediately if it is running, and its restart policy if one is given. Other limits stay.
+    /// Returns a warning if the kernel ignores one.
+    pub fn update(
+        &self,
+        container: &str,
+        limits: &Resources,
+        restart: Option<RestartPolicy>,
+    ) -> Result<Option<String>> {
+        update::update(self, container, limits, restart)
     }
 
     /// All networks with a readable definition, the default network first.
@@ -252,7 +274,9 @@ impl Engine {
 
     /// Makes a network.
     pub fn create_network(&self, spec: &NetworkSpec) -> Result<Network> {
-        Ok(self.networks.create(spec)?)
+        let network = self.networks.create(spec)?;
+        self.record_event(Event::network("create", &network));
+        Ok(network)
     }
 
     /// Creates or updates a network of the cluster on this host.
@@ -264,9 +288,15 @@ impl Engine {
 
     /// Removes a network that no container uses.
     pub fn remove_network(&self, name: &str) -> Result<()> {
+        // A network whose definition is damaged can be removed, but has no event.
+        let found = self.networks.get(name);
         self.networks
             .remove(name)
-            .map_err(|error| conflicts::of_network(self, error))
+            .map_err(|error| conflicts::of_network(self, error))?;
+        if let Ok(network) = found {
+            self.record_event(Event::network("destroy", &network));
+        }
+        Ok(())
     }
 
     /// The networks, for the code that connects this host to other nodes.

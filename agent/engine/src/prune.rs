@@ -7,6 +7,7 @@ use spec::network::NetworkAttach;
 use crate::container::Status;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::events::Event;
 use crate::image;
 use crate::layout::Layout;
 use crate::records;
@@ -112,7 +113,10 @@ fn networks(engine: &Engine, report: &mut PruneReport) -> Result<()> {
             continue;
         }
         match engine.networks.remove(&network.name) {
-            Ok(()) => report.networks.push(network.name),
+            Ok(()) => {
+                engine.record_event(Event::network("destroy", &network));
+                report.networks.push(network.name);
+            }
             Err(network::Error::InUse { .. } | network::Error::NetworkNotFound(_)) => {}
             Err(error) => return Err(error.into()),
         }
@@ -132,7 +136,7 @@ fn volumes(engine: &Engine, all: bool, report: &mut PruneReport) -> Result<()> {
             continue;
         }
         report.space += volume::size(&volume.path);
-        volume::remove(&volumes, &volume.name)?;
+        engine.delete_volume(&volume.name)?;
         report.volumes.push(volume.name);
     }
     report.space += volume::sweep(&volumes)?;

@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::symlink;
 
 use runtime::Runtime;
+use spec::restart::RestartPolicy;
 
 use crate::container::{Container, ExitStatus, Record, State, Status, short};
 use crate::error::{Error, Result};
@@ -13,6 +14,7 @@ use crate::id;
 use crate::json;
 use crate::layout::Layout;
 use crate::lock::Lock;
+use crate::restart;
 
 /// Exit code of a container that was running when the host went down.
 pub(crate) const UNKNOWN_EXIT_CODE: i32 = 255;
@@ -202,16 +204,42 @@ fn ended(exit: ExitStatus) -> State {
         None => Status::Created,
     };
     State {
-        status,
-        pid: None,
         exit_code: Some(exit.exit_code),
         signal: exit.signal,
         oom_killed: exit.oom_killed,
         error: exit.error,
         started_at: exit.started_at,
         finished_at: exit.finished_at,
-        health: None,
+        ..State::new(status)
     }
+}
+
+/// The state of a container, including its restarts. One that is going to be restarted is never seen as exited or created.
+fn observe_with_restarts(layout: &Layout, runtime: &Runtime, record: &Record) -> Result<State> {
+    let id = &record.id;
+    // An exit comes before the pending restart, which lasts until the container runs again. So look before and after.
+    let has_policy = record.spec.restart != RestartPolicy::No;
+    let was_pending = has_policy && restart::is_pending(layout, id);
+    let mut state = observe(layout, runtime, id)?;
+    let backoff = restart::backoff(layout, id);
+    if has_policy && matches!(state.status, Status::Created | Status::Exited) {
+        // Until its monitor has recorded the exit, a container has no exit code.
+        let has_exited = || state.status == Status::Exited || backoff.is_some();
+        let is_undecided = layout.run_container(id).exists() && has_exited();
+        let exit_code = state.exit_code.unwrap_or(UNKNOWN_EXIT_CODE);
+        if was_pending
+            || (is_undecided && restart::follows(layout, record, exit_code, backoff.as_ref()))
+            || restart::is_pending(layout, id)
+        {
+            if let (None, Some(backoff)) = (state.exit_code, &backoff) {
+                state = ended(backoff.exit.clone());
+            }
+            state.status = Status::Restarting;
+        }
+    }
+    state.backoff = backoff;
+    state.stopped = restart::is_stopped(layout, id);
+    Ok(state)
 }
 
 /// A container with its state; `endpoints` of others are left out.
@@ -221,7 +249,7 @@ pub(crate) fn container(
     record: Record,
     endpoints: &[network::Endpoint],
 ) -> Result<Container> {
-    let mut state = observe(layout, runtime, &record.id)?;
+    let mut state = observe_with_restarts(layout, runtime, &record)?;
     let alive = matches!(state.status, Status::Running | Status::Paused);
     if alive
         && record

@@ -10,10 +10,12 @@ use sys::files::Durable;
 use crate::container::{ExitStatus, MountKind, Record, Status, short};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::events::Event;
 use crate::id;
 use crate::json;
 use crate::lock::{self, Lock};
 use crate::records;
+use crate::restart::{self, StoppedBy};
 use crate::run;
 use crate::stop;
 use crate::volume;
@@ -29,20 +31,19 @@ pub(crate) fn remove(engine: &Engine, name: &str, force: bool, volumes: bool) ->
         other => other?.ok_or_else(|| Error::container(name))?,
     };
     let object = || format!("container {}", record.name);
+    let in_use = |status: Status| Error::State {
+        operation: "remove",
+        object: object(),
+        why: format!("it is {status}; stop it first, or remove it with --force"),
+    };
     let deadline = Instant::now() + START_TIMEOUT;
     loop {
         let state = records::observe(layout, &engine.runtime, &record.id)?;
         if matches!(state.status, Status::Running | Status::Paused) {
             if !force {
-                return Err(Error::State {
-                    operation: "remove",
-                    object: object(),
-                    why: format!(
-                        "it is {}; stop it first, or remove it with --force",
-                        state.status
-                    ),
-                });
+                return Err(in_use(state.status));
             }
+            restart::prevent(layout, &record, StoppedBy::Person)?;
             stop::end(engine, &record)?;
         }
         let Some(lock) = Lock::wait(&layout.container(&record.id))? else {
@@ -61,6 +62,9 @@ pub(crate) fn remove(engine: &Engine, name: &str, force: bool, volumes: bool) ->
                 object: object(),
                 why: "something keeps restarting it; stop that first".to_owned(),
             });
+        }
+        if !force && restart::is_pending(layout, &record.id) {
+            return Err(in_use(Status::Restarting));
         }
         return locked(engine, &record, volumes);
     }
@@ -85,13 +89,34 @@ pub(crate) fn locked(engine: &Engine, record: &Record, volumes: bool) -> Result<
         other => other.map_err(Error::io("remove", &from))?,
     }
     // From here on the container doesn't exist. If this is interrupted, the next command finishes the removal.
-    tear_down(engine, &record.id)?;
+    restart::cancel(layout, &record.id)?;
+    end_run(engine, record)?;
     engine.store()?.remove_snapshot(&record.id)?;
     if volumes {
         remove_anonymous_volumes(engine, record)?;
     }
     records::drop_name(layout, &record.name, &record.id)?;
-    json::remove_tree(&layout.container(&record.id))
+    json::remove_tree(&layout.container(&record.id))?;
+    engine.record_event(Event::container("destroy", record));
+    Ok(())
+}
+
+/// Cleans up after the last run of a container and records its exit as an event, unless that was done. The caller holds its lock.
+pub(crate) fn end_run(engine: &Engine, record: &Record) -> Result<()> {
+    let layout = &engine.layout;
+    let exit = match layout.started_mark(&record.id).exists() {
+        true => records::exit(layout, &record.id)?,
+        false => None,
+    };
+    tear_down(engine, &record.id)?;
+    if let Some(exit) = exit {
+        if exit.oom_killed {
+            engine.record_event(Event::container("oom", record));
+        }
+        let died = Event::container("die", record).with("exitCode", exit.exit_code);
+        engine.record_event(died.with("execDuration", exit.run_time().as_secs()));
+    }
+    Ok(())
 }
 
 /// Removes everything that a run of the container has created: network, runtime state, cgroup, files below /run.
@@ -103,13 +128,16 @@ pub(crate) fn tear_down(engine: &Engine, id: &str) -> Result<()> {
         return Ok(());
     }
     run::delete(&engine.runtime, id)?;
+    let endpoints = engine.networks.endpoints_of(id)?;
     engine.networks.release(id)?;
+    for endpoint in &endpoints {
+        engine.record_event(Event::endpoint("disconnect", endpoint));
+    }
     json::remove_tree(&run_directory)?;
     json::remove(&mark)
 }
 
 fn remove_anonymous_volumes(engine: &Engine, record: &Record) -> Result<()> {
-    let volumes = engine.layout.volumes();
     let mut others: Option<Vec<Record>> = None;
     for mount in &record.mounts {
         let MountKind::Volume {
@@ -127,7 +155,7 @@ fn remove_anonymous_volumes(engine: &Engine, record: &Record) -> Result<()> {
             .iter()
             .any(|other| other.id != record.id && uses(other, name))
         {
-            volume::remove(&volumes, name)?;
+            engine.delete_volume(name)?;
         }
     }
     Ok(())
@@ -147,11 +175,12 @@ pub(crate) fn remove_incomplete(engine: &Engine, id: &str) -> Result<()> {
     if let Some(record) = json::read::<Record>(&layout.removed_record(id)).unwrap_or(None) {
         return locked(engine, &record, record.spec.remove);
     }
+    restart::cancel(layout, id)?;
     tear_down(engine, id)?;
     engine.store()?.remove_snapshot(id)?;
     for volume in volume::readable(&layout.volumes())?.0 {
         if volume.anonymous_of.as_deref() == Some(id) {
-            volume::remove(&layout.volumes(), &volume.name)?;
+            engine.delete_volume(&volume.name)?;
         }
     }
     for name in json::names(&layout.names())? {
@@ -207,14 +236,26 @@ pub(crate) fn cleanup(engine: &Engine, id: &str) -> Result<()> {
     if let Some(_lock) = Lock::wait(&layout.container(id))?
         && let Some(exit) = records::exit(layout, id)?
     {
-        record_exit(engine, id, &exit);
         match records::read(layout, id)? {
-            Some(record) if record.spec.remove => locked(engine, &record, true)?,
-            Some(_) => tear_down(engine, id)?,
+            Some(record) => after_exit(engine, &record, &exit)?,
             None => remove_incomplete(engine, id)?,
         }
     }
     Ok(())
+}
+
+/// Removes a container with `--rm`. Cleans up after any other, and schedules its restart if its policy asks for one. The caller holds its
+/// lock.
+fn after_exit(engine: &Engine, record: &Record, exit: &ExitStatus) -> Result<()> {
+    record_exit(engine, &record.id, exit);
+    if record.spec.remove {
+        return locked(engine, record, true);
+    }
+    // Without the directory, the exit was handled already, or the host has booted since: then `start_at_boot` decides.
+    if engine.layout.run_container(&record.id).exists() {
+        restart::schedule(&engine.layout, record, exit, exit.run_time())?;
+    }
+    end_run(engine, record)
 }
 
 /// Writes the exit status to the monitor's lock file. Clients that wait for the exit keep it open, and can read it even if the container is
@@ -244,11 +285,7 @@ pub(crate) fn mark_dead(engine: &Engine, id: &str, exit_code: i32, why: &str) ->
             exit
         }
     };
-    record_exit(engine, id, &exit);
-    match record.spec.remove {
-        true => locked(engine, &record, true),
-        false => tear_down(engine, id),
-    }
+    after_exit(engine, &record, &exit)
 }
 
 /// The exit status of a container whose exit was not observed.
@@ -288,6 +325,7 @@ pub(crate) fn rename(engine: &Engine, name: &str, new: &str) -> Result<()> {
         records::drop_name(layout, new, &record.id)?;
         return Err(error);
     }
+    engine.record_event(Event::container("rename", &record).with("oldName", format!("/{old}")));
     // Other containers on its networks find it by the new name.
     let renamed = engine.networks.rename(&record.id, new);
     records::drop_name(layout, &old, &record.id)?;

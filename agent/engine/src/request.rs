@@ -10,6 +10,7 @@ use spec::mode::{CgroupMode, PullPolicy, UtsMode};
 use spec::mount::VolumesFrom;
 use spec::network::NetworkAttach;
 use spec::port::{ExposedPort, PortSpec};
+use spec::restart::RestartPolicy;
 
 /// A container to be made on this host. `RunSpec::new(image)` and then the fields that matter.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -30,6 +31,8 @@ pub struct RunSpec {
     pub label_files: Vec<PathBuf>,
     /// Removed when it ends.
     pub remove: bool,
+    /// When it is started again after an exit or a boot.
+    pub restart: RestartPolicy,
     /// The volumes of other containers.
     pub volumes_from: Vec<VolumesFrom>,
     /// Empty means the default network. `None`, `Host` and `Container` can't be combined with others.

@@ -7,6 +7,7 @@ use spec::resources::Resources;
 use crate::container::{Record, Status};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::events::Event;
 
 /// A running container as the runtime sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,14 +51,18 @@ pub(crate) fn pause(engine: &Engine, record: &Record) -> Result<()> {
     engine
         .runtime
         .pause(&container_id(&record.id)?)
-        .map_err(failed("pause", &record.name))
+        .map_err(failed("pause", &record.name))?;
+    engine.record_event(Event::container("pause", record));
+    Ok(())
 }
 
 pub(crate) fn resume(engine: &Engine, record: &Record) -> Result<()> {
     engine
         .runtime
         .resume(&container_id(&record.id)?)
-        .map_err(failed("unpause", &record.name))
+        .map_err(failed("unpause", &record.name))?;
+    engine.record_event(Event::container("unpause", record));
+    Ok(())
 }
 
 /// Removes the runtime's state and cgroups, and kills remaining processes. Does nothing if there are none.

@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use spec::mode::Sharing;
 use spec::mount::MountSource;
@@ -19,6 +20,7 @@ use crate::container::{Container, ExitStatus, MountKind, Record};
 use crate::container_network::{self, ContainerNetwork, hand_over, namespace_of};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::events::Event;
 use crate::health;
 use crate::host;
 use crate::json;
@@ -30,6 +32,7 @@ use crate::oci::{self, Input, Namespaces, RootSource};
 use crate::records;
 use crate::remove;
 use crate::request::{RunSpec, Stdio};
+use crate::restart;
 use crate::rootfs;
 use crate::run;
 use crate::volume::MountedVolumes;
@@ -64,19 +67,81 @@ pub(crate) fn start(engine: &Engine, name: &str, stdio: Stdio) -> Result<Started
         };
         return started(engine, record, attach, Vec::new());
     }
-    // The end of the last run may still be tidied up, or its tidying was killed.
-    remove::tear_down(engine, &id)?;
-    let former = records::exit(layout, &id)?;
-    match volumes.and_then(|volumes| run_once(engine, &record, stdio, volumes)) {
-        Ok((attach, warnings)) => {
-            drop(lock);
-            started(engine, record, attach, warnings)
+    restart::reset(layout, &id)?;
+    let (attach, warnings) = start_locked(engine, &record, stdio, volumes)?;
+    drop(lock);
+    started(engine, record, attach, warnings)
+}
+
+/// Starts a container after a boot. If that fails, its restart policy tries again.
+pub(crate) fn at_boot(engine: &Engine, id: &str) -> Result<()> {
+    by_policy(engine, id, || {
+        if engine.layout.run_container(id).exists() {
+            return Ok(false);
         }
-        Err(error) => {
-            give_up(engine, &record, &error, former)?;
-            Err(error)
+        restart::reset(&engine.layout, id).map(|()| true)
+    })
+}
+
+/// Waits for the pending restart of a container, if there is one, and carries it out.
+pub(crate) fn when_due(engine: &Engine, id: &str) -> Result<()> {
+    let pending = restart::sleep_until_due(&engine.layout, id)?;
+    let Some(pending) = pending.filter(restart::Pending::is_current) else {
+        return Ok(());
+    };
+    by_policy(engine, id, || {
+        if !pending.is_current() {
+            return Ok(false);
         }
+        if engine.layout.run_container(id).exists() {
+            // Another process has started it, and was killed. The end of that run decides about the next restart.
+            return restart::cancel(&engine.layout, id).map(|_| false);
+        }
+        Ok(true)
+    })
+}
+
+/// Starts a container if `is_wanted`, which is called under its lock. A failure counts as an exit, so another attempt may follow.
+fn by_policy(engine: &Engine, id: &str, is_wanted: impl FnOnce() -> Result<bool>) -> Result<()> {
+    let layout = &engine.layout;
+    let Ok(Some(found)) = records::read(layout, id) else {
+        return restart::cancel(layout, id).map(drop);
+    };
+    let volumes = mounted::mount_all(engine, &found);
+    let (Some(_lock), Some(record)) = (
+        Lock::wait(&layout.container(id))?,
+        records::read(layout, id)?,
+    ) else {
+        return Ok(());
+    };
+    if !is_wanted()? {
+        return Ok(());
     }
+    let former = records::exit(layout, id)?;
+    let Err(error) = start_locked(engine, &record, Stdio::Detached, volumes) else {
+        return restart::cancel(layout, id).map(drop);
+    };
+    restart::schedule(layout, &record, &failure(&error, former), Duration::ZERO)?;
+    restart::attend(engine, id)?;
+    Err(error)
+}
+
+/// Starts a container that doesn't run. The caller holds its lock.
+fn start_locked(
+    engine: &Engine,
+    record: &Record,
+    stdio: Stdio,
+    volumes: Result<PreparedVolumes>,
+) -> Result<(Option<AttachClient>, Vec<String>)> {
+    // The end of the last run may still be tidied up, or its tidying was killed.
+    remove::end_run(engine, record)?;
+    let former = records::exit(&engine.layout, &record.id)?;
+    let started = volumes.and_then(|volumes| run_once(engine, record, stdio, volumes));
+    match &started {
+        Ok(_) => engine.record_event(Event::container("start", record)),
+        Err(error) => give_up(engine, record, error, former)?,
+    }
+    started
 }
 
 /// More than a start writes: the bundle's configuration and some small files.
@@ -124,6 +189,14 @@ fn give_up(
         return Ok(engine.networks.sweep()?);
     }
     remove::tear_down(engine, &record.id)?;
+    let exit = failure(error, former);
+    json::write(&engine.layout.exit(&record.id), &exit, Durable::No)?;
+    engine.networks.sweep()?;
+    Ok(())
+}
+
+/// The exit status after a failed start.
+fn failure(error: &Error, former: Option<ExitStatus>) -> ExitStatus {
     let never_ran = ExitStatus {
         exit_code: error.exit_code(),
         signal: None,
@@ -134,13 +207,10 @@ fn give_up(
         error: None,
     };
     let former = former.filter(|exit| exit.started_at.is_some());
-    let exit = ExitStatus {
+    ExitStatus {
         error: Some(sys::error::chain(error)),
         ..former.unwrap_or(never_ran)
-    };
-    json::write(&engine.layout.exit(&record.id), &exit, Durable::No)?;
-    engine.networks.sweep()?;
-    Ok(())
+    }
 }
 
 fn run_once(

@@ -15,9 +15,11 @@ use sys::process::pidfd;
 use crate::container::{ExitStatus, Record, Status};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::events::Event;
 use crate::lock::{self, Lock};
 use crate::records;
 use crate::remove;
+use crate::restart::{self, StoppedBy};
 use crate::run;
 
 /// Seconds between the stop signal and SIGKILL, as in Docker.
@@ -27,22 +29,48 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) fn stop(engine: &Engine, name: &str, timeout: Option<i64>) -> Result<()> {
     let record = records::find(&engine.layout, name)?;
-    let Some(process) = process(engine, &record)? else {
-        return wait_for_cleanup(engine, &record);
-    };
+    stop_by(engine, &record, timeout, StoppedBy::Person)
+}
+
+/// Stops a container, and keeps its restart policy from starting it again.
+pub(crate) fn stop_by(
+    engine: &Engine,
+    record: &Record,
+    timeout: Option<i64>,
+    by: StoppedBy,
+) -> Result<()> {
+    let was_restarting = restart::prevent(&engine.layout, record, by)?;
+    let process = process(engine, record)?;
+    match &process {
+        Some(process) => terminate(engine, record, process, timeout)?,
+        None => wait_for_cleanup(engine, record)?,
+    }
+    if was_restarting || process.is_some() {
+        engine.record_event(Event::container("stop", record));
+    }
+    Ok(())
+}
+
+/// Sends the stop signal, and SIGKILL after the timeout.
+fn terminate(
+    engine: &Engine,
+    record: &Record,
+    process: &Process,
+    timeout: Option<i64>,
+) -> Result<()> {
     let timeout = timeout
         .or(record.spec.container.stop_timeout)
         .unwrap_or(TIMEOUT);
     let timeout = u64::try_from(timeout).ok().map(Duration::from_secs);
     let signal = spec::signal::parse(&record.process.stop_signal)?;
-    send(engine, &record, signal)?;
+    send(engine, record, signal)?;
     if process.paused && signal != libc::SIGKILL {
         // A frozen process can't heed the signal.
-        run::resume(engine, &record)?;
+        run::resume(engine, record)?;
     }
     match process.wait(timeout)? {
-        true => wait_for_cleanup(engine, &record),
-        false => end(engine, &record),
+        true => wait_for_cleanup(engine, record),
+        false => end(engine, record),
     }
 }
 
@@ -62,9 +90,16 @@ pub(crate) fn end(engine: &Engine, record: &Record) -> Result<()> {
     wait_for_cleanup(engine, record)
 }
 
-/// Sends a signal to the first process.
+/// Sends a signal to the first process. SIGKILL and the stop signal count as a stop; others, such as SIGHUP for a reload, leave the restart
+/// policy in force.
 pub(crate) fn kill(engine: &Engine, name: &str, signal: i32) -> Result<()> {
     let record = records::find(&engine.layout, name)?;
+    let stop_signal = spec::signal::parse(&record.process.stop_signal)?;
+    if [libc::SIGKILL, stop_signal].contains(&signal)
+        && restart::prevent(&engine.layout, &record, StoppedBy::Person)?
+    {
+        return Ok(());
+    }
     let Some(process) = process(engine, &record)? else {
         return Err(not_running("kill", &record));
     };
@@ -75,9 +110,10 @@ pub(crate) fn kill(engine: &Engine, name: &str, signal: i32) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the container doesn't run any more.
+/// Waits for the next exit of a container that runs or is restarting, as Docker does.
 pub(crate) fn wait(engine: &Engine, name: &str) -> Result<ExitStatus> {
     let record = records::find(&engine.layout, name)?;
+    restart::wait_while_pending(engine, &record.id)?;
     wait_for(engine, &record)
 }
 
@@ -101,6 +137,8 @@ fn wait_for(engine: &Engine, record: &Record) -> Result<ExitStatus> {
     }
     match records::exit(layout, &record.id)? {
         Some(exit) => Ok(exit),
+        // It was restarted at this moment.
+        None if layout.run_container(&record.id).exists() => wait_for(engine, record),
         // Made and never started: nothing to wait for, as in Docker.
         None if layout.record(&record.id).exists() => Ok(ExitStatus {
             exit_code: 0,
@@ -115,9 +153,12 @@ fn wait_for(engine: &Engine, record: &Record) -> Result<ExitStatus> {
     }
 }
 
-/// Waits until the monitor and its exit command are done, and does their work if they died over it.
+/// Waits until the monitor and its exit command are done, and does their work if they died over it. Doesn't wait for a
+/// container that runs again.
 pub(crate) fn wait_for_cleanup(engine: &Engine, record: &Record) -> Result<()> {
-    if let Some((file, path)) = monitor_lock(engine, record)? {
+    if let Some((file, path)) = monitor_lock(engine, record)?
+        && run::status(&engine.runtime, &record.id).is_none()
+    {
         wait_until_free(&file).map_err(Error::io("wait for the lock on", &path))?;
         tidy(engine, record)?;
     }
@@ -150,6 +191,7 @@ fn tidy(engine: &Engine, record: &Record) -> Result<()> {
             137,
             "the monitor of the container was killed",
         )?;
+        restart::attend(engine, &record.id)?;
     }
     Ok(())
 }
@@ -219,6 +261,8 @@ pub(crate) fn process(engine: &Engine, record: &Record) -> Result<Option<Process
 
 /// `SIGKILL` thaws a paused container too.
 fn send(engine: &Engine, record: &Record, signal: i32) -> Result<()> {
+    // First, so that it comes before the event of the exit.
+    engine.record_event(Event::container("kill", record).with("signal", signal));
     match run::kill(engine, record, signal) {
         // It has exited meanwhile.
         Err(Error::Runtime { .. }) if run::status(&engine.runtime, &record.id).is_none() => Ok(()),

@@ -1,22 +1,44 @@
-//! Changing the limits of a container: immediately if it runs, and for its next start.
+//! Changing the limits and the restart policy of a container: immediately if it runs, and for its next start.
 
 use oci_spec::runtime::{LinuxCpu, LinuxMemory, LinuxResources};
 use spec::resources::Resources;
+use spec::restart::RestartPolicy;
 use sys::files::Durable;
 
 use crate::change::{self, Change};
 use crate::container::Record;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::events::Event;
 use crate::host;
 use crate::json;
 use crate::oci::resources::{BlockDevices, CPU_PERIOD, resources};
 use crate::request::RunSpec;
+use crate::restart;
 use crate::run;
 
-pub(crate) fn update(engine: &Engine, name: &str, requested: &Resources) -> Result<Option<String>> {
-    let (_lock, record) = change::lock(engine, name)?;
-    apply(engine, &record, requested)?;
+pub(crate) fn update(
+    engine: &Engine,
+    name: &str,
+    requested: &Resources,
+    policy: Option<RestartPolicy>,
+) -> Result<Option<String>> {
+    let (_lock, mut record) = change::lock(engine, name)?;
+    if let Some(policy) = policy {
+        restart::check(policy, &record.spec)?;
+    }
+    if *requested != Resources::default() {
+        apply(engine, &record, requested)?;
+    }
+    if let Some(policy) = policy {
+        record.spec.container.resources = changed(&record.spec.container.resources, requested);
+        record.spec.restart = policy;
+        json::write(&engine.layout.record(&record.id), &record, Durable::Name)?;
+        if policy == RestartPolicy::No {
+            restart::cancel(&engine.layout, &record.id)?;
+        }
+    }
+    engine.record_event(Event::container("update", &record));
     Ok(run::ignored_limit(&engine.runtime, &record.id, requested))
 }
 

@@ -4,6 +4,7 @@ use spec::volume::VolumeSpec;
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::events::Event;
 use crate::records;
 use crate::remove::uses;
 use crate::volume::{self, Volume};
@@ -30,7 +31,7 @@ impl Engine {
 
     /// Creates a volume (`None` generates a name), or returns the existing one. Fails if that was created with other options.
     pub fn create_volume(&self, name: Option<&str>, spec: &VolumeSpec) -> Result<Volume> {
-        let volume = volume::create(&self.layout.volumes(), name, spec, None)?;
+        let volume = self.ensure_volume(name, spec, None)?;
         volume.check_options(&spec.options)?;
         Ok(volume)
     }
@@ -58,7 +59,30 @@ impl Engine {
                 ),
             });
         }
-        volume::remove(&self.layout.volumes(), name)
+        self.delete_volume(name)
+    }
+
+    /// Returns the volume of this name, and creates it if it is missing. `owner` is the container of an anonymous volume.
+    pub(crate) fn ensure_volume(
+        &self,
+        name: Option<&str>,
+        spec: &VolumeSpec,
+        owner: Option<&str>,
+    ) -> Result<Volume> {
+        let volumes = self.layout.volumes();
+        let is_new = name.is_none_or(|name| !volumes.join(name).exists());
+        let volume = volume::create(&volumes, name, spec, owner)?;
+        if is_new {
+            self.record_event(Event::volume("create", &volume.name));
+        }
+        Ok(volume)
+    }
+
+    /// Deletes a volume. The caller has checked that it isn't used.
+    pub(crate) fn delete_volume(&self, name: &str) -> Result<()> {
+        volume::remove(&self.layout.volumes(), name)?;
+        self.record_event(Event::volume("destroy", name));
+        Ok(())
     }
 
     /// Removes the rest of interrupted removals. The next command tries again if that fails.

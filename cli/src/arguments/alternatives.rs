@@ -407,11 +407,6 @@ const FLAGS: &[(&[&str], &[&str], &str)] = &[
         "this is not supported yet; use --device or --gpus for devices of the host",
     ),
     (
-        &["update"],
-        &["--restart"],
-        "there are no restart policies yet; use `minictl service create` for a container that is restarted",
-    ),
-    (
         &["run"],
         &["--replicas"],
         "use `minictl service create --replicas NUMBER IMAGE`",

@@ -93,6 +93,7 @@ fn object(container: &Container) -> Value {
         "Image": record.image_id,
         "Platform": "linux",
         "State": state(container),
+        "RestartCount": container.state.restart_count(),
         "Config": config(container),
         "HostConfig": host_config(container),
         "Mounts": record.mounts.iter().map(mount).collect::<Vec<_>>(),
@@ -104,9 +105,9 @@ fn state(container: &Container) -> Value {
     let state = &container.state;
     let mut object = json!({
         "Status": state.status,
-        "Running": container.is_alive(),
+        "Running": container.is_alive() || state.status == Status::Restarting,
         "Paused": state.status == Status::Paused,
-        "Restarting": false,
+        "Restarting": state.status == Status::Restarting,
         "OOMKilled": state.oom_killed,
         "Dead": false,
         "Pid": state.pid.filter(|_| container.is_alive()).unwrap_or(0),
@@ -217,7 +218,10 @@ fn host_config(container: &Container) -> Value {
         "ExtraHosts": request.extra_hosts,
         "GroupAdd": request.group_add,
         "OomScoreAdj": request.oom_score_adj.unwrap_or(0),
-        "RestartPolicy": { "Name": "no", "MaximumRetryCount": 0 },
+        "RestartPolicy": {
+            "Name": record.spec.restart.name(),
+            "MaximumRetryCount": record.spec.restart.max_retries(),
+        },
         "CgroupPath": record.cgroup_path(),
         "Memory": request.resources.memory.as_ref().map_or(0, |memory| memory.0),
         "NanoCpus": request.resources.cpus.as_ref().map_or(0, |cpus| cpus.0),

@@ -42,7 +42,7 @@ pub(crate) struct Options {
     /// Pass an annotation to the runtime: KEY=VALUE
     #[arg(long = "annotation", value_name = "ANNOTATION")]
     pub(crate) annotations: Vec<String>,
-    /// Set the restart policy; only 'no' is supported so far
+    /// Restart the container when it exits and at boot: no, on-failure[:RETRIES], always or unless-stopped
     #[arg(long, value_name = "POLICY", default_value = "no")]
     pub(crate) restart: String,
 

@@ -40,7 +40,6 @@ pub(crate) fn read(options: Options) -> Result<Request, Failure> {
 }
 
 fn spec(options: Options) -> Result<RunSpec, Failure> {
-    refuse_restarts(&options.restart)?;
     let mounts = mounts(&options.storage)?;
     let resources = resources(&options.limits)?;
     let health = health(&options.health)?;
@@ -107,6 +106,7 @@ fn spec(options: Options) -> Result<RunSpec, Failure> {
         env_files: process.env_files,
         label_files: options.label_files,
         remove: options.rm,
+        restart: one(&options.restart)?,
         volumes_from: all(&storage.volumes_from)?,
         networks: all(&network.networks)?,
         of_cluster: false,
@@ -202,15 +202,6 @@ fn mounts(storage: &StorageOptions) -> Result<Vec<MountSpec>, Failure> {
         .chain(tmpfs)
         .collect::<Result<_, _>>()
         .map_err(refusal)
-}
-
-fn refuse_restarts(policy: &str) -> Result<(), Failure> {
-    match policy {
-        "no" | "" => Ok(()),
-        _ => Err(Failure::new(format!(
-            "--restart {policy} is not supported yet; use `minictl service create` for a container that is restarted"
-        ))),
-    }
 }
 
 /// `--entrypoint ""` clears the image's.

@@ -47,6 +47,8 @@ pub(crate) fn container() -> Container {
             started_at: "2026-01-02T03:00:01Z".parse().ok(),
             finished_at: None,
             health: None,
+            backoff: None,
+            stopped: false,
         },
         endpoints: vec![endpoint(&id)],
     }

@@ -1,4 +1,4 @@
-//! `minictl update`: other limits for containers that exist.
+//! `minictl update`: other limits, or another restart policy, for containers that exist.
 
 use spec::resources::Resources;
 
@@ -8,12 +8,17 @@ use crate::container::suggest::explain;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, for_each, print, warn};
 
-/// Change the limits of containers, at once if they run
+/// Update the limits or the restart policy of containers, at once if they run
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example: minictl update --memory 1g --cpus 2 web")]
+#[command(
+    after_help = "Examples:\n  minictl update --memory 1g --cpus 2 web\n  minictl update --restart unless-stopped web"
+)]
 pub(crate) struct Args {
     #[command(flatten)]
     limits: ChangeableLimits,
+    /// Set the restart policy: no, on-failure[:RETRIES], always or unless-stopped
+    #[arg(long, value_name = "POLICY")]
+    restart: Option<String>,
     /// Names or IDs
     #[arg(required = true, value_name = "CONTAINER")]
     containers: Vec<String>,
@@ -21,13 +26,17 @@ pub(crate) struct Args {
 
 pub(crate) fn update(args: Args, context: &Context) -> Outcome {
     let limits = request::changeable(&args.limits)?;
-    if limits == Resources::default() {
-        return Err(Failure::new("no limits given; see `minictl update --help`"));
+    let restart = args.restart.as_deref().map(str::parse).transpose();
+    let restart = restart.map_err(String::from)?;
+    if limits == Resources::default() && restart.is_none() {
+        return Err(Failure::new(
+            "no limits or restart policy given; see `minictl update --help`",
+        ));
     }
     let engine = context.engine()?;
     for_each(&args.containers, |name| {
         let warning = engine
-            .update(name, &limits)
+            .update(name, &limits, restart)
             .map_err(explain(context, "update", name))?;
         if let Some(warning) = warning {
             warn(&warning);

@@ -99,6 +99,15 @@ pub(crate) fn status(container: &Container, now: Timestamp) -> String {
             |then| format!("Up {}", age::between(then, now)),
         )
     };
+    let ended = |word: &str| {
+        let code = state
+            .exit_code
+            .map_or_else(|| "?".to_owned(), |code| code.to_string());
+        match state.finished_at {
+            Some(then) => format!("{word} ({code}) {}", age::ago(then, now)),
+            None => format!("{word} ({code})"),
+        }
+    };
     match state.status {
         Status::Created => "Created".to_owned(),
         Status::Running => match health(container) {
@@ -107,15 +116,8 @@ pub(crate) fn status(container: &Container, now: Timestamp) -> String {
             health => format!("{} ({health})", up()),
         },
         Status::Paused => format!("{} (Paused)", up()),
-        Status::Exited => {
-            let code = state
-                .exit_code
-                .map_or_else(|| "?".to_owned(), |code| code.to_string());
-            match state.finished_at {
-                Some(then) => format!("Exited ({code}) {}", age::ago(then, now)),
-                None => format!("Exited ({code})"),
-            }
-        }
+        Status::Restarting => ended("Restarting"),
+        Status::Exited => ended("Exited"),
     }
 }
 
@@ -244,6 +246,7 @@ mod tests {
         check(Status::Paused, None, "Up 3 seconds (Paused)");
         check(Status::Exited, Some(0), "Exited (0) 2 minutes ago");
         check(Status::Exited, Some(137), "Exited (137) 2 minutes ago");
+        check(Status::Restarting, Some(1), "Restarting (1) 2 minutes ago");
         check(Status::Exited, None, "Exited (?) 2 minutes ago");
     }
 

@@ -3,7 +3,7 @@
 use crate::context::Context;
 use crate::failure::Outcome;
 
-/// Clean up after a container that has exited
+/// Clean up after a container that has exited, and restart it if its policy says so
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Full ID of the container

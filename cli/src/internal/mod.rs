@@ -3,6 +3,7 @@
 mod cleanup;
 mod dial_stdio;
 mod firewall;
+mod health;
 mod manual;
 mod resolver;
 mod tidy_networks;
@@ -18,6 +19,7 @@ pub(crate) enum InternalCommand {
     Cleanup(cleanup::Args),
     Resolver(resolver::Args),
     Firewall(firewall::Args),
+    Health(health::Args),
     TidyNetworks(tidy_networks::Args),
     DialStdio(dial_stdio::Args),
     Manual(manual::Args),
@@ -29,6 +31,7 @@ pub(crate) fn perform(command: InternalCommand, context: &Context) -> Outcome {
         InternalCommand::Cleanup(args) => cleanup::cleanup(args, context),
         InternalCommand::Resolver(args) => resolver::resolver(args, context),
         InternalCommand::Firewall(args) => firewall::mend(args, context),
+        InternalCommand::Health(args) => health::record(&args, context),
         InternalCommand::TidyNetworks(args) => tidy_networks::tidy(args, context),
         InternalCommand::DialStdio(args) => dial_stdio::dial(&args, context),
         InternalCommand::Manual(args) => manual::manual(&args),

@@ -6,6 +6,8 @@ pub(crate) mod doctor;
 pub(crate) mod host;
 pub(crate) mod info;
 pub(crate) mod prune;
+pub(crate) mod start_containers;
+pub(crate) mod stop_containers;
 pub(crate) mod version;
 
 use clap::Subcommand;
@@ -20,6 +22,8 @@ pub(crate) enum SystemCommand {
     Doctor(doctor::Args),
     Info(info::Args),
     Prune(prune::Args),
+    StartContainers(start_containers::Args),
+    StopContainers(stop_containers::Args),
 }
 
 pub(crate) fn perform(command: SystemCommand, context: &Context) -> Outcome {
@@ -28,5 +32,7 @@ pub(crate) fn perform(command: SystemCommand, context: &Context) -> Outcome {
         SystemCommand::Doctor(args) => doctor::doctor(&args, context),
         SystemCommand::Info(args) => info::info(args, context),
         SystemCommand::Prune(args) => prune::prune(args, context),
+        SystemCommand::StartContainers(_) => start_containers::start(context),
+        SystemCommand::StopContainers(_) => stop_containers::stop(context),
     }
 }

@@ -33,6 +33,8 @@ Options:
       --stdin                 Take standard input from the connected sockets
       --health-check FILE     Read the health check from this JSON file; needs --health-file
       --health-file FILE      Write the results of the health check to this file
+      --health-command ARG    Run this command when the health status changes; one argument at a time, the status
+                              is added as the last one
       --report-fd N           Write the result of the start to this descriptor
       --firewall-command ARG  Run this command when the host's packet filter has changed; one argument at a time,
                               needs --firewall-lock
@@ -64,6 +66,7 @@ fn parse(runtime: Runtime, parser: &mut lexopt::Parser) -> Result<Options> {
     let (mut lock_fd, mut attach_fd, mut report_fd, mut stdin) = (None, None, None, false);
     let (mut exit_command, mut firewall_command) = (Vec::<OsString>::new(), Vec::<OsString>::new());
     let (mut linger_timeout, mut linger_command) = (LINGER_TIMEOUT, Vec::new());
+    let mut health_command = Vec::new();
     let mut cgroup_parent = "mini".to_owned();
     let mut id = Id::default();
     while let Some(argument) = parser.next().map_err(usage)? {
@@ -87,6 +90,7 @@ fn parse(runtime: Runtime, parser: &mut lexopt::Parser) -> Result<Options> {
             Long("report-fd") => report_fd = Some(parsed(parser)?),
             Long("exit-command") => exit_command.push(value(parser)?),
             Long("firewall-command") => firewall_command.push(value(parser)?),
+            Long("health-command") => health_command.push(value(parser)?),
             Long("stdin") => stdin = true,
             Value(given) => id.set(given)?,
             other => return Err(usage(other.unexpected())),
@@ -124,6 +128,7 @@ fn parse(runtime: Runtime, parser: &mut lexopt::Parser) -> Result<Options> {
         stdin,
         health_check,
         health_file,
+        health_command,
         report_fd: report_fd.ok_or_else(|| missing("--report-fd"))?,
         firewall_command,
         firewall_lock,

@@ -38,6 +38,8 @@ pub struct Options {
     pub health_check: Option<PathBuf>,
     /// The file for the health status and the last results.
     pub health_file: Option<PathBuf>,
+    /// Runs when the health status has changed, with `healthy` or `unhealthy` as its last argument.
+    pub health_command: Vec<OsString>,
     /// Runs after the host's nftables have changed, or the resolver has ended. Only one of the monitors with the same lock file runs it.
     pub firewall_command: Vec<OsString>,
     /// Locked while that command runs.

@@ -27,7 +27,6 @@ use crate::json;
 use crate::lock::Lock;
 use crate::records;
 use crate::run;
-use crate::volume;
 
 /// The volumes of a container that is about to be started.
 #[derive(Debug)]
@@ -58,7 +57,7 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
         };
         // Create it again if it was removed since the container was created.
         let owner = anonymous.then_some(record.id.as_str());
-        let volume = volume::create(&volumes, Some(name), &made, owner)?;
+        let volume = engine.ensure_volume(Some(name), &made, owner)?;
         volume.check_options(&made.options)?;
         if !volume.options.is_empty() {
             volumes_with_options.insert(name, volume);

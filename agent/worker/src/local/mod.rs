@@ -558,7 +558,7 @@ fn observed(found: &engine::Container) -> Container {
         observed: match state.status {
             Status::Created => Observed::Created,
             Status::Running | Status::Paused => health::of(state),
-            Status::Exited => Observed::Exited {
+            Status::Restarting | Status::Exited => Observed::Exited {
                 exit_code: state.exit_code.unwrap_or_default(),
                 out_of_memory: state.oom_killed,
                 error: state.error.clone().unwrap_or_default(),

@@ -160,7 +160,7 @@ fn a_wrong_value_is_named_and_ends_in_125() {
     check("minictl run --cpus many alpine", "many");
     check("minictl run --ulimit nofile alpine", "nofile");
     check("minictl run --gpus some alpine", "some");
-    check("minictl run --restart always alpine", "--restart always");
+    check("minictl run --restart often alpine", "often");
     check("minictl run --pull sometimes alpine", "sometimes");
     check("minictl run --ip 1.2.3 alpine", "1.2.3");
     check(

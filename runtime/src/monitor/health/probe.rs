@@ -4,6 +4,8 @@
 use std::fs::File;
 use std::io::Write;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
 use nix::errno::Errno;
@@ -16,7 +18,7 @@ use nix::unistd::{Pid, getsid, pipe2, read};
 use super::super::relay::nonblocking;
 use super::file::{self, Entry};
 use super::prober::ProbeConfig;
-use super::{Health, next_health};
+use super::{Health, Status, next_health};
 use crate::cgroup::Cgroups;
 use crate::log::rfc3339;
 use crate::process::exec::{self, StartedProcess};
@@ -50,12 +52,27 @@ pub(super) fn run(
     unsafe { descriptors::close_all_but(vec![report.as_raw_fd()]) };
     if let Some(entry) = probe(config, report.as_fd()) {
         let exit_code = entry.exit_code;
-        let health = next_health(&config.check, health, exit_code, since_start);
+        let next = next_health(&config.check, health, exit_code, since_start);
         // If the disk is full, the monitor still gets the exit code, and writes the status with the next result.
-        let _ = file::add(&config.file, health, entry);
+        let _ = file::add(&config.file, next, entry);
         let _ = File::from(report).write_all(&exit_code.to_le_bytes());
+        if next.status != health.status {
+            announce(config, next.status);
+        }
     }
     process::exit_now(0)
+}
+
+/// Executes the command for a new status. Returns if there is none, or it can't be executed.
+fn announce(config: &ProbeConfig, status: Status) {
+    let status = match status {
+        Status::Starting => "starting",
+        Status::Healthy => "healthy",
+        Status::Unhealthy => "unhealthy",
+    };
+    if let Some((program, arguments)) = config.on_change.split_first() {
+        let _ = Command::new(program).args(arguments).arg(status).exec();
+    }
 }
 
 /// The result; `None` if the container is paused or stopping, or the monitor has ended.

@@ -1,5 +1,6 @@
 //! Schedules the probes, and starts a process for each.
 
+use std::ffi::OsString;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -26,6 +27,8 @@ pub(in crate::monitor) struct ProbeConfig {
     pub(super) check: Check,
     /// The file for the results.
     pub(super) file: PathBuf,
+    /// Runs when the status has changed.
+    pub(super) on_change: Vec<OsString>,
 }
 
 /// Schedules the probes of one container. A running probe is killed on drop.
@@ -87,6 +90,7 @@ impl Prober {
             id: options.id.clone(),
             check,
             file: file.clone(),
+            on_change: options.health_command.clone(),
         }))
     }
 

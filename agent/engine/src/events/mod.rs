@@ -1,0 +1,118 @@
+//! What happens to the containers, images, networks and volumes of this host. The process that does something appends an event to the
+//! [`journal`].
+
+mod journal;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+pub use journal::EventReader;
+
+use crate::container::Record;
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+
+/// Something that has happened on this host. Actions and attributes have Docker's names.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Event {
+    /// When it happened.
+    pub time: Timestamp,
+    /// The type of the object.
+    pub kind: EventKind,
+    /// What happened, such as `start` or `health_status: healthy`.
+    pub action: String,
+    /// The ID of the object; the name of a volume.
+    pub id: String,
+    /// Details, such as `name` and `exitCode`, and the labels of a container.
+    pub attributes: BTreeMap<String, String>,
+}
+
+/// The type of the object of an event.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum EventKind {
+    /// A container.
+    Container,
+    /// An image.
+    Image,
+    /// A network.
+    Network,
+    /// A volume.
+    Volume,
+}
+
+impl fmt::Display for EventKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            EventKind::Container => "container",
+            EventKind::Image => "image",
+            EventKind::Network => "network",
+            EventKind::Volume => "volume",
+        })
+    }
+}
+
+impl Event {
+    /// An event of a container, now.
+    pub fn container(action: &str, record: &Record) -> Event {
+        let mut event = Event::new(EventKind::Container, action, &record.id);
+        event.attributes.clone_from(&record.labels);
+        event
+            .with("name", &record.name)
+            .with("image", &record.image)
+    }
+
+    /// An event of an image, now. `name` is the reference that was used.
+    pub fn image(action: &str, id: &str, name: &str) -> Event {
+        Event::new(EventKind::Image, action, id).with("name", name)
+    }
+
+    pub(crate) fn network(action: &str, network: &network::Network) -> Event {
+        Event::new(EventKind::Network, action, &network.id)
+            .with("name", &network.name)
+            .with("type", network.driver)
+    }
+
+    /// A container was connected to a network, or disconnected from it.
+    pub(crate) fn endpoint(action: &str, endpoint: &network::Endpoint) -> Event {
+        Event::new(EventKind::Network, action, &endpoint.network_id)
+            .with("name", &endpoint.network)
+            .with("container", &endpoint.id)
+    }
+
+    pub(crate) fn volume(action: &str, name: &str) -> Event {
+        Event::new(EventKind::Volume, action, name).with("driver", "local")
+    }
+
+    /// Adds an attribute.
+    pub fn with(mut self, name: &str, value: impl ToString) -> Event {
+        self.attributes.insert(name.to_owned(), value.to_string());
+        self
+    }
+
+    fn new(kind: EventKind, action: &str, id: &str) -> Event {
+        Event {
+            time: Timestamp::now(),
+            kind,
+            action: action.to_owned(),
+            id: id.to_owned(),
+            attributes: BTreeMap::new(),
+        }
+    }
+}
+
+impl Engine {
+    /// Appends an event to the journal. If the disk is full the event is lost, and the operation that it reports still succeeds.
+    pub fn record_event(&self, event: Event) {
+        let _ = journal::append(&self.layout.events(), &event, journal::MAX_FILE_SIZE);
+    }
+
+    /// Opens the journal: at its oldest event with `history`, otherwise at its end.
+    pub fn events(&self, history: bool) -> Result<EventReader> {
+        let directory = self.layout.events();
+        EventReader::open(&directory, history).map_err(Error::io("watch", &directory))
+    }
+}
