@@ -52,14 +52,24 @@ enum Outcome {
     Switched(Response<Download>, OnUpgrade, OnUpgrade),
 }
 
-/// Answers a request.
-pub(crate) async fn serve(
+/// Answers a request. Its connection counts as busy from this call on, not only when the future is polled.
+pub(crate) fn serve(
     client: Arc<ClientConnection>,
     request: Request<Incoming>,
+) -> impl Future<Output = Response<Download>> {
+    let is_additional = request.version() == Version::HTTP_2 && client.activity().requests() > 0;
+    let record = Box::new(Record::new(client, &request));
+    respond(request, record, is_additional)
+}
+
+/// `is_additional`: the connection has another request in progress.
+async fn respond(
+    request: Request<Incoming>,
+    mut record: Box<Record>,
+    is_additional: bool,
 ) -> Response<Download> {
-    let mut record = Box::new(Record::new(client, &request));
     let version = request.version();
-    let mut response = match forward(request, &mut record).await {
+    let mut response = match forward(request, &mut record, is_additional).await {
         Ok(Outcome::Answered(response)) => response,
         Ok(Outcome::Switched(response, client, task)) => {
             record.answered(response.status().as_u16());
@@ -98,6 +108,7 @@ impl ErrorResponse {
 async fn forward(
     mut request: Request<Incoming>,
     record: &mut Record,
+    is_additional: bool,
 ) -> Result<Outcome, ErrorResponse> {
     let upgrade = headers::upgrade(request.version(), request.headers());
     let client_upgrade = upgrade.is_some().then(|| hyper::upgrade::on(&mut request));
@@ -116,7 +127,7 @@ async fn forward(
     let target = find(&record.client, &host, path.path())?;
     let requested_path = path.clone();
     record.target = Some(target.clone());
-    if parts.version == Version::HTTP_2 && record.client.activity().requests() > 1 {
+    if is_additional {
         let refused = || error(StatusCode::TOO_MANY_REQUESTS, "too many open requests");
         record.permit = Some(record.client.permit.for_stream().ok_or_else(refused)?);
     }
@@ -152,16 +163,22 @@ async fn forward(
         record.target = Some(found.clone());
         found
     };
-    let body = Upload::new(body);
-    // gRPC streams may be silent for long, and they share one connection to their task.
-    let upload = body.progress().filter(|_| target.protocol != Protocol::H2c);
+    let body = Upload::new(body).await;
+    let body = body.map_err(|_| failed(&target, &Failure::BadBody))?;
     let client = record.client.clone();
-    let evicted = async move {
-        match upload {
-            Some(upload) => client.permit.upload_evicted(upload).await,
-            None => std::future::pending().await,
-        }
-    };
+    let mut ticket = None;
+    // gRPC streams may be silent for long, and they share one connection to their task.
+    if let Some((progress, held)) = body.incomplete()
+        && target.protocol != Protocol::H2c
+    {
+        let refused = || failed(&target, &Failure::TooManyUploads);
+        let queued = client
+            .permit
+            .for_upload(progress, held + size_of_head(&parts));
+        let admitted = ticket.insert(queued.ok_or_else(refused)?).admitted();
+        let admitted = tokio::time::timeout(target.timeout, admitted).await;
+        admitted.map_err(|_| refused())?;
+    }
     let answer = async {
         let body = body.buffered(is_idempotent(&parts.method));
         let body = tokio::time::timeout(target.timeout, body)
@@ -176,6 +193,12 @@ async fn forward(
         )
         .await
     };
+    let evicted = async move {
+        match ticket {
+            Some(ticket) => ticket.evicted().await,
+            None => std::future::pending().await,
+        }
+    };
     let answer = tokio::select! {
         biased;
         answer = answer => answer,
@@ -186,6 +209,14 @@ async fn forward(
         return switch(answer, client_upgrade, &target);
     }
     Ok(Outcome::Answered(pass_on(answer)))
+}
+
+/// The bytes of a request's path and headers.
+fn size_of_head(parts: &Parts) -> usize {
+    let headers = parts.headers.iter();
+    let headers = headers.map(|(name, value)| name.as_str().len() + value.len());
+    let path = parts.uri.path_and_query().map(PathAndQuery::as_str);
+    path.map_or(0, str::len) + headers.sum::<usize>()
 }
 
 /// The host and the path that a request asks for.
@@ -321,6 +352,13 @@ fn failed(target: &Target, failure: &Failure) -> ErrorResponse {
             ..error(
                 StatusCode::REQUEST_TIMEOUT,
                 format!("{service}: timed out waiting for the rest of the request"),
+            )
+        },
+        Failure::TooManyUploads => ErrorResponse {
+            close: true,
+            ..error(
+                StatusCode::TOO_MANY_REQUESTS,
+                "too many uploads in progress from this address",
             )
         },
         Failure::BadBody => ErrorResponse {

@@ -1,14 +1,16 @@
 //! The server process: it holds the ports, applies configurations, and hands over to its successor.
 
+mod backlog;
 pub(crate) mod client_connection;
 pub(crate) mod connection;
 mod control;
 mod listener;
+mod metered;
 pub(crate) mod permits;
 mod port;
-mod slow_uploads;
 mod state;
 mod takeover;
+pub(crate) mod uploads;
 mod worker;
 
 use std::io;
@@ -66,6 +68,9 @@ pub(crate) fn run(options: &Options, detached: bool) -> io::Result<()> {
         background::detach()?;
     }
     raise_limit();
+    // With huge pages, the allocator needs almost twice the memory for the same connections. This process starts no others that would
+    // inherit the setting.
+    let _ = nix::sys::prctl::set_thp_disable(true);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;

@@ -1,5 +1,6 @@
 //! The body of a request on its way to a task.
 
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -12,6 +13,8 @@ use crate::clock;
 
 /// A body up to this size is kept until the response comes, so that the request can be sent again.
 const KEPT: u64 = 64 << 10;
+/// No more is read of a body that has this many bytes before a task takes it.
+const READ_AHEAD: usize = 16 << 10;
 
 /// The body of a request.
 #[derive(Debug)]
@@ -20,14 +23,27 @@ pub(crate) enum Upload {
     /// Buffered.
     Whole(Option<Bytes>),
     /// Streamed.
-    Stream(Incoming, Arc<Progress>),
+    Stream(Stream),
+}
+
+/// A body that is forwarded as it arrives.
+#[derive(Debug)]
+pub(crate) struct Stream {
+    /// What had arrived with the head, and is not forwarded yet.
+    start: Vec<u8>,
+    /// What follows; `None` if `start` is all.
+    rest: Option<Incoming>,
+    /// The length that the client has announced, if any.
+    size_hint: SizeHint,
+    progress: Arc<Progress>,
 }
 
 /// The progress of a request body.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     moved: AtomicU64,
-    waiting: AtomicBool,
+    /// Since when the task has been waiting for more data; 0 if it is not.
+    waiting_since: AtomicU64,
     done: AtomicBool,
     broken: AtomicBool,
 }
@@ -38,9 +54,9 @@ impl Progress {
         Some(self.moved.load(Relaxed)).filter(|moved| *moved > 0)
     }
 
-    /// Whether more data is wanted, and the client has not sent it yet.
-    pub(crate) fn waits_for_client(&self) -> bool {
-        self.waiting.load(Relaxed)
+    /// Since when more data has been wanted that the client has not sent yet.
+    pub(crate) fn waiting_since(&self) -> Option<u64> {
+        Some(self.waiting_since.load(Relaxed)).filter(|since| *since > 0)
     }
 
     /// Whether all data was forwarded.
@@ -55,10 +71,28 @@ impl Progress {
 }
 
 impl Upload {
-    pub(crate) fn new(body: Incoming) -> Self {
-        match body.is_end_stream() {
-            true => Self::Empty,
-            false => Self::Stream(body, Arc::default()),
+    /// Takes what has already arrived of a body, without waiting for more. Fails if that is malformed.
+    pub(crate) async fn new(body: Incoming) -> Result<Self, hyper::Error> {
+        if body.is_end_stream() {
+            return Ok(Self::Empty);
+        }
+        let mut stream = Stream {
+            start: Vec::new(),
+            size_hint: body.size_hint(),
+            rest: Some(body),
+            progress: Arc::default(),
+        };
+        poll_fn(|context| Poll::Ready(stream.read_ahead(context))).await?;
+        Ok(Self::Stream(stream))
+    }
+
+    /// The progress of a body that the client has not sent completely, and the number of bytes that are held of it.
+    pub(crate) fn incomplete(&self) -> Option<(Arc<Progress>, usize)> {
+        match self {
+            Self::Stream(stream) if stream.rest.is_some() => {
+                Some((stream.progress.clone(), stream.start.len()))
+            }
+            _ => None,
         }
     }
 
@@ -72,9 +106,7 @@ impl Upload {
             return Ok(self);
         }
         let mut whole = Vec::new();
-        while let Some(frame) =
-            std::future::poll_fn(|context| Pin::new(&mut self).poll_frame(context)).await
-        {
+        while let Some(frame) = poll_fn(|context| Pin::new(&mut self).poll_frame(context)).await {
             if let Ok(data) = frame?.into_data() {
                 whole.extend_from_slice(&data);
             }
@@ -93,7 +125,7 @@ impl Upload {
 
     pub(crate) fn progress(&self) -> Option<Arc<Progress>> {
         match self {
-            Self::Stream(_, progress) => Some(progress.clone()),
+            Self::Stream(stream) => Some(stream.progress.clone()),
             _ => None,
         }
     }
@@ -110,20 +142,7 @@ impl Body for Upload {
         match self.get_mut() {
             Self::Empty => Poll::Ready(None),
             Self::Whole(whole) => Poll::Ready(whole.take().map(|whole| Ok(Frame::data(whole)))),
-            Self::Stream(body, progress) => {
-                let polled = Pin::new(&mut *body).poll_frame(context);
-                progress.waiting.store(polled.is_pending(), Relaxed);
-                // Drop trailers: they are not filtered, and some servers merge them into the headers.
-                let frame =
-                    ready!(polled).filter(|frame| !frame.as_ref().is_ok_and(Frame::is_trailers));
-                progress.moved.store(clock::now(), Relaxed);
-                if matches!(frame, Some(Err(_))) {
-                    progress.broken.store(true, Relaxed);
-                } else if frame.is_none() || body.is_end_stream() {
-                    progress.done.store(true, Relaxed);
-                }
-                Poll::Ready(frame)
-            }
+            Self::Stream(stream) => stream.poll_frame(context),
         }
     }
 
@@ -131,7 +150,7 @@ impl Body for Upload {
         match self {
             Self::Empty | Self::Whole(None) => true,
             Self::Whole(Some(whole)) => whole.is_empty(),
-            Self::Stream(body, _) => body.is_end_stream(),
+            Self::Stream(stream) => stream.progress.done(),
         }
     }
 
@@ -139,7 +158,56 @@ impl Body for Upload {
         match self {
             Self::Empty => SizeHint::with_exact(0),
             Self::Whole(whole) => SizeHint::with_exact(whole.as_ref().map_or(0, Bytes::len) as u64),
-            Self::Stream(body, _) => body.size_hint(),
+            Self::Stream(stream) => stream.size_hint,
         }
+    }
+}
+
+impl Stream {
+    fn read_ahead(&mut self, context: &mut Context<'_>) -> Result<(), hyper::Error> {
+        while self.start.len() < READ_AHEAD
+            && let Poll::Ready(Some(data)) = self.poll_rest(context)
+        {
+            self.start.extend_from_slice(&data?);
+        }
+        Ok(())
+    }
+
+    fn poll_rest(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Bytes, hyper::Error>>> {
+        let Some(rest) = &mut self.rest else {
+            return Poll::Ready(None);
+        };
+        // Trailers end the body and are dropped: they are not filtered, and some servers merge them into the headers.
+        let data = ready!(Pin::new(&mut *rest).poll_frame(context))
+            .and_then(|frame| frame.map(|frame| frame.into_data().ok()).transpose());
+        if matches!(data, Some(Err(_))) {
+            self.progress.broken.store(true, Relaxed);
+        } else if data.is_none() || rest.is_end_stream() {
+            self.rest = None;
+        }
+        Poll::Ready(data)
+    }
+
+    fn poll_frame(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+        let polled = match std::mem::take(&mut self.start) {
+            start if start.is_empty() => self.poll_rest(context),
+            start => Poll::Ready(Some(Ok(start.into()))),
+        };
+        let progress = &self.progress;
+        let Poll::Ready(data) = polled else {
+            let since = progress.waiting_since().unwrap_or_else(clock::now);
+            progress.waiting_since.store(since, Relaxed);
+            return Poll::Pending;
+        };
+        progress.waiting_since.store(0, Relaxed);
+        progress.moved.store(clock::now(), Relaxed);
+        progress.done.store(self.rest.is_none(), Relaxed);
+        Poll::Ready(data.map(|data| data.map(Frame::data)))
     }
 }

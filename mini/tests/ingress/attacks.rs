@@ -11,6 +11,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::rig::{App, Browser, Ingress, PATIENCE, Wire, connect, free_port};
 
+/// How many uploads of one address are forwarded at once.
+const SLOW_UPLOADS: usize = 128;
+
 /// Sends a request and checks the status; 0 means that the connection closed without one.
 async fn check(port: u16, request: &[u8], status: u16) {
     let mut wire = connect(port).await.expect("a connection");
@@ -214,7 +217,7 @@ async fn a_client_with_too_many_slow_uploads_loses_one() {
     let (resume, resumed) = tokio::sync::watch::channel(());
     let mut uploads = JoinSet::new();
     // The proxy buffers the body of a PUT, and streams that of a POST.
-    for method in ["PUT", "PUT", "POST"].iter().cycle().take(251) {
+    for method in ["PUT", "PUT", "POST"].iter().cycle().take(SLOW_UPLOADS + 1) {
         let mut wire = connect(port).await.expect("a connection");
         let half = format!("{method} / HTTP/1.1\r\nhost: a\r\ncontent-length: 2\r\n\r\na");
         wire.send(half.as_bytes()).await.expect("sent");
@@ -237,6 +240,29 @@ async fn a_client_with_too_many_slow_uploads_loses_one() {
         assert!(head.starts_with(expected), "{head}");
         expected = "HTTP/1.1 200";
         resume.send_replace(());
+    }
+}
+
+#[tokio::test]
+async fn uploads_beyond_the_share_wait_for_their_turn() {
+    let mut ingress = Ingress::start().await;
+    let port = free_port();
+    let app = App::start("a").await;
+    ingress.serve(1, port, vec![app.backend(true)]).await;
+    let body = "x".repeat(40_000);
+    let request =
+        format!("POST /length HTTP/1.1\r\nhost: a\r\ncontent-length: 40000\r\n\r\n{body}");
+    let mut wires = Vec::new();
+    for _ in 0..3 * SLOW_UPLOADS {
+        wires.push(connect(port).await.expect("a connection"));
+    }
+    for wire in &mut wires {
+        wire.send(request.as_bytes()).await.expect("sent");
+    }
+    for wire in &mut wires {
+        let head = wire.head().await.expect("a head");
+        assert!(head.starts_with("HTTP/1.1 200"), "{head}");
+        assert_eq!(wire.body(&head).await.expect("a body"), b"40000");
     }
 }
 

@@ -3,6 +3,7 @@
 mod applications;
 mod attacks;
 mod configs;
+mod floods;
 mod protocols;
 mod rig;
 mod takeover;

@@ -37,6 +37,8 @@ pub(crate) enum Failure {
     Late,
     /// The client has stopped sending the body.
     Stalled,
+    /// The client has its share of uploads, and no room to queue this one.
+    TooManyUploads,
     /// The request body is incomplete or wrongly chunked.
     BadBody,
     /// The response has an unsupported transfer coding.

@@ -1,15 +1,20 @@
 //! The connection of a client, as the requests on it see it.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 
 use arc_swap::Guard;
 use http::{HeaderValue, Version};
 
 use super::permits::{Activity, Permit};
 use super::port::PortContext;
-use crate::backend::Target;
+use crate::backend::{Target, lock};
 use crate::table::Table;
+
+/// A connection needs one more permit for each this many bytes of buffers.
+const BYTES_PER_PERMIT: usize = 12 << 10;
+/// The buffers that each concurrent HTTP/2 request leaves behind in its connection, in bytes.
+const BYTES_PER_STREAM: usize = 2 << 10;
 
 /// A client's connection.
 #[derive(Debug)]
@@ -20,10 +25,13 @@ pub(crate) struct ClientConnection {
     /// The client's address, as sent to tasks.
     pub(crate) address: HeaderValue,
     pub(crate) secure: bool,
-    served: AtomicBool,
+    /// The number of requests so far.
+    begun: AtomicU64,
     /// It speaks HTTP/2.
     multiplexed: AtomicBool,
     pub(crate) permit: Permit,
+    /// For its buffers, which grow and never shrink.
+    buffer_permits: Mutex<Vec<Permit>>,
     _counted: Counted,
 }
 
@@ -58,9 +66,10 @@ impl ClientConnection {
             thread,
             address,
             secure,
-            served: AtomicBool::new(false),
+            begun: AtomicU64::new(0),
             multiplexed: AtomicBool::new(false),
             permit,
+            buffer_permits: Mutex::default(),
             _counted: counted,
         }
     }
@@ -77,10 +86,31 @@ impl ClientConnection {
 
     pub(crate) fn begin_request(&self, version: Version) {
         self.activity().begin_request();
-        if !self.served.load(Relaxed) {
-            self.served.store(true, Relaxed);
+        if self.begun.fetch_add(1, Relaxed) == 0 {
             self.multiplexed.store(version == Version::HTTP_2, Relaxed);
         }
+        // If no permit is left, the request is refused later: it needs one too.
+        self.reserve(self.activity().requests() as usize * BYTES_PER_STREAM);
+    }
+
+    /// Counts buffers of this many bytes against the client's share. Returns `false` if there is no room for them.
+    pub(crate) fn reserve(&self, bytes: usize) -> bool {
+        let needed = bytes / BYTES_PER_PERMIT;
+        if needed == 0 {
+            return true;
+        }
+        let mut permits = lock(&self.buffer_permits);
+        while permits.len() < needed
+            && let Some(permit) = self.permit.for_buffer()
+        {
+            permits.push(permit);
+        }
+        permits.len() >= needed
+    }
+
+    /// The number of requests so far.
+    pub(crate) fn requests_begun(&self) -> u64 {
+        self.begun.load(Relaxed)
     }
 
     /// Whether it accepts no more requests.
@@ -94,6 +124,6 @@ impl ClientConnection {
 
     /// Whether a request has come.
     pub(crate) fn has_served(&self) -> bool {
-        self.served.load(Relaxed)
+        self.requests_begun() > 0
     }
 }

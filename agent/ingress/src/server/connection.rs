@@ -6,7 +6,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::HeaderValue;
+use http::{HeaderValue, Request, Version};
+use hyper::body::Incoming;
 use hyper::rt::{Read, Write};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -16,7 +17,9 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
+use super::backlog::{Queued, paced};
 use super::client_connection::{ClientConnection, Counted};
+use super::metered::Metered;
 use super::permits::Permit;
 use super::port::PortContext;
 use crate::proxy::{self, upstream};
@@ -72,18 +75,21 @@ pub(crate) async fn serve(thread: usize, accepted: Accepted, counted: Counted) {
         permit,
         counted,
     ));
+    // Boxed, so that a connection has no memory for a protocol that it doesn't use, nor before it is started.
     if !secure {
-        return requests(connection, &port, TokioIo::new(stream)).await;
+        let stream = Metered::new(stream, connection.clone());
+        return Box::pin(requests(connection, &port, TokioIo::new(stream))).await;
     }
-    if let Some(stream) = shake_hands(stream, &port).await {
-        requests(connection, &port, TokioIo::new(stream)).await;
+    if let Some(stream) = Box::pin(shake_hands(stream, &connection, &port)).await {
+        Box::pin(requests(connection, &port, TokioIo::new(stream))).await;
     }
 }
 
 async fn shake_hands(
     mut stream: TcpStream,
+    connection: &Arc<ClientConnection>,
     port: &PortContext,
-) -> Option<tokio_rustls::server::TlsStream<TcpStream>> {
+) -> Option<Box<tokio_rustls::server::TlsStream<Metered>>> {
     let config = port.tls.load_full()?;
     let shaken = timeout(FIRST, async {
         let mut first = [0];
@@ -92,7 +98,11 @@ async fn shake_hands(
                 let _ = stream.write_all(CLEAR_TEXT).await;
                 None
             }
-            Ok(1) => TlsAcceptor::from(config).accept(stream).await.ok(),
+            Ok(1) => {
+                let stream = Metered::new(stream, connection.clone());
+                let accepted = TlsAcceptor::from(config).accept(stream).await;
+                accepted.ok().map(Box::new)
+            }
             _ => None,
         }
     });
@@ -124,9 +134,13 @@ where
     let builder = reader();
     let service = {
         let client = client.clone();
-        service_fn(move |request| {
-            let client = client.clone();
-            async move { Ok::<_, Infallible>(proxy::serve(client, request).await) }
+        service_fn(move |request: Request<Incoming>| {
+            let queued = (request.version() == Version::HTTP_2).then(Queued::new);
+            let response = Box::pin(proxy::serve(client.clone(), request));
+            async move {
+                drop(queued);
+                Ok::<_, Infallible>(response.await)
+            }
         })
     };
     let mut connection = pin!(builder.serve_connection_with_upgrades(io, service));
@@ -138,7 +152,7 @@ where
     loop {
         tokio::select! {
             biased;
-            _ = connection.as_mut() => return,
+            _ = paced(connection.as_mut()) => return,
             _ = closing.wait_for(|closing| *closing), if end.is_none() => {
                 end = Some(tokio::time::Instant::now() + FINISH);
                 wait = CLOSING;

@@ -22,8 +22,10 @@ pub(crate) struct OpenPort {
 const BACKLOG: i32 = 4096;
 /// How many connections are accepted before yielding.
 const BATCH: usize = 64;
-/// How long to wait when there are no more descriptors, or the threads are behind.
+/// How long to wait when there are no more descriptors.
 const FULL: Duration = Duration::from_millis(20);
+/// How long to wait before each connection while the threads are behind.
+const BEHIND: Duration = Duration::from_millis(1);
 
 /// A listening socket for every address of the host.
 pub(crate) fn bind(port: u16) -> io::Result<TcpListener> {
@@ -79,12 +81,14 @@ impl Drop for OpenPort {
 async fn accept(socket: &tokio::net::TcpListener, port: &Arc<PortContext>, workers: &Workers) {
     loop {
         for _ in 0..BATCH {
-            if !workers.can_keep_up() {
-                tokio::time::sleep(FULL).await;
-                continue;
-            }
             match socket.accept().await {
+                // Waiting would fill the kernel's queue, which all clients share.
+                Ok((_, client))
+                    if !workers.can_keep_up() && workers.permits.has_share(client.ip()) => {}
                 Ok((stream, client)) => {
+                    if !workers.can_keep_up() {
+                        tokio::time::sleep(BEHIND).await;
+                    }
                     // Another thread serves it.
                     if let Some(permit) = workers.permits.acquire(client.ip())
                         && let Ok(stream) = stream.into_std()

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use connections::{Client, Connections};
 use tokio::task::AbortHandle;
 
-use super::slow_uploads::SlowUploads;
+use super::uploads::{Ticket, Uploads};
 use crate::backend::lock;
 use crate::clock;
 use crate::upload::Progress;
@@ -26,7 +26,7 @@ pub(crate) struct Permits {
     most: usize,
     share: usize,
     open: Mutex<OpenConnections>,
-    slow_uploads: SlowUploads,
+    uploads: Uploads,
 }
 
 #[derive(Debug, Default)]
@@ -67,13 +67,18 @@ impl Permits {
             most,
             share: SHARE,
             open: Mutex::default(),
-            slow_uploads: SlowUploads::default(),
+            uploads: Uploads::default(),
         }
     }
 
     /// How many permits are in use.
     pub(crate) fn in_use(&self) -> usize {
         lock(&self.open).connections.len()
+    }
+
+    /// Whether the client with this address has its share or more.
+    pub(crate) fn has_share(&self, address: IpAddr) -> bool {
+        lock(&self.open).connections.count(&address.into()) >= self.share
     }
 
     /// Acquires a permit for this address. If none is left, evicts the longest idle connection of the client with the most. Returns `None`
@@ -207,9 +212,15 @@ impl Permit {
             .acquire_for(self.client, self.activity.clone(), usize::MAX)
     }
 
-    /// Returns if an upload on this connection is evicted, because its client has too many slow ones.
-    pub(crate) async fn upload_evicted(&self, upload: Arc<Progress>) {
-        self.permits.slow_uploads.evicted(self.client, upload).await;
+    /// Acquires a permit for larger buffers of this connection. It counts against the client's share like an idle connection.
+    pub(crate) fn for_buffer(&self) -> Option<Permit> {
+        self.permits
+            .acquire_for(self.client, self.activity.clone(), self.permits.share)
+    }
+
+    /// Queues an upload on this connection, which holds `held` bytes. Returns `None` if the client has too many.
+    pub(crate) fn for_upload(&self, progress: Arc<Progress>, held: usize) -> Option<Ticket<'_>> {
+        self.permits.uploads.add(self.client, progress, held)
     }
 }
 

@@ -15,7 +15,9 @@ use super::permits::Permits;
 use crate::log;
 
 /// With more evicted connections than this still open, the threads are overloaded.
-const ENDING: usize = 256;
+const ENDING: usize = 64;
+/// A thread starts this many new connections before it serves its other ones again.
+const BATCH: usize = 16;
 
 /// The threads.
 #[derive(Debug)]
@@ -86,17 +88,22 @@ impl Workers {
 async fn work(number: usize, mut accepted: UnboundedReceiver<(Accepted, Counted)>) {
     let mut flush = tokio::time::interval(Duration::from_millis(250));
     flush.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut batch = Vec::new();
     loop {
         tokio::select! {
             biased;
-            next = accepted.recv() => match next {
-                Some((accepted, counted)) => {
+            count = accepted.recv_many(&mut batch, BATCH) => {
+                for (accepted, counted) in batch.drain(..) {
                     let activity = accepted.permit.activity.clone();
                     let task = tokio::spawn(connection::serve(number, accepted, counted));
                     activity.served_by(task.abort_handle());
                 }
-                None => break,
-            },
+                match count {
+                    0 => break,
+                    BATCH => tokio::task::yield_now().await,
+                    _ => {}
+                }
+            }
             _ = flush.tick() => log::flush(),
         }
     }

@@ -1,0 +1,91 @@
+//! A client's socket that charges for long heads. The buffer that holds a head stays as long as its connection, so a connection with a long
+//! head counts as several.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+
+use super::client_connection::ClientConnection;
+
+/// A socket that counts the bytes that arrive between requests.
+pub(crate) struct Metered {
+    stream: TcpStream,
+    client: Arc<ClientConnection>,
+    /// Bytes received since the last request began.
+    received: usize,
+    /// The number of requests that had begun at the last read.
+    requests: u64,
+}
+
+impl Metered {
+    pub(crate) fn new(stream: TcpStream, client: Arc<ClientConnection>) -> Self {
+        Self {
+            stream,
+            client,
+            received: 0,
+            requests: 0,
+        }
+    }
+
+    /// Reserves memory for what was received, if it is all part of a head: no request has begun with it, and more is read.
+    fn charge(&mut self) -> io::Result<()> {
+        let requests = self.client.requests_begun();
+        if std::mem::replace(&mut self.requests, requests) != requests {
+            self.received = 0;
+        }
+        match self.client.reserve(self.received) {
+            true => Ok(()),
+            false => Err(io::ErrorKind::OutOfMemory.into()),
+        }
+    }
+}
+
+impl AsyncRead for Metered {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        self.charge()?;
+        let before = buffer.filled().len();
+        ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+        if self.client.activity().requests() == 0 {
+            self.received += buffer.filled().len() - before;
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Metered {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
