@@ -84,12 +84,15 @@ lint: build-packages
 	$(CARGO) clippy --workspace --all-targets --quiet -- -D warnings
 	@tests/setup/typos
 
-test: lint dev
+# The images of containers and machines are built while the compiler runs, because that is half waiting.
+test: build-packages
 ifeq ($(ROOT),)
 	@echo 'not root: the tests that need it are skipped (to run them too: sudo -E make test)'
+	@$(MAKE) --no-print-directory lint dev
 else
-	@tests/setup/packages 'the tests' $(TEST_PACKAGES) python3 php-cli ruby ruby-webrick
-	@tests/images/build >/dev/null
+	@tests/setup/packages 'the tests' $(VM_PACKAGES) python3 php-cli ruby ruby-webrick
+	@{ tests/images/build && vagrant/image/build; } >/dev/null & images=$$!; \
+	    $(MAKE) --no-print-directory lint dev; status=$$?; wait $$images && exit $$status
 endif
 	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run
 ifneq ($(ROOT),)
