@@ -26,6 +26,7 @@ pub mod share;
 pub mod shell_words;
 pub mod signal;
 pub mod size;
+pub mod suggest;
 pub mod user;
 pub mod volume;
 

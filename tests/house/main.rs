@@ -21,6 +21,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("network", &[]),
     ("fabric", &["network"]),
     ("engine", &["images", "network", "runtime", "spec"]),
+    ("dockerfile", &["spec"]),
     ("gossip", &["connections", "identity"]),
     ("ingress", &["connections", "model"]),
     (
@@ -91,6 +92,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
 const PURE: &[&str] = &[
     "spec",
     "connections",
+    "dockerfile",
     "model",
     "store",
     "orchestrator",

@@ -20,7 +20,6 @@ mod project;
 mod read;
 mod render;
 mod resolve;
-mod suggest;
 mod template;
 mod tree;
 mod values;
@@ -33,6 +32,7 @@ use std::path::PathBuf;
 use model::StackSpec;
 
 pub use error::{Error, Location, Warning};
+use spec::suggest;
 pub use suggest::edits;
 
 use error::{Fault, Result as Outcome};

@@ -1,15 +1,18 @@
 //! Suggestions for misspelled words.
 
 /// `; did you mean ...?` if one of the words is similar, or else an empty string.
-pub(crate) fn did_you_mean<'a>(written: &str, words: impl IntoIterator<Item = &'a str>) -> String {
+pub fn did_you_mean<'a>(written: &str, words: impl IntoIterator<Item = &'a str>) -> String {
+    nearest(written, words).map_or_else(String::new, |word| format!("; did you mean `{word}`?"))
+}
+
+/// The word that is most similar to what was written, if one is similar enough.
+pub fn nearest<'a>(written: &str, words: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let limit = (written.chars().count() / 3).clamp(1, 3);
     let distances = words
         .into_iter()
         .map(|word| (distance(written, word), word));
-    match distances.filter(|(distance, _)| *distance <= limit).min() {
-        Some((_, word)) => format!("; did you mean `{word}`?"),
-        None => String::new(),
-    }
+    let nearest = distances.filter(|(distance, _)| *distance <= limit).min();
+    nearest.map(|(_, word)| word)
 }
 
 /// How far apart two words are. Case and `-` for `_` are one mistake at most, and so is an end too many or missing.

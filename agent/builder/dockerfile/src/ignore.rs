@@ -1,0 +1,98 @@
+//! The patterns of `.dockerignore` and of `COPY --exclude`.
+
+use crate::path;
+use crate::pattern::Pattern;
+
+/// Patterns that exclude files. The last one that matches a path, or one of its parents, decides.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Ignore(Vec<Rule>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Rule {
+    pattern: Pattern,
+    /// It begins with `!`, and includes files again.
+    is_exception: bool,
+}
+
+impl Ignore {
+    /// Parses the text of a `.dockerignore` file. Only a `#` in the first column begins a comment.
+    ///
+    /// # Errors
+    /// An invalid pattern.
+    pub fn parse(text: &str) -> Result<Ignore, String> {
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        Ignore::new(text.lines().filter(|line| !line.starts_with('#')))
+    }
+
+    /// Parses single patterns.
+    ///
+    /// # Errors
+    /// An invalid pattern.
+    pub fn new<'p>(patterns: impl IntoIterator<Item = &'p str>) -> Result<Ignore, String> {
+        let mut rules = Vec::new();
+        for text in patterns.into_iter().map(str::trim) {
+            let exception = text.strip_prefix('!').map(str::trim);
+            let cleaned = path::clean(exception.unwrap_or(text));
+            if !cleaned.is_empty() {
+                rules.push(Rule {
+                    pattern: Pattern::for_paths(&cleaned)?,
+                    is_exception: exception.is_some(),
+                });
+            }
+        }
+        Ok(Ignore(rules))
+    }
+
+    /// Whether a relative path is excluded. The root, whose path is empty, never is.
+    pub fn excludes(&self, path: &str) -> bool {
+        let last = self.0.iter().rfind(|rule| rule.pattern.covers(path));
+        !path.is_empty() && last.is_some_and(|rule| !rule.is_exception)
+    }
+
+    /// Whether an exception could include something below an excluded directory, so that it must be searched.
+    pub fn has_exceptions_below(&self, directory: &str) -> bool {
+        let mut exceptions = self.0.iter().filter(|rule| rule.is_exception);
+        exceptions.any(|rule| rule.pattern.reaches_below(directory))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_matching_pattern_decides() {
+        for (text, excluded, included) in [
+            ("a", "a a/b", "ab b/a"),
+            ("/a/./b/", "a/b a/b/c", "a"),
+            ("*.md\n! keep.md", "x.md", "keep.md d/x.md"),
+            ("!keep.md\n*.md", "keep.md", "x"),
+            ("#x\n #y", "#y", "#x"),
+            ("a/**", "a/b a/b/c", "a"),
+            ("**/*.log", "x.log a/b/x.log", "a/log"),
+            ("*\n!**/a.txt", "d d/b.txt", "a.txt d/e/a.txt"),
+            ("*/t?p\n[a-c]x\n[^a-y]", "d/tmp bx z", "tmp d/e/tmp dx y"),
+            ("\u{feff}a\r\n.\r\n", "a", "b"),
+        ] {
+            let ignore = Ignore::parse(text).unwrap();
+            for path in excluded.split(' ') {
+                assert!(ignore.excludes(path), "{text:?} excludes {path}");
+            }
+            for path in included.split(' ').chain([""]) {
+                assert!(!ignore.excludes(path), "{text:?} includes {path}");
+            }
+        }
+        assert!(Ignore::parse("a[").unwrap_err().contains("not closed"));
+    }
+
+    #[test]
+    fn excluded_directories_are_searched_only_for_exceptions() {
+        let ignore = Ignore::parse("*\n!src/*/keep\n!README").unwrap();
+        assert!(ignore.has_exceptions_below("src"));
+        assert!(ignore.has_exceptions_below("src/a"));
+        assert!(!ignore.has_exceptions_below("src/a/b"));
+        assert!(!ignore.has_exceptions_below("node_modules"));
+        let anywhere = Ignore::parse("*\n!**/a.txt").unwrap();
+        assert!(anywhere.has_exceptions_below("d/e"));
+    }
+}

@@ -1,0 +1,34 @@
+#![forbid(unsafe_code)]
+//! Dockerfiles: parsed, expanded, and turned into a plan of build steps.
+//!
+//! [`Dockerfile::parse`] checks the syntax. [`plan`] expands variables, selects the stages that the target needs, and computes the
+//! configuration of each. What remains for a builder are the [`Action`]s that change files. Where builders disagree, the rules are BuildKit's.
+//!
+//! This crate has no access to files, the network or a clock.
+
+mod chmod;
+mod config;
+mod error;
+mod expand;
+mod ignore;
+mod instruction;
+mod lines;
+mod mount;
+mod parse;
+pub mod path;
+mod pattern;
+mod plan;
+mod step;
+mod words;
+
+pub use chmod::Chmod;
+pub use config::{Config, apply_changes};
+pub use error::{Error, Lines};
+pub use ignore::Ignore;
+pub use mount::{CacheSharing, Mount, MountKind, Permissions};
+pub use parse::Dockerfile;
+pub use pattern::Pattern;
+pub use plan::{Options, Planned, plan};
+pub use step::{
+    Action, Copy, ImageName, Input, Network, Plan, Run, Script, Source, Stage, Step, is_git_url,
+};

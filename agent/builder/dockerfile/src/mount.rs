@@ -1,0 +1,239 @@
+//! `RUN --mount`.
+
+use serde::Serialize;
+use spec::fields::{fields, flag, needed};
+use spec::size::ByteSize;
+
+use crate::expand::Scope;
+use crate::{chmod, path};
+
+/// Something that is mounted while one command runs. It doesn't become part of the image.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Mount {
+    /// What is mounted.
+    pub kind: MountKind,
+    /// An absolute path; `None` for a secret that is only a variable.
+    pub target: Option<String>,
+    /// The command can't write to it.
+    pub read_only: bool,
+}
+
+/// What is mounted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub enum MountKind {
+    /// Files of the mount's input. Changes to them are discarded.
+    Bind {
+        /// The path in the input.
+        source: String,
+    },
+    /// A directory that is kept between builds.
+    Cache {
+        /// Mounts with the same ID share the directory.
+        id: String,
+        /// What happens if another command uses it.
+        sharing: CacheSharing,
+        /// The path in the mount's input, if it has one, that a new directory is filled from.
+        source: String,
+        /// Of a new directory.
+        permissions: Permissions,
+    },
+    /// A file system in memory.
+    Tmpfs {
+        /// `None` is the kernel's default.
+        size: Option<ByteSize>,
+    },
+    /// A secret of `--secret`.
+    Secret {
+        /// The ID in `--secret`.
+        id: String,
+        /// The variable that receives it.
+        env: Option<String>,
+        /// Without the secret, the step fails.
+        required: bool,
+        /// Of the file.
+        permissions: Permissions,
+    },
+    /// The socket of an SSH agent of `--ssh`.
+    Ssh {
+        /// The ID in `--ssh`.
+        id: String,
+        /// Without the agent, the step fails.
+        required: bool,
+        /// Of the socket.
+        permissions: Permissions,
+    },
+}
+
+/// How commands share a cache directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub enum CacheSharing {
+    /// They use it at the same time.
+    Shared,
+    /// One waits for the other.
+    Locked,
+    /// The second one gets another directory.
+    Private,
+}
+
+/// The owner and mode of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub struct Permissions {
+    /// The owner.
+    pub uid: u32,
+    /// The group.
+    pub gid: u32,
+    /// Such as `0o400`.
+    pub mode: u32,
+}
+
+/// Parses the value of the instruction's `index`th `--mount`. Also returns its `from`, which is not expanded.
+pub(crate) fn parse(
+    text: &str,
+    index: usize,
+    scope: Scope<'_>,
+    workdir: &str,
+) -> Result<(Mount, Option<String>), String> {
+    let mut options = Options {
+        fields: fields(text)?,
+        scope,
+    };
+    let kind_name = options.text(&["type"])?;
+    let kind_name = kind_name.as_deref().unwrap_or("bind");
+    let mut target = options.text(&["target", "dst", "destination"])?;
+    let source = options.text(&["source", "src"])?;
+    let kind = match kind_name {
+        "bind" => MountKind::Bind {
+            source: source.unwrap_or_default(),
+        },
+        "cache" => MountKind::Cache {
+            id: match options.text(&["id"])? {
+                Some(id) => id,
+                None => path::absolute("/", target.as_deref().unwrap_or_default()),
+            },
+            sharing: sharing(options.text(&["sharing"])?.as_deref())?,
+            source: source.unwrap_or_default(),
+            permissions: options.permissions(0o755)?,
+        },
+        "tmpfs" => MountKind::Tmpfs {
+            size: options
+                .text(&["size"])?
+                .map(|size| size.parse())
+                .transpose()?,
+        },
+        "secret" => options.secret(source, &mut target)?,
+        "ssh" => {
+            target.get_or_insert(format!("/run/buildkit/ssh_agent.{index}"));
+            MountKind::Ssh {
+                id: options.text(&["id"])?.unwrap_or("default".to_owned()),
+                required: options.switch(&["required"])?.unwrap_or(false),
+                permissions: options.permissions(0o600)?,
+            }
+        }
+        other => {
+            return Err(format!(
+                "unknown type {other}; use bind, cache, tmpfs, secret or ssh"
+            ));
+        }
+    };
+    let from = match kind_name {
+        "bind" | "cache" => options.take(&["from"]).flatten(),
+        _ => None,
+    };
+    let writable = options.switch(&["rw", "readwrite"])?;
+    let read_only = options.switch(&["ro", "readonly"])?;
+    let read_only = read_only.or(writable.map(|writable| !writable));
+    if let Some((key, _)) = options.fields.first() {
+        return Err(format!("type={kind_name} has no option {key}; remove it"));
+    }
+    let target = target.map(|target| path::absolute(workdir, &target));
+    match target.as_deref() {
+        None if kind_name != "secret" => Err("it has no target; add target=/PATH".to_owned()),
+        Some("/") => Err("its target is /; use a directory below it".to_owned()),
+        _ => {
+            let read_only = read_only.unwrap_or(matches!(kind_name, "bind" | "secret"));
+            let mount = Mount {
+                kind,
+                target,
+                read_only,
+            };
+            Ok((mount, from))
+        }
+    }
+}
+
+fn sharing(text: Option<&str>) -> Result<CacheSharing, String> {
+    match text {
+        None | Some("shared") => Ok(CacheSharing::Shared),
+        Some("locked") => Ok(CacheSharing::Locked),
+        Some("private") => Ok(CacheSharing::Private),
+        Some(other) => Err(format!(
+            "unknown sharing {other}; use shared, locked or private"
+        )),
+    }
+}
+
+/// The options that have not been read yet.
+struct Options<'a> {
+    fields: Vec<(String, Option<String>)>,
+    scope: Scope<'a>,
+}
+
+impl Options<'_> {
+    /// Removes an option that has one of these names, and returns its last value.
+    fn take(&mut self, names: &[&str]) -> Option<Option<String>> {
+        let is_named = |field: &mut (String, _)| names.contains(&field.0.as_str());
+        let last = self.fields.extract_if(.., is_named).last();
+        last.map(|(_, value)| value)
+    }
+
+    fn text(&mut self, names: &[&str]) -> Result<Option<String>, String> {
+        let value = self.take(names).map(|value| needed(names[0], value));
+        self.scope.optional(value.transpose()?.as_deref())
+    }
+
+    fn switch(&mut self, names: &[&str]) -> Result<Option<bool>, String> {
+        let Some(value) = self.take(names) else {
+            return Ok(None);
+        };
+        flag(names[0], self.scope.optional(value.as_deref())?.as_deref()).map(Some)
+    }
+
+    fn permissions(&mut self, default_mode: u32) -> Result<Permissions, String> {
+        let mut id = |name: &str| match self.text(&[name])? {
+            Some(text) => text
+                .parse()
+                .map_err(|_| format!("{name}={text} is not a number; use one such as 1000")),
+            None => Ok(0),
+        };
+        let (uid, gid) = (id("uid")?, id("gid")?);
+        let mode = match self.text(&["mode"])? {
+            Some(text) => chmod::octal(&text)
+                .ok_or_else(|| format!("mode={text} is not octal; use one such as 0400"))?,
+            None => default_mode,
+        };
+        Ok(Permissions { uid, gid, mode })
+    }
+
+    /// The ID and the target are derived from each other.
+    fn secret(
+        &mut self,
+        source: Option<String>,
+        target: &mut Option<String>,
+    ) -> Result<MountKind, String> {
+        let base_name = |path: &str| path.rsplit('/').next().unwrap_or(path).to_owned();
+        let id = self.text(&["id"])?.or(source);
+        let id = id
+            .or_else(|| target.as_deref().map(base_name))
+            .ok_or("it doesn't say which secret; add id=NAME")?;
+        let env = self.text(&["env"])?;
+        if env.is_none() {
+            target.get_or_insert(format!("/run/secrets/{}", base_name(&id)));
+        }
+        Ok(MountKind::Secret {
+            id,
+            env,
+            required: self.switch(&["required"])?.unwrap_or(false),
+            permissions: self.permissions(0o400)?,
+        })
+    }
+}
