@@ -13,7 +13,7 @@ use crate::remote::saved::{Contexts, DEFAULT};
 /// Flags that stand before or after any verb.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Global {
-    /// Store images, containers, networks and volumes in this directory
+    /// Store images, containers, networks and volumes in this directory [default: /var/lib/mini, or ~/.local/share/mini without root]
     #[arg(
         long,
         global = true,
@@ -21,9 +21,9 @@ pub(crate) struct Global {
         hide_env_values = true,
         value_name = "DIR"
     )]
-    #[arg(default_value = "/var/lib/mini", help_heading = "Global options")]
-    pub(crate) data_root: PathBuf,
-    /// Store the state of running containers in this directory
+    #[arg(help_heading = "Global options")]
+    pub(crate) data_root: Option<PathBuf>,
+    /// Store the state of running containers in this directory [default: /run/mini, or $XDG_RUNTIME_DIR/mini without root]
     #[arg(
         long,
         global = true,
@@ -31,9 +31,9 @@ pub(crate) struct Global {
         hide_env_values = true,
         value_name = "DIR"
     )]
-    #[arg(default_value = "/run/mini", help_heading = "Global options")]
-    pub(crate) run_root: PathBuf,
-    /// Create containers below this cgroup
+    #[arg(help_heading = "Global options")]
+    pub(crate) run_root: Option<PathBuf>,
+    /// Create containers below this cgroup [default: mini, which is below user@UID.service without root]
     #[arg(
         long,
         global = true,
@@ -41,8 +41,8 @@ pub(crate) struct Global {
         hide_env_values = true,
         value_name = "PATH"
     )]
-    #[arg(default_value = "mini", help_heading = "Global options")]
-    pub(crate) cgroup_parent: String,
+    #[arg(help_heading = "Global options")]
+    pub(crate) cgroup_parent: Option<String>,
     /// Allow HTTP and unverified certificates for this registry: HOST[:PORT]; always allowed on loopback
     #[arg(
         long = "insecure-registry",
@@ -87,7 +87,10 @@ impl Context {
     /// command line wins over the environment, and that over the context in use; a host wins over a context.
     pub(crate) fn endpoint(&self) -> Result<Endpoint, Failure> {
         let environment = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-        let own = || Endpoint::Unix(self.global.run_root.join("minid.sock"));
+        // Also for an ordinary user: the daemon is root's.
+        let run_root = self.global.run_root.as_deref();
+        let run_root = run_root.unwrap_or(Config::RUN_ROOT.as_ref());
+        let own = || Endpoint::Unix(run_root.join("minid.sock"));
         let mut context = self.global.context.clone();
         let mut host = self.global.host.clone();
         if context.is_none() && host.is_none() {
@@ -107,6 +110,8 @@ impl Context {
 
     /// The engine on the roots of the command line, after what a killed command or a reboot has left was put in order.
     /// What resists is told, and no reason not to do what was asked for.
+    ///
+    /// Call it before starting threads: for an ordinary user, it enters a user namespace.
     pub(crate) fn engine(&self) -> Result<Engine, Failure> {
         let engine = self.engine_without_heal()?;
         match engine.heal() {
@@ -123,18 +128,22 @@ impl Context {
     pub(crate) fn engine_without_heal(&self) -> Result<Engine, Failure> {
         // What the engine keeps is the host's: a person's own umask would shut containers out of their volumes, or let others in.
         umask(Mode::S_IWGRP | Mode::S_IWOTH);
-        Ok(Engine::open(self.config()?)?)
+        let config = self.config()?;
+        engine::rootless::enter(&config)?;
+        Ok(Engine::open(config)?)
     }
 
     /// The engine's settings as the command line has them.
     pub(crate) fn config(&self) -> Result<Config, Failure> {
         let global = self.global.clone();
+        let defaults = Config::defaults()?;
+        let cgroup_parent = global.cgroup_parent.unwrap_or(defaults.cgroup_parent);
         Ok(Config {
-            data_root: global.data_root,
-            run_root: global.run_root,
-            cgroup_parent: global.cgroup_parent.trim_matches('/').to_owned(),
+            data_root: global.data_root.unwrap_or(defaults.data_root),
+            run_root: global.run_root.unwrap_or(defaults.run_root),
+            cgroup_parent: cgroup_parent.trim_matches('/').to_owned(),
             insecure_registries: global.insecure_registries,
-            ..Config::defaults()?
+            ..defaults
         })
     }
 }

@@ -260,6 +260,9 @@ fn assemble(
     parameter: LayerParameter,
 ) -> io::Result<OwnedFd> {
     let context = MountContext::open(c"overlay")?;
+    if sys::user_namespace::is_inside() {
+        context.flag(c"userxattr")?;
+    }
     match parameter {
         LayerParameter::OneByOne => {
             for layer in lower {

@@ -8,6 +8,7 @@ use nix::errno::Errno;
 use oci_spec::runtime::{PosixRlimit, PosixRlimitType};
 
 use crate::sys::process::set_limit;
+use crate::sys::user_namespace;
 use crate::{Error, ErrorKind, Result};
 
 /// A limit ready for setrlimit(2).
@@ -76,7 +77,7 @@ pub(crate) fn resolve(limits: &[PosixRlimit]) -> Result<Vec<Rlimit>> {
         return Ok(Vec::new());
     }
     let allowed = Allowed {
-        raise: may_raise(),
+        raise: may_raise() && !user_namespace::is_inside(),
         descriptors: most_descriptors(),
         hard,
     };

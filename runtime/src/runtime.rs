@@ -158,7 +158,11 @@ impl Runtime {
         let record = self.record(id)?;
         let cgroups = Cgroups::from_paths(&record.cgroups);
         if all {
-            return cgroups.signal_all(signal);
+            for pid in self.pids(id)? {
+                // It may have ended meanwhile.
+                let _ = pidfd::open(pid).and_then(|process| pidfd::signal(process.as_fd(), signal));
+            }
+            return Ok(());
         }
         let (_, init) = self.running_init(id)?;
         let failed = || Error::sys("signal", format!("container {id}"));
@@ -270,7 +274,11 @@ impl Runtime {
     /// [`ErrorKind::NotFound`].
     pub fn pids(&self, id: &ContainerId) -> Result<Vec<i32>> {
         let record = self.record(id)?;
-        Cgroups::from_paths(&record.cgroups).pids()
+        let cgroups = Cgroups::from_paths(&record.cgroups);
+        match record.init {
+            Some(init) if cgroups.is_empty() => Ok(sharing_mounts_with(init)),
+            _ => cgroups.pids(),
+        }
     }
 
     /// The specification that the container was created with.
@@ -298,6 +306,26 @@ impl Runtime {
             None => Err(stopped(id)),
         }
     }
+}
+
+/// The processes of a container without a cgroup: those in the mount namespace of its init.
+fn sharing_mounts_with(init: Init) -> Vec<i32> {
+    let namespace = |process: &str| std::fs::read_link(format!("/proc/{process}/ns/mnt")).ok();
+    let of_init = namespace(&init.pid.to_string());
+    if of_init.is_none() || !init.alive() {
+        return Vec::new();
+    }
+    if of_init == namespace("self") {
+        return vec![init.pid];
+    }
+    let mut pids: Vec<i32> = ::sys::files::names(Path::new("/proc"))
+        .unwrap_or_default()
+        .iter()
+        .filter(|name| namespace(name) == of_init)
+        .filter_map(|name| name.parse().ok())
+        .collect();
+    pids.sort_unstable();
+    pids
 }
 
 fn stopped(id: &ContainerId) -> Error {

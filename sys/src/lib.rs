@@ -11,3 +11,4 @@ pub mod mount;
 pub mod process;
 pub mod program;
 pub mod signals;
+pub mod user_namespace;

@@ -21,6 +21,7 @@ mod process;
 mod pull;
 mod registries;
 mod restarts;
+mod rootless;
 mod security;
 mod state;
 mod terminal;

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, UdpSocket};
 use std::time::Duration;
 
+use tests::namespaces::Namespaces;
 use tests::peer::Peer;
 
 #[test]
@@ -70,11 +71,11 @@ fn a_name_resolves_only_in_its_own_network() {
     host.minictl("network rm red blue").ok();
 }
 
-/// Starts a name server on the peer that answers every question with 203.0.113.`last`.
-fn name_server(peer: &Peer, address: &str, last: u8) {
+/// Starts a name server that answers every question with 203.0.113.`last`.
+pub(crate) fn name_server(namespaces: &Namespaces, address: &str, last: u8) {
     let address: IpAddr = address.parse().expect("an address");
-    let bind = || UdpSocket::bind((address, 53)).expect("a port of the peer");
-    let socket = peer.namespaces().enter(bind);
+    let bind = || UdpSocket::bind((address, 53)).expect("a free port");
+    let socket = namespaces.enter(bind);
     std::thread::spawn(move || {
         let mut question = [0; 512];
         while let Ok((length, from)) = socket.recv_from(&mut question) {
@@ -113,7 +114,7 @@ fn each_container_has_its_own_name_servers() {
     });
     assert!(added.success());
     for (address, last) in [("192.0.2.2", 2), ("192.0.2.3", 3), ("fd00:9::2", 6)] {
-        name_server(&peer, address, last);
+        name_server(peer.namespaces(), address, last);
     }
     host.minictl("network create own").ok();
     host.minictl(format!("run -d --name db --network own {image} sleep 1000"))
@@ -192,7 +193,7 @@ fn other_names_are_resolved_by_the_hosts_resolver() {
         resolv.display()
     ))
     .ok();
-    name_server(&peer, "192.0.2.2", 5);
+    name_server(peer.namespaces(), "192.0.2.2", 5);
     host.minictl("network create own").ok();
     let found = host
         .minictl(format!(

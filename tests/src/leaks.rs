@@ -194,7 +194,7 @@ fn network(resources: &HostResources<'_>) -> Vec<String> {
 }
 
 /// Files that belong to a container or to an unfinished operation. Images, volumes and networks may stay.
-fn files(resources: &HostResources<'_>) -> Vec<String> {
+pub(crate) fn files(resources: &HostResources<'_>) -> Vec<String> {
     let mut found = Vec::new();
     let data = [
         "containers",

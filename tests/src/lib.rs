@@ -15,6 +15,7 @@
 //!
 //! The kit uses none of the crates that it tests, only the programs in `MINI_BIN_DIR`, their output and their files.
 
+pub mod accounts;
 pub mod args;
 pub mod bundle;
 pub mod cluster;

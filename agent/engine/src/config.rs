@@ -4,6 +4,7 @@ use std::env;
 use std::path::PathBuf;
 
 use crate::error::{Error, Result};
+use crate::rootless::session::Defaults;
 
 /// Where the engine keeps its things and which programs it starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,13 +24,25 @@ pub struct Config {
 }
 
 impl Config {
-    /// The usual places: `/var/lib/mini`, `/run/mini`, parent `mini`, `minirun` beside the running program.
+    /// The usual run root of root, which also has the socket of `minid`.
+    pub const RUN_ROOT: &str = "/run/mini";
+
+    /// The usual places: `/var/lib/mini`, `/run/mini`, parent `mini`, `minirun` beside the running program. An ordinary user has
+    /// `$XDG_DATA_HOME/mini`, `$XDG_RUNTIME_DIR/mini`, and a parent below the cgroup of the user's systemd.
     pub fn defaults() -> Result<Config> {
         let minictl = env::current_exe().map_err(Error::io("find", "the running program"))?;
+        let defaults = match sys::user_namespace::ordinary_user() {
+            Some(uid) => Defaults::of_user(uid),
+            None => Defaults {
+                data_root: "/var/lib/mini".into(),
+                run_root: Config::RUN_ROOT.into(),
+                cgroup_parent: "mini".to_owned(),
+            },
+        };
         Ok(Config {
-            data_root: "/var/lib/mini".into(),
-            run_root: "/run/mini".into(),
-            cgroup_parent: "mini".to_owned(),
+            data_root: defaults.data_root,
+            run_root: defaults.run_root,
+            cgroup_parent: defaults.cgroup_parent,
             minirun: find_minirun(),
             minictl,
             insecure_registries: Vec::new(),

@@ -64,6 +64,7 @@ fn check(engine: &Engine, spec: &RunSpec) -> Result<()> {
     }
     spec.container.check().map_err(Error::Invalid)?;
     restart::check(spec.restart, spec)?;
+    crate::rootless::check(spec)?;
     cdi::edits(&spec.container.devices)?;
     match plan(spec)? {
         NetworkPlan::Networks(endpoints) => {

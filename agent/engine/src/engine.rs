@@ -16,6 +16,7 @@ use crate::error::{Error, Result};
 use crate::host::Host;
 use crate::layout::Layout;
 use crate::private::{self, private_directory};
+use crate::rootless;
 
 /// The containers of this host.
 #[derive(Debug)]
@@ -30,7 +31,7 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Opens the engine; makes its directories when they are missing. Needs root.
+    /// Opens the engine; makes its directories when they are missing. Needs root, or [`rootless::enter`] before.
     pub fn open(config: Config) -> Result<Engine> {
         if !nix::unistd::geteuid().is_root() {
             return Err(Error::Environment(
@@ -54,11 +55,15 @@ impl Engine {
         for path in layout.made_later() {
             private::close(&path).map_err(Error::io("set the permissions of", &path))?;
         }
-        let networks = Networks::open(network::Options {
+        let mut networks = Networks::open(network::Options {
             data_root: config.data_root.clone(),
             run_root: config.run_root.clone(),
             resolver: [launcher(&config), internal(&config, &["resolver"])].concat(),
         })?;
+        if let Some(netns) = rootless::private_network(&config.run_root) {
+            let uplink = [launcher(&config), internal(&config, &["uplink"])].concat();
+            networks = networks.rootless(netns, uplink);
+        }
         Ok(Engine {
             runtime: Runtime::new(layout.runtime()),
             layout,

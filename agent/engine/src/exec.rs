@@ -151,6 +151,7 @@ mod tests {
             open_files: 1024,
             read_only_trees: true,
             masked: Vec::new(),
+            in_user_namespace: false,
         }
     }
 

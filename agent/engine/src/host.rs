@@ -13,6 +13,7 @@ use oci_spec::runtime::Capability;
 use spec::device::DeviceSpec;
 use spec::limit::{CpuList, DeviceRate};
 use spec::resources::Resources;
+use sys::user_namespace;
 
 use crate::error::{Error, Result};
 use crate::network_files;
@@ -32,6 +33,8 @@ pub(crate) struct Host {
     pub(crate) read_only_trees: bool,
     /// What containers must not see of /proc and /sys.
     pub(crate) masked: Vec<String>,
+    /// We are only root of a user namespace.
+    pub(crate) in_user_namespace: bool,
 }
 
 impl Host {
@@ -50,6 +53,7 @@ impl Host {
             open_files: open_files(mask)?,
             read_only_trees: release().is_some_and(|release| release >= (5, 12)),
             masked: runtime::system_paths::masked(),
+            in_user_namespace: user_namespace::is_inside(),
         })
     }
 }
@@ -99,7 +103,9 @@ fn open_files(capabilities: u64) -> Result<u64> {
     const SYS_RESOURCE: u32 = 24;
     let most = fs::read_to_string("/proc/sys/fs/nr_open").ok();
     match most.and_then(|most| most.trim().parse().ok()) {
-        Some(most) if capabilities >> SYS_RESOURCE & 1 == 1 => Ok(most),
+        Some(most) if capabilities >> SYS_RESOURCE & 1 == 1 && !user_namespace::is_inside() => {
+            Ok(most)
+        }
         _ => getrlimit(Resource::RLIMIT_NOFILE)
             .map(|(_, hard)| hard)
             .map_err(Error::errno("read", "the limit of open files")),

@@ -53,6 +53,7 @@ mod remove;
 mod request;
 mod restart;
 mod rootfs;
+pub mod rootless;
 mod run;
 mod start;
 mod stats;

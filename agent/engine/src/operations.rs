@@ -306,8 +306,16 @@ impl Engine {
 
     /// Runs the resolver for user-defined networks until the last endpoint is removed.
     pub fn serve_names(&self) -> Result<()> {
-        let served = network::resolver::serve(&self.config.run_root);
+        let served =
+            network::resolver::serve(&self.config.run_root, crate::rootless::is_rootless());
         // This process is in the control group of the monitors.
+        runtime::detach::end(&self.config.cgroup_parent);
+        Ok(served?)
+    }
+
+    /// Connects the networks of an ordinary user to the host until the last endpoint is removed.
+    pub fn serve_uplink(&self) -> Result<()> {
+        let served = self.networks.serve_uplink();
         runtime::detach::end(&self.config.cgroup_parent);
         Ok(served?)
     }

@@ -22,6 +22,9 @@ impl Networks {
     /// Whoever was killed while they did this, or while they connected the id, has left only what is taken away here. No two may
     /// change the networks of an id at the same time.
     pub fn leave(&self, id: &str, network: &str, netns: &OwnedFd) -> Result<()> {
+        if let Some(rootless) = &self.rootless {
+            return rootless.inside(|networks| networks.leave(id, network, netns));
+        }
         let mut inside = Route::open_in(netns)?;
         let (left, mut kept): (Vec<Endpoint>, Vec<Endpoint>) = self
             .state

@@ -22,6 +22,9 @@ impl Networks {
     ///
     /// The default route goes by the first network that is not internal.
     pub fn connect(&self, spec: &EndpointSpec<'_>) -> Result<Attachment> {
+        if let Some(rootless) = &self.rootless {
+            return rootless.connect(spec);
+        }
         check(spec)?;
         if let Some(address) = spec.ip {
             self.free_address(spec.network, address)?;
@@ -224,6 +227,9 @@ impl Networks {
     /// Puts right what somebody else has changed of the table, or of the rules that firewalls of others have of us, and starts the
     /// resolver if it is needed and gone. Whether the table was changed.
     pub fn mend(&self) -> Result<bool> {
+        if let Some(rootless) = &self.rootless {
+            return rootless.inside(Networks::mend);
+        }
         let changed = self.mend_table()?;
         self.pass_firewalls()?;
         let endpoints = self.state.endpoints()?;

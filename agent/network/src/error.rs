@@ -26,6 +26,10 @@ pub enum Error {
         reason: String,
     },
 
+    /// Something that an ordinary user can't do, or not on this host. The message says what to do.
+    #[error("{0}")]
+    Rootless(String),
+
     /// No network has this name or id.
     #[error("no such network: {0}")]
     NetworkNotFound(String),
@@ -279,6 +283,7 @@ impl Error {
             }
             Error::System { .. }
             | Error::Resolver { .. }
+            | Error::Rootless(_)
             | Error::Corrupt { .. }
             | Error::DamagedNetwork { .. } => ErrorKind::System,
         }

@@ -14,7 +14,7 @@
 //! - The nftables table `ip mini` is owned whole (a [`Switch`] has `bridge mini` in its own namespace). Chains of others that would drop our packets
 //!   get rules with a comment that says whose they are; nothing else of others is ever changed.
 //! - Everything is a netlink message. No program is started except the resolver's command, which the caller gives, and `iptables-legacy` on hosts
-//!   that have tables of it.
+//!   that have tables of it. An ordinary user's networks also need an uplink ([`Networks::rootless`]).
 //! - An address is a lease file, a network a definition file: each is created by one system call that only one process
 //!   can win. A lock is held only while a bridge comes or goes.
 
@@ -39,6 +39,7 @@ mod protocol;
 mod release;
 pub mod resolver;
 mod reuse;
+mod rootless;
 mod state;
 mod switch;
 pub mod sysctl;
@@ -60,4 +61,5 @@ pub use netns::Netns;
 pub use networks::{DEFAULT_NETWORK, Networks, Options};
 pub use overlay::find_overlap;
 pub use protocol::{ParsePortError, Protocol};
+pub use rootless::uplink_problem;
 pub use switch::{Plug, Switch};

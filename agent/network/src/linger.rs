@@ -117,6 +117,9 @@ impl Networks {
     /// Takes away what is left of endpoints whose namespaces nobody keeps any more. Costs one look into a directory when there
     /// are none.
     pub fn tidy(&self) -> Result<()> {
+        if let Some(rootless) = &self.rootless {
+            return rootless.inside(Networks::tidy);
+        }
         // Left by who was killed.
         for path in entries(&self.state.linger_dir())? {
             remove_if_free(&path)?;
@@ -147,6 +150,9 @@ impl Networks {
 
     /// Makes a range free for the network with this id, where endpoints linger on others that were removed. The lock is held.
     pub(crate) fn free_range(&self, range: Ipv4Net, id: &str) -> Result<()> {
+        if let Some(rootless) = &self.rootless {
+            return rootless.inside(|networks| networks.free_range(range, id));
+        }
         let known = self.list()?;
         let overlap = |other: &Ipv4Net| other.contains(&range) || range.contains(other);
         let ended = self.end_these(|lingering| {

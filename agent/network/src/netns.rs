@@ -49,8 +49,10 @@ impl Netns {
 }
 
 /// Docker's defaults for a namespace of its own (`ip-sysctl.rst`).
-const DEFAULTS: [(&str, &str); 3] = [
+const DEFAULTS: [(&str, &str); 4] = [
     ("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0"),
+    // For a user namespace, which refuses the next range because it does not have all these groups.
+    ("/proc/sys/net/ipv4/ping_group_range", "0 65535"),
     ("/proc/sys/net/ipv4/ping_group_range", "0 2147483647"),
     ("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1"),
 ];
@@ -59,7 +61,6 @@ fn in_thread<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new()
             .name("netns".into())
-            .stack_size(128 * 1024)
             .spawn_scoped(scope, work)
             .map_err(Error::system("start", "a thread for a network namespace"))?;
         thread

@@ -15,6 +15,7 @@ use crate::names;
 use crate::netlink::{Link, Route};
 use crate::nft::Nft;
 use crate::resolver::resolv_conf::NameServers;
+use crate::rootless::Rootless;
 use crate::state::State;
 use crate::transport::Transport;
 
@@ -40,6 +41,8 @@ pub struct Networks {
     pub(crate) state: State,
     /// Opened once and kept: to close such a socket soon after a deletion waits for the kernel to clear up (10 ms).
     nft: Arc<Mutex<Option<Nft>>>,
+    /// Set for an ordinary user. Every public operation that changes links or nftables must then go through it.
+    pub(crate) rootless: Option<Arc<Rootless>>,
 }
 
 impl Networks {
@@ -50,6 +53,7 @@ impl Networks {
             options,
             state,
             nft: Arc::default(),
+            rootless: None,
         })
     }
 
@@ -284,6 +288,9 @@ impl Networks {
 
     /// What a person should know of this host's networks and can't be mended here, one sentence each. What can be is.
     pub fn problems(&self) -> Result<Vec<String>> {
+        if let Some(rootless) = &self.rootless {
+            return rootless.problems();
+        }
         self.mend_table()?;
         let mut problems = self.pass_firewalls()?.blocking;
         let mut route = Route::open()?;

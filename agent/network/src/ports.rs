@@ -12,10 +12,11 @@ use nix::sys::socket::{
 };
 
 use crate::conflict::{self, PortUse};
-use crate::error::{Error, Result};
+use crate::error::{Error, Holder, Result};
 use crate::model::PortMapping;
 use crate::networks::Networks;
 use crate::protocol::Protocol;
+use crate::rootless;
 
 impl Networks {
     /// Reserves host ports: binds a socket for each mapping (never listening), so that this host's processes and
@@ -37,7 +38,10 @@ impl Networks {
                 });
             }
             let (reserved, host_port) = self.reserve(mapping)?;
-            sockets.extend(reserved);
+            sockets.extend(match self.rootless {
+                Some(_) => rootless::share_with_uplink(reserved, mapping.protocol)?,
+                None => reserved,
+            });
             chosen.push(PortMapping {
                 host_port,
                 ..*mapping
@@ -61,6 +65,14 @@ impl Networks {
         let (port, protocol) = (mapping.host_port, mapping.protocol);
         match errno {
             Errno::EADDRINUSE => match conflict::find(mapping, &self.endpoints()?) {
+                // The uplink may still have connections to the port's previous owner.
+                PortUse::By(Holder::Process { .. }) | PortUse::Unknown
+                    if self.rootless.is_some()
+                        && protocol == Protocol::Tcp
+                        && let Ok(reserved) = bound(mapping, true) =>
+                {
+                    Ok(reserved)
+                }
                 PortUse::By(holder) => Err(Error::PortTaken {
                     address,
                     port,
@@ -75,6 +87,10 @@ impl Networks {
                     holder: None,
                 }),
             },
+            Errno::EACCES if self.rootless.is_some() => Err(Error::Rootless(format!(
+                "port {port} can't be published without root: use a port from 1024 up, or ask root to run \
+                 `sysctl net.ipv4.ip_unprivileged_port_start={port}`"
+            ))),
             Errno::EADDRNOTAVAIL => Err(Error::NoSuchHostAddress {
                 address,
                 port,

@@ -17,6 +17,9 @@ impl Networks {
     /// Takes every endpoint of this id down, and with the last one of a network its bridge. Does nothing for an id
     /// that is unknown.
     pub fn disconnect(&self, id: &str) -> Result<()> {
+        if let Some(rootless) = &self.rootless {
+            return rootless.inside(|networks| networks.disconnect(id));
+        }
         let endpoints = self.state.endpoints_of(id)?;
         self.take_down(&endpoints)
     }
@@ -25,6 +28,9 @@ impl Networks {
     /// names, address and record go; the link dies with its namespace. Says whether there was anything. Bridges stay
     /// until [`sweep`](Self::sweep). Where somebody [keeps the namespace](Self::linger_file), address and link stay as long.
     pub fn release(&self, id: &str) -> Result<bool> {
+        if let Some(rootless) = &self.rootless {
+            return rootless.inside(|networks| networks.release(id));
+        }
         let endpoints = self.state.endpoints_of(id)?;
         for endpoint in &endpoints {
             self.release_endpoint(endpoint)?;
@@ -105,6 +111,9 @@ impl Networks {
     /// The rest of [`disconnect`](Self::disconnect): bridges that no endpoint needs,
     /// and with the last one the table and the changed sysctls.
     pub fn sweep(&self) -> Result<()> {
+        if let Some(rootless) = &self.rootless {
+            return rootless.inside(Networks::sweep);
+        }
         let mut route = Route::open()?;
         self.forget_neighbours(&mut route)?;
         // A look without the lock first: mostly there is nothing to do, and others should not wait for that.

@@ -7,6 +7,7 @@ mod health;
 mod manual;
 mod resolver;
 mod tidy_networks;
+mod uplink;
 
 use clap::Subcommand;
 
@@ -21,6 +22,7 @@ pub(crate) enum InternalCommand {
     Firewall(firewall::Args),
     Health(health::Args),
     TidyNetworks(tidy_networks::Args),
+    Uplink(uplink::Args),
     DialStdio(dial_stdio::Args),
     Manual(manual::Args),
     LabHost(crate::lab::host::Args),
@@ -33,6 +35,7 @@ pub(crate) fn perform(command: InternalCommand, context: &Context) -> Outcome {
         InternalCommand::Firewall(args) => firewall::mend(args, context),
         InternalCommand::Health(args) => health::record(&args, context),
         InternalCommand::TidyNetworks(args) => tidy_networks::tidy(args, context),
+        InternalCommand::Uplink(args) => uplink::uplink(args, context),
         InternalCommand::DialStdio(args) => dial_stdio::dial(&args, context),
         InternalCommand::Manual(args) => manual::manual(&args),
         InternalCommand::LabHost(args) => crate::lab::host::hold(args),

@@ -1,6 +1,6 @@
 //! `minictl info`: this host, summed up.
 
-use engine::Status;
+use engine::{Status, rootless};
 use serde_json::json;
 
 use crate::context::Context;
@@ -38,6 +38,7 @@ pub(crate) fn info(args: Args, context: &Context) -> Outcome {
     );
     let cluster = cluster::fetch(context);
     let config = engine.config();
+    let (rootless, has_cgroups) = (rootless::is_rootless(), rootless::has_cgroups(config));
     let object = json!({
         "Containers": containers.len(),
         "ContainersRunning": running,
@@ -53,6 +54,8 @@ pub(crate) fn info(args: Args, context: &Context) -> Outcome {
         "DockerRootDir": config.data_root,
         "RunRoot": config.run_root,
         "CgroupParent": config.cgroup_parent,
+        "Rootless": rootless,
+        "CgroupDriver": if has_cgroups { "cgroupfs" } else { "none" },
         "CgroupVersion": host::cgroup_version(),
         "KernelVersion": host::kernel(),
         "OperatingSystem": host::distribution(),
@@ -83,7 +86,12 @@ pub(crate) fn info(args: Args, context: &Context) -> Outcome {
             table.row(["Runtime:", &config.minirun.display().to_string()]);
             table.row(["Data root:", &config.data_root.display().to_string()]);
             table.row(["Run root:", &config.run_root.display().to_string()]);
-            table.row(["Cgroup parent:", &config.cgroup_parent]);
+            table.row(["Rootless:", if rootless { "yes" } else { "no" }]);
+            let parent = match has_cgroups {
+                true => &config.cgroup_parent,
+                false => "none (limits, pause and stats don't work)",
+            };
+            table.row(["Cgroup parent:", parent]);
             table.row(["Cgroup version:", host::cgroup_version()]);
             table.row(["Kernel:", &host::kernel()]);
             table.row(["Operating system:", &host::distribution()]);

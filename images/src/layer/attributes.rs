@@ -7,6 +7,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::sync::OnceLock;
 
+use nix::errno::Errno;
 use nix::fcntl::{AtFlags, OFlag, openat};
 use nix::sys::stat::{
     FchmodatFlags, FileStat, Mode, UtimensatFlags, fchmod, fchmodat, futimens, utimensat,
@@ -15,6 +16,7 @@ use nix::sys::time::TimeSpec;
 use nix::unistd::{Gid, Uid, fchown, fchownat};
 use sys::attributes as xattr;
 use sys::files::beneath;
+use sys::user_namespace;
 
 /// The largest user or group ID. Some tools treat larger ones as negative numbers.
 pub(crate) const MAX_ID: u32 = i32::MAX as u32;
@@ -94,7 +96,8 @@ impl Attributes {
                 file,
                 Some(Uid::from_raw(self.uid)),
                 Some(Gid::from_raw(self.gid)),
-            )?;
+            )
+            .map_err(|errno| self.owner_refused(errno))?;
         }
         fchmod(file, Mode::from_bits_truncate(self.mode))?;
         for (name, value) in self.kept_xattrs() {
@@ -154,8 +157,19 @@ impl Attributes {
             Some(Uid::from_raw(self.uid)),
             Some(Gid::from_raw(self.gid)),
             AtFlags::AT_SYMLINK_NOFOLLOW,
-        )?;
-        Ok(())
+        )
+        .map_err(|errno| self.owner_refused(errno))
+    }
+
+    /// Explains the error for an owner that the user namespace does not have.
+    fn owner_refused(&self, errno: Errno) -> io::Error {
+        match errno {
+            Errno::EINVAL if user_namespace::is_inside() => io::Error::other(format!(
+                "its owner {}:{} is beyond your subordinate IDs; ask root for larger ranges in /etc/subuid and /etc/subgid",
+                self.uid, self.gid
+            )),
+            _ => errno.into(),
+        }
     }
 
     /// Sets the extended attributes and the time of `name` in `directory`. A symlink is not followed.
@@ -235,19 +249,31 @@ pub(crate) fn is_directory(stat: &FileStat) -> bool {
 /// Marks a directory as opaque: it hides its content in the layers below.
 pub(crate) fn set_opaque(directory: BorrowedFd<'_>, name: &[u8]) -> io::Result<()> {
     let path = beneath(directory, OsStr::from_bytes(name));
-    xattr::set(&path, c"trusted.overlay.opaque", b"y")
+    xattr::set(&path, opaque_attribute(), b"y")
 }
 
 /// Whether the directory hides its content in the layers below.
 pub(crate) fn is_opaque(directory: BorrowedFd<'_>, name: &[u8]) -> io::Result<bool> {
     let path = beneath(directory, OsStr::from_bytes(name));
-    Ok(xattr::get(&path, c"trusted.overlay.opaque")?.as_deref() == Some(b"y"))
+    Ok(xattr::get(&path, opaque_attribute())?.as_deref() == Some(b"y"))
 }
 
-/// Ignores errors of file systems without extended attributes, and of `user.*` on files that can't have them (xattr(7)), like other tools.
+/// In a user namespace, overlays are mounted with `userxattr`, because `trusted.*` needs the host's root.
+fn opaque_attribute() -> &'static CStr {
+    match user_namespace::is_inside() {
+        true => c"user.overlay.opaque",
+        false => c"trusted.overlay.opaque",
+    }
+}
+
+/// Ignores errors of file systems without extended attributes, of `user.*` on files that can't have them (xattr(7)), and of attributes
+/// that can't be set in a user namespace, like other tools.
 fn ignore_unsupported(result: io::Result<()>, name: &CStr, user_xattrs: bool) -> io::Result<()> {
     match result {
         Err(error) if error.raw_os_error() == Some(libc::EOPNOTSUPP) => Ok(()),
+        Err(error) if error.raw_os_error() == Some(libc::EPERM) && user_namespace::is_inside() => {
+            Ok(())
+        }
         Err(error)
             if error.raw_os_error() == Some(libc::EPERM)
                 && !user_xattrs

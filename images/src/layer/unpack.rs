@@ -268,6 +268,8 @@ impl Writer<'_, '_> {
                     "a device 0:0 would hide files of lower layers: only whiteouts may do that",
                 )));
             }
+            // A user namespace can't create devices, and could not open them. Containers get their own `/dev` anyway.
+            Kind::Character { .. } | Kind::Block { .. } if sys::user_namespace::is_inside() => {}
             Kind::Character { major, minor } => create_node(
                 directory,
                 name,

@@ -3,6 +3,9 @@
 use std::io;
 use std::path::PathBuf;
 
+/// What an ordinary user needs for cgroups.
+pub(super) const NEEDS_DELEGATION: &str = "without root, this needs cgroup v2 and a systemd user session with the package dbus-user-session";
+
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CgroupError {
     /// The path leaves the hierarchy, or is not valid.
@@ -16,6 +19,9 @@ pub(crate) enum CgroupError {
     /// No cgroup hierarchy is mounted.
     #[error("no cgroup hierarchy is mounted: mount cgroup2 at /sys/fs/cgroup")]
     NoHierarchy,
+    /// The container of an ordinary user has no cgroup.
+    #[error("the container has no cgroup: {NEEDS_DELEGATION}")]
+    NotDelegated,
     /// Systemd has not created the scope.
     #[error(
         "systemd can't create scope {unit} for the container: {reason}. Without --systemd-cgroup, cgroups are created without systemd"
@@ -100,7 +106,9 @@ impl From<CgroupError> for crate::Error {
         let message = error.to_string();
         let kind = match &error {
             CgroupError::Path { .. } => crate::ErrorKind::InvalidSpec,
-            CgroupError::NoHierarchy | CgroupError::Scope { .. } => crate::ErrorKind::Unsupported,
+            CgroupError::NoHierarchy | CgroupError::NotDelegated | CgroupError::Scope { .. } => {
+                crate::ErrorKind::Unsupported
+            }
             CgroupError::Unsupported { .. } | CgroupError::Refused { .. } => {
                 crate::ErrorKind::Limit
             }

@@ -1,10 +1,11 @@
-//! Converts the limits of a container to writes, without accessing files.
+//! Converts the limits of a container to writes, without accessing cgroups.
 
 use oci_spec::runtime::LinuxResources;
 
-use super::error::{CgroupError, Result};
+use super::error::{CgroupError, NEEDS_DELEGATION, Result};
 use super::layout::{Controller, Layout, Version};
 use super::{v1, v2};
+use crate::sys::user_namespace;
 
 /// A value for a file of the container's cgroup.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -133,11 +134,17 @@ pub(super) fn writes(resources: &LinuxResources, layout: &Layout) -> Result<Vec<
 
 fn missing(write: Write) -> CgroupError {
     let name = write.controller.v1_name();
-    CgroupError::Unsupported {
-        limit: write.limit,
-        reason: format!(
+    let reason = match user_namespace::is_inside() {
+        true => format!(
+            "the {name} cgroup controller is not delegated to you ({NEEDS_DELEGATION}); remove the limit, or add the controller to Delegate= of user@.service"
+        ),
+        false => format!(
             "this host has no {name} cgroup controller; remove the limit, or enable the controller in the kernel"
         ),
+    };
+    CgroupError::Unsupported {
+        limit: write.limit,
+        reason,
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! [`limits`] decides what is written to which file. Parents of a container's directory are never removed. Only [`Scope`] uses systemd.
 
+mod delegated;
 mod devices;
 mod error;
 mod files;
@@ -30,12 +31,19 @@ pub use stats::{CpuStats, HugepageStats, IoStats, MemoryStats, PidsStats, Stats}
 pub(crate) use scope::Scope;
 
 use crate::Result;
+use crate::sys::user_namespace;
 use error::CgroupError;
 use group::Group;
 use layout::{Controller, Layout, Version};
 
 /// The key of the unified hierarchy in the paths of a container's state.
 const UNIFIED: &str = "unified";
+
+/// Whether this process can create cgroups below `parent`.
+pub fn is_usable(parent: &str) -> bool {
+    let layout = group::relative(parent).and_then(|relative| Layout::usable_for(&relative));
+    layout.is_ok_and(|layout| layout != Layout::default())
+}
 
 /// The cgroups of a container, one in each hierarchy.
 #[derive(Debug)]
@@ -66,16 +74,17 @@ impl Cgroups {
     /// Plans the directories and the writes, without creating anything.
     ///
     /// `cgroups_path` is relative to the mount point of each hierarchy. Systemd's form `slice:prefix:name` is read as
-    /// `slice/prefix-name.scope`. Without device rules, only the default devices are allowed.
+    /// `slice/prefix-name.scope`. Without device rules, only the default devices are allowed. In a user namespace, only
+    /// delegated hierarchies are used, so the container may have no cgroup at all.
     ///
     /// # Errors
     /// [`crate::ErrorKind::InvalidSpec`] for a path that leaves the hierarchy, [`crate::ErrorKind::Limit`] for a limit that this
     /// machine can't enforce.
     pub(crate) fn plan(cgroups_path: &str, resources: Option<&LinuxResources>) -> Result<Cgroups> {
-        let layout = Layout::of_this_machine()?;
         let relative = group::relative(cgroups_path)?;
+        let layout = Layout::usable_for(&relative)?;
         let groups = Group::all(&layout, &relative);
-        if groups.is_empty() {
+        if groups.is_empty() && !user_namespace::is_inside() {
             return Err(CgroupError::NoHierarchy.into());
         }
         let writes = match resources {
@@ -114,6 +123,10 @@ impl Cgroups {
             group.make()?;
         }
         files::write_all(&plan.writes, &|write| self.directory(write.controller))?;
+        if user_namespace::is_inside() {
+            // Device rules need the host's root. Here no device can be created, and those of the host keep their permissions.
+            return Ok(());
+        }
         match self.find(Controller::Devices) {
             Some(group) => devices::apply_v1(&plan.devices, &group.path),
             None => match self.unified() {
@@ -121,6 +134,11 @@ impl Cgroups {
                 None => Ok(()),
             },
         }
+    }
+
+    /// Whether the container has no cgroup.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.groups.is_empty()
     }
 
     /// Opens what a process needs to join.
@@ -215,6 +233,9 @@ impl Cgroups {
 
     /// What the container uses.
     pub(crate) fn stats(&self) -> Result<Stats> {
+        if self.is_empty() {
+            return Err(CgroupError::NotDelegated.into());
+        }
         Ok(stats::read(&|controller| {
             self.find_any(controller)
                 .map(|group| (group.version, group.path.clone()))
@@ -284,6 +305,15 @@ impl Cgroups {
 }
 
 impl Layout {
+    /// The hierarchies in which this process can create the cgroup `relative`.
+    fn usable_for(relative: &Path) -> Result<Layout, CgroupError> {
+        let layout = Layout::of_this_machine()?;
+        Ok(match user_namespace::is_inside() {
+            true => layout.delegated(relative),
+            false => layout,
+        })
+    }
+
     fn of_this_machine() -> Result<Layout, CgroupError> {
         let path = Path::new("/proc/self/mountinfo");
         let text = fs::read_to_string(path).map_err(CgroupError::io("read", path))?;

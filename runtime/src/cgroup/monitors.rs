@@ -29,7 +29,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Forks a process that is not in the caller's cgroups. On v1, this process moves itself, because that is fast. On v2, the child is created in
 /// its cgroup, because moving it would delay all forks on the machine.
 pub(crate) fn fork(parent: &str) -> crate::Result<Cloned> {
-    let groups = Group::all(&Layout::of_this_machine()?, &group::relative(parent)?);
+    let relative = group::relative(parent)?;
+    let groups = Group::all(&Layout::usable_for(&relative)?, &relative);
     let mut unified = None;
     for group in groups {
         match group.version {

@@ -86,14 +86,6 @@ impl Cgroups {
         }
     }
 
-    /// Sends a signal to every process.
-    pub(crate) fn signal_all(&self, signal: i32) -> crate::Result<()> {
-        for pid in self.processes()? {
-            send(pid, signal);
-        }
-        Ok(())
-    }
-
     /// Freezes all processes, and waits until all have stopped.
     ///
     /// # Errors
@@ -124,6 +116,9 @@ impl Cgroups {
     }
 
     fn freeze_now(&self, timeout: Duration) -> Result<()> {
+        if self.is_empty() {
+            return Err(CgroupError::NotDelegated);
+        }
         let Some(group) = self.find_any(Controller::Freezer) else {
             return Err(CgroupError::Unsupported {
                 limit: "pausing".to_owned(),

@@ -29,7 +29,8 @@ const MIN_INTERVAL: Duration = Duration::from_millis(300);
 /// Watches for changes and runs the repair command.
 #[derive(Debug)]
 pub(super) struct HostWatcher {
-    netlink: OwnedFd,
+    /// `None` if the kernel has no nftables, or this process may not watch them.
+    netlink: Option<OwnedFd>,
     command: Vec<OsString>,
     /// Locked while the command runs. Contains the boot ID and the time of the last repair since that boot.
     lock_file: PathBuf,
@@ -101,7 +102,7 @@ fn last_repair_time(text: &str, boot: &str) -> Option<Duration> {
 }
 
 impl HostWatcher {
-    /// `None` without a repair command, or if the kernel has no nftables.
+    /// `None` without a repair command.
     pub(super) fn watch(options: &Options) -> Option<HostWatcher> {
         let lock_file = options.firewall_lock.clone()?;
         if options.firewall_command.is_empty() {
@@ -113,7 +114,7 @@ impl HostWatcher {
         };
         resolver.update();
         Some(HostWatcher {
-            netlink: open_netlink().ok()?,
+            netlink: open_netlink().ok(),
             command: options.firewall_command.clone(),
             lock_file,
             resolver,
@@ -124,7 +125,8 @@ impl HostWatcher {
     /// Descriptors that become readable after a change.
     pub(super) fn event_fds(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
         let resolver = self.resolver.process.iter();
-        std::iter::once(self.netlink.as_fd()).chain(resolver.map(|(_, process)| process.as_fd()))
+        let netlink = self.netlink.iter().map(AsFd::as_fd);
+        netlink.chain(resolver.map(|(_, process)| process.as_fd()))
     }
 
     /// The time until the next repair, if one is pending.
@@ -155,11 +157,14 @@ impl HostWatcher {
 
     /// Discards all messages. Returns whether there were any.
     fn read_events(&self) -> bool {
+        let Some(netlink) = &self.netlink else {
+            return false;
+        };
         let mut any = false;
         // Messages are longer. The kernel discards the rest.
         let mut message = [0; 32];
         loop {
-            match recv(self.netlink.as_raw_fd(), &mut message, MsgFlags::empty()) {
+            match recv(netlink.as_raw_fd(), &mut message, MsgFlags::empty()) {
                 // The buffer was full, so some messages were lost.
                 Ok(_) | Err(Errno::ENOBUFS) => any = true,
                 Err(Errno::EINTR) => {}

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{Read, Seek};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
-use std::thread::sleep;
+use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
@@ -148,14 +148,12 @@ fn is_linked(file: &File) -> bool {
 
 /// Opens a sock_diag(7) socket in a network namespace; `None` if the kernel does not support it.
 fn open_sock_diag_in(namespace: &OwnedFd) -> Option<OwnedFd> {
-    let own = File::open("/proc/self/ns/net").ok()?;
-    setns(namespace, CloneFlags::CLONE_NEWNET).ok()?;
-    let socket = open_sock_diag();
-    if setns(own, CloneFlags::CLONE_NEWNET).is_err() {
-        // The exit command must not run in the wrong network namespace. The next command on this host does its work.
-        std::process::exit(1);
-    }
-    socket.ok()
+    // In a thread, because a process in a user namespace could not return to the host's network namespace.
+    let open = || setns(namespace, CloneFlags::CLONE_NEWNET).and_then(|()| open_sock_diag());
+    thread::scope(|scope| {
+        let thread = thread::Builder::new().spawn_scoped(scope, open).ok()?;
+        thread.join().ok()?.ok()
+    })
 }
 
 fn open_sock_diag() -> Result<OwnedFd, Errno> {

@@ -9,6 +9,8 @@ pub(crate) mod process;
 pub(crate) mod reexec;
 pub(crate) mod terminal;
 
+pub(crate) use ::sys::user_namespace;
+
 use std::os::fd::{FromRawFd, OwnedFd};
 
 use nix::errno::Errno;

@@ -60,6 +60,7 @@ fn root(input: &Input<'_>) -> OciMount {
         format!("workdir={}", root.work.display()),
     ];
     options.extend(images::Snapshot::OPTIONS.map(|(key, value)| format!("{key}={value}")));
+    options.extend(input.host.in_user_namespace.then(|| "userxattr".to_owned()));
     mount("/", "overlay", "overlay", options)
 }
 
@@ -75,6 +76,13 @@ fn default_mounts(input: &Input<'_>) -> Vec<OciMount> {
             .iter()
             .map(|option| (*option).to_owned())
             .collect::<Vec<_>>()
+    };
+    let sysfs = if input.host.in_user_namespace && input.namespaces.network.is_none() {
+        // Only the owner of a network namespace may mount its sysfs.
+        mount("/sys", "bind", "/sys", list(&["rbind", "rprivate", "rro"]))
+    } else {
+        let options = list(&["nosuid", "noexec", "nodev", access]);
+        mount("/sys", "sysfs", "sysfs", options)
     };
     let mut result = vec![
         mount(
@@ -102,12 +110,7 @@ fn default_mounts(input: &Input<'_>) -> Vec<OciMount> {
                 "gid=5",
             ]),
         ),
-        mount(
-            "/sys",
-            "sysfs",
-            "sysfs",
-            list(&["nosuid", "noexec", "nodev", access]),
-        ),
+        sysfs,
         mount(
             "/sys/fs/cgroup",
             "cgroup",

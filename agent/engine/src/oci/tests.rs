@@ -15,6 +15,7 @@ fn generate_with(record: &Record, namespaces: &Namespaces) -> Spec {
         open_files: 4096,
         read_only_trees: true,
         masked: vec!["/proc/kcore".to_owned()],
+        in_user_namespace: false,
     };
     generate(&Input {
         record,

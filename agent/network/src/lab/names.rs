@@ -20,7 +20,7 @@ const RUN_ROOT: &str = "MINI_TEST_RUN_ROOT";
 #[ignore = "not a test: it is the resolver's process of the tests below"]
 fn resolver_process() {
     if let Some(root) = std::env::var_os(RUN_ROOT) {
-        crate::resolver::serve(Path::new(&root)).unwrap();
+        crate::resolver::serve(Path::new(&root), false).unwrap();
     }
 }
 

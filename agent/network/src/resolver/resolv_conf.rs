@@ -46,6 +46,8 @@ pub(crate) struct ResolvConf {
     path: PathBuf,
     seen: Option<SystemTime>,
     servers: NameServers,
+    /// Stands for the servers on the host's loopback, if this process is in another network namespace.
+    loopback_proxy: Option<Ipv4Addr>,
 }
 
 impl ResolvConf {
@@ -54,7 +56,14 @@ impl ResolvConf {
             path: path.into(),
             seen: None,
             servers: NameServers::default(),
+            loopback_proxy: None,
         }
+    }
+
+    /// Replaces servers on the loopback with `proxy`.
+    pub(crate) fn with_loopback_proxy(mut self, proxy: Option<Ipv4Addr>) -> ResolvConf {
+        self.loopback_proxy = proxy;
+        self
     }
 
     /// The servers as the file has them now.
@@ -65,6 +74,12 @@ impl ResolvConf {
         if changed.is_none() || changed != self.seen {
             self.servers = NameServers::parse(&fs::read_to_string(&self.path).unwrap_or_default());
             self.seen = changed;
+            if let Some(proxy) = self.loopback_proxy {
+                let servers = self.servers.0.iter_mut();
+                for server in servers.filter(|server| server.is_loopback()) {
+                    *server = proxy.into();
+                }
+            }
         }
         self.servers.clone()
     }

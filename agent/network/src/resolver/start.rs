@@ -20,7 +20,9 @@ use crate::state::{State, make_dir};
 
 /// Serves names for the user-made networks of `run_root` until the last endpoint is gone, or returns at once if another process does. It is
 /// to be started [in the background](sys::background).
-pub fn serve(run_root: &Path) -> Result<()> {
+///
+/// `rootless` says that this process is in the private network namespace of an ordinary user.
+pub fn serve(run_root: &Path, rootless: bool) -> Result<()> {
     // The definitions are not needed: a record tells all that is to know of its network.
     let state = State::new(Path::new(""), run_root);
     let Some(mut lock) = only_one(&state)? else {
@@ -31,7 +33,9 @@ pub fn serve(run_root: &Path) -> Result<()> {
         .and_then(|()| writeln!(lock, "{}", std::process::id()))
         .map_err(Error::system("write", state.resolver_lock().display()))?;
     background::detach().map_err(Error::system("detach", "the resolver"))?;
-    let mut server = Server::open(state, ResolvConf::new(RESOLV_CONF))?;
+    let proxy = rootless.then_some(crate::rootless::NAME_SERVER);
+    let resolv_conf = ResolvConf::new(RESOLV_CONF).with_loopback_proxy(proxy);
+    let mut server = Server::open(state, resolv_conf)?;
     ready()?;
     server.run()
 }

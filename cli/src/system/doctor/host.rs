@@ -41,6 +41,7 @@ fn examine(context: &Context) -> Result<Vec<String>, Failure> {
             "the program that runs containers is {error}: install the package again, or set MINI_MINIRUN to its path"
         ));
     }
+    found.extend(engine::rootless::problems(config));
     found.extend(room(&config.data_root));
     Ok(found)
 }
