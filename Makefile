@@ -207,10 +207,13 @@ install: build
 	for unit in minid.service mini-containers.service; do \
 		sed 's|@BINDIR@|$(PREFIX)/bin|' packaging/$$unit >$(DESTDIR)$(PREFIX)/lib/systemd/system/$$unit; \
 	done
+	install -d $(DESTDIR)$(PREFIX)/lib/systemd/user
+	sed 's|@BINDIR@|$(PREFIX)/bin|' packaging/mini-containers.user.service >$(DESTDIR)$(PREFIX)/lib/systemd/user/mini-containers.service
 
 uninstall:
 	rm -f $(DESTDIR)$(PREFIX)/bin/minictl $(DESTDIR)$(PREFIX)/bin/minid $(DESTDIR)$(PREFIX)/bin/minirun $(DESTDIR)$(PREFIX)/bin/mini-ingress
 	rm -f $(DESTDIR)$(PREFIX)/lib/systemd/system/minid.service $(DESTDIR)$(PREFIX)/lib/systemd/system/mini-containers.service
+	rm -f $(DESTDIR)$(PREFIX)/lib/systemd/user/mini-containers.service
 
 clean:
 	$(CARGO) clean

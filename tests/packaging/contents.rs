@@ -48,6 +48,7 @@ fn the_package_has_what_a_host_needs_and_the_same_binaries_make_the_same_package
         "/lib/systemd/system/minid.service",
         "/usr/lib/modules-load.d/mini.conf",
         "/usr/lib/sysctl.d/60-mini.conf",
+        "/usr/lib/systemd/user/mini-containers.service",
         "/usr/share/bash-completion/completions/minictl",
         "/usr/share/zsh/vendor-completions/_minictl",
         "/usr/share/fish/vendor_completions.d/minictl.fish",

@@ -122,6 +122,11 @@ impl Layer {
         header.set_gid(owner.1);
         header.set_mtime(1_700_000_000);
         header.set_size(content.len() as u64);
+        if kind.is_character_special() {
+            // The numbers of /dev/null.
+            header.set_device_major(1).expect("a GNU header");
+            header.set_device_minor(3).expect("a GNU header");
+        }
         let raw = header.as_gnu_mut().expect("a GNU header");
         assert!(
             path.len() <= raw.name.len() && link.len() <= raw.linkname.len(),

@@ -155,11 +155,9 @@ fn bind_one(address: SocketAddr, protocol: Protocol) -> nix::Result<OwnedFd> {
     if address.is_ipv6() {
         setsockopt(&socket, sockopt::Ipv6V6Only, &true)?;
     }
-    if protocol == Protocol::Tcp {
-        // To bind beside connections of an earlier relay, and beside the socket that reserves the port.
-        setsockopt(&socket, sockopt::ReuseAddr, &true)?;
-        setsockopt(&socket, sockopt::ReusePort, &true)?;
-    }
+    // To share the port with the sockets that reserve it, and with connections of an earlier relay.
+    setsockopt(&socket, sockopt::ReusePort, &true)?;
+    setsockopt(&socket, sockopt::ReuseAddr, &(protocol == Protocol::Tcp))?;
     bind(socket.as_raw_fd(), &SockaddrStorage::from(address))?;
     if protocol == Protocol::Tcp {
         listen(&socket, Backlog::MAXCONN)?;
