@@ -93,6 +93,19 @@ fn a_user_pulls_and_runs_containers() {
     assert_eq!((owner("root"), owner("alice")), (ann.id, 700_999));
     ann.minictl("exec -u alice one id -u").ok().prints("1000");
     ann.minictl("top one").ok().has("sleep 1000");
+    run("--network none --pid container:one", "ps")
+        .ok()
+        .has("sleep 1000");
+    ann.minictl(format!(
+        "run -d --name again --network none --restart on-failure --health-cmd true --health-interval 100ms {image} \
+         sh -c 'mkdir /ran && exit 1; exec sleep 1000'"
+    ))
+    .ok();
+    eventually("it is restarted and healthy", || {
+        let state = ann.minictl("inspect -f {{.RestartCount}},{{.State.Health.Status}} again");
+        (state.text() == "1,healthy").then_some(())
+    });
+    ann.minictl("rm -f again").ok();
     ann.minictl("stop one").ok();
     ann.minictl("logs one").ok().prints("up");
     ann.minictl("info -f {{.Rootless}},{{.CgroupDriver}},{{.ContainersRunning}}")

@@ -5,10 +5,12 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use nix::errno::Errno;
 
+use super::sync::{Channel, Report};
 use crate::cgroup::Entry;
 use crate::error::{Error, ErrorKind, Result};
 use crate::spec::namespaces::Kind;
 use crate::sys::clone::{self, Cloned};
+use crate::sys::{pidfd, process};
 
 /// Forks a child in new namespaces `flags` and in the unified cgroup. The returned flag is true if the kernel can't do that, and the child
 /// has to join the cgroup itself.
@@ -22,6 +24,12 @@ pub(crate) fn clone_into(
     let Some(namespace) = pid_namespace else {
         return clone_here(flags, entry);
     };
+    if crate::sys::user_namespace::is_inside() {
+        // This process could not return to the host's PID namespace.
+        let namespace = namespace.try_clone_to_owned();
+        let namespace = namespace.map_err(Error::sys("copy", "a descriptor"))?;
+        return join_and_clone_into(flags, entry, &[(Kind::Pid, namespace)]);
+    }
     let own = std::fs::File::open("/proc/self/ns/pid")
         .map_err(Error::sys("open", "/proc/self/ns/pid"))?;
     clone::enter(namespace, libc::CLONE_NEWPID).map_err(Error::sys("join the namespace", "pid"))?;
@@ -32,6 +40,59 @@ pub(crate) fn clone_into(
             .map_err(Error::sys("return to the namespace", "pid"))?;
     }
     cloned
+}
+
+/// Like [`clone_into`], but joins the existing namespaces first. A process can't return from a user namespace, so a helper joins them, and
+/// forks the child for the caller.
+pub(crate) fn join_and_clone_into(
+    flags: i32,
+    entry: &Entry,
+    joined: &[(Kind, OwnedFd)],
+) -> Result<(Cloned, bool)> {
+    let (ours, theirs) = Channel::pair()?;
+    let forked = clone::clone(0, None).map_err(Error::sys("fork", "to join namespaces"))?;
+    let Cloned::Parent(_, helper) = forked else {
+        let cloned = join_all(joined).and_then(|()| clone_here(flags | libc::CLONE_PARENT, entry));
+        let report = match cloned {
+            Ok((Cloned::Child, join_unified)) => return Ok((Cloned::Child, join_unified)),
+            Ok((Cloned::Parent(pid, _), _)) => Report::Forked(pid.as_raw()),
+            Err(error) => Report::Failed(error),
+        };
+        // The parent may have ended.
+        let _ = theirs.report(&report);
+        process::exit_now(0)
+    };
+    drop(theirs);
+    let report = ours.next();
+    let _ = pidfd::reap(helper.as_fd());
+    match report? {
+        // It is our child, so its ID is not reused until we reap it.
+        Some(Report::Forked(pid)) => {
+            let child = pidfd::open(pid).map_err(Error::sys("open", format!("process {pid}")))?;
+            Ok((
+                Cloned::Parent(nix::unistd::Pid::from_raw(pid), child),
+                false,
+            ))
+        }
+        Some(Report::Failed(error)) => Err(error),
+        _ => Err(Error::new(
+            ErrorKind::Io,
+            "the process that joins the container's namespaces was killed",
+        )),
+    }
+}
+
+/// Joins namespaces, of which some may need the privileges that this process has now, and some those that the user namespace gives it.
+fn join_all(joined: &[(Kind, OwnedFd)]) -> Result<()> {
+    let enter = |(kind, namespace): &(Kind, OwnedFd)| clone::enter(namespace.as_fd(), kind.flag());
+    let remaining: Vec<_> = joined
+        .iter()
+        .filter(|namespace| namespace.0 == Kind::User || enter(namespace).is_err())
+        .collect();
+    for namespace in remaining {
+        enter(namespace).map_err(Error::sys("join the namespace", namespace.0.name()))?;
+    }
+    Ok(())
 }
 
 fn clone_here(flags: i32, entry: &Entry) -> Result<(Cloned, bool)> {

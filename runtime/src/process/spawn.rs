@@ -328,7 +328,7 @@ fn make(
             }
             Some(Report::Created) => break,
             Some(Report::Failed(error)) => return Err(add_oom_cause(error, partial)),
-            Some(Report::Executing) => {
+            Some(Report::Executing | Report::Forked(_)) => {
                 return Err(Error::new(ErrorKind::Io, "the container started too early"));
             }
             None => {

@@ -19,7 +19,9 @@ pub(crate) struct Channel(OwnedFd);
 /// The progress of a new process.
 #[derive(Debug)]
 pub(crate) enum Report {
-    /// It waits for the ID mappings of its user namespace.
+    /// It has forked this process as a child of its own parent, and exits.
+    Forked(i32),
+    /// It is in a user namespace, and waits for the ID mappings and for what only its parent may set.
     Unmapped,
     /// Everything is mounted, and it waits for hooks.
     Prepared,
@@ -60,6 +62,7 @@ impl Channel {
         let mut descriptor = None;
         match report {
             Report::Terminal(master) => descriptor = Some(master.as_raw_fd()),
+            Report::Forked(pid) => packet.extend(pid.to_ne_bytes()),
             Report::Failed(error) => {
                 packet.extend(error.kind().as_str().as_bytes());
                 packet.push(b' ');
@@ -79,6 +82,7 @@ impl Channel {
             return Ok(None);
         };
         let report = match (tag, descriptor) {
+            (b'k', _) if let Ok(pid) = rest.try_into() => Report::Forked(i32::from_ne_bytes(pid)),
             (b'u', _) => Report::Unmapped,
             (b'p', _) => Report::Prepared,
             (b't', Some(master)) => Report::Terminal(master),
@@ -177,6 +181,7 @@ impl Channel {
 impl Report {
     fn tag(&self) -> u8 {
         match self {
+            Report::Forked(_) => b'k',
             Report::Unmapped => b'u',
             Report::Prepared => b'p',
             Report::Terminal(_) => b't',
@@ -211,6 +216,7 @@ mod tests {
             let heard = format!("{:?}", parent.next().unwrap().unwrap());
             assert!(heard.starts_with(expected), "{heard}");
         };
+        check(Report::Forked(4711), "Forked(4711)");
         check(Report::Unmapped, "Unmapped");
         check(Report::Prepared, "Prepared");
         check(Report::Created, "Created");
