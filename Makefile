@@ -21,9 +21,10 @@ endef
 BUILD_PACKAGES := gcc libc6-dev
 TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns
 DEMO_PACKAGES  := $(TEST_PACKAGES)
-BENCH_PACKAGES := $(TEST_PACKAGES) e2fsprogs
-# The programs that benchmarks compare us with: the command, and the Debian package to install if it is missing.
-PEERS          := dockerd:docker.io ctr:containerd runc:runc crun:crun
+BENCH_PACKAGES := $(TEST_PACKAGES) e2fsprogs iptables
+# The programs that benchmarks compare us with: the command, and the Debian package to install if it is missing. Docker and containerd
+# come from tests/setup/docker.
+PEERS          := runc:runc crun:crun
 
 ROOT := $(filter 0,$(shell id -u))
 SUDO := $(if $(ROOT),,sudo)
@@ -132,7 +133,8 @@ bench: build
 	$(CARGO) build --release --package tests --bin bench --bin probe
 	@install -D -C $(TARGET_DIR)/release/probe $(RELEASE_BIN)/probe
 	@status=0; \
-	$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/release/bench $(ROWS) || status=1; \
+	$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_BENCH_QUICK=$(MINI_BENCH_QUICK) \
+	    MINI_DOCKER="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/docker)" $(TARGET_DIR)/release/bench $(ROWS) || status=1; \
 	$(if $(ROWS),,$(MAKE) --no-print-directory bench-cluster || status=1; $(MAKE) --no-print-directory bench-network || status=1;) exit $$status
 
 # The second part of `bench`: the managers beside etcd, services beside Docker Swarm, and 1,000 nodes without containers

@@ -1,4 +1,4 @@
-//! Docker as Debian packages it, with a daemon of its own on the host of the benchmark.
+//! Docker as Debian 13 packages it, with a daemon of its own on the host of the benchmark.
 
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -20,7 +20,10 @@ impl Docker {
         std::fs::create_dir_all(&directory).expect("docker's directory");
         let config = directory.join("daemon.json");
         std::fs::write(&config, "{}").expect("docker's configuration");
-        let mut command = host.command("dockerd");
+        let plugins = [installation().join("usr/libexec/docker/cli-plugins")];
+        let client = serde_json::json!({"cliPluginsExtraDirs": plugins}).to_string();
+        std::fs::write(directory.join("config.json"), client).expect("the client's configuration");
+        let mut command = program(host, "dockerd");
         command.arg("--config-file").arg(config);
         command
             .arg("--data-root")
@@ -64,14 +67,9 @@ impl Docker {
 
     /// A call of the client.
     pub(crate) fn client(&self, host: &Host, arguments: &[&str]) -> Command {
-        // Debian's own: a newer client may stand before it in PATH.
-        let program = if PathBuf::from("/usr/bin/docker").exists() {
-            "/usr/bin/docker"
-        } else {
-            "docker"
-        };
-        let mut command = host.command(program);
+        let mut command = program(host, "docker");
         command
+            .env("DOCKER_CONFIG", &self.directory)
             .arg("--host")
             .arg(socket(&self.directory))
             .args(arguments);
@@ -85,13 +83,24 @@ impl Docker {
 
     /// A call of containerd's client, in a namespace of its own.
     pub(crate) fn ctr(&self, host: &Host, arguments: &[&str]) -> Command {
-        let mut command = host.command("ctr");
+        let mut command = program(host, "ctr");
         command
             .arg("--address")
             .arg(self.directory.join("exec/containerd/containerd.sock"))
             .args(["--namespace", "bench"])
             .args(arguments);
         command
+    }
+
+    /// The process IDs of dockerd and containerd.
+    pub(crate) fn daemons(&self) -> [i32; 2] {
+        ["pid", "exec/containerd/containerd.pid"].map(|file| {
+            let text = std::fs::read_to_string(self.directory.join(file));
+            text.expect("a pid file")
+                .trim()
+                .parse()
+                .expect("a process id")
+        })
     }
 
     /// Ends the daemon, which ends its containerd.
@@ -105,4 +114,24 @@ impl Docker {
 
 fn socket(directory: &std::path::Path) -> String {
     format!("unix://{}/socket", directory.display())
+}
+
+/// The directory that Docker's packages were unpacked in.
+fn installation() -> PathBuf {
+    let directory = std::env::var_os("MINI_DOCKER").filter(|directory| !directory.is_empty());
+    directory
+        .expect("MINI_DOCKER is what tests/setup/docker prints")
+        .into()
+}
+
+/// A program of that installation, which finds the others before those of the machine.
+fn program(host: &Host, name: &str) -> Command {
+    let root = installation();
+    let root = root.display();
+    let mut command = host.command(name);
+    command.env(
+        "PATH",
+        format!("{root}/usr/bin:{root}/usr/sbin:/usr/sbin:/usr/bin:/sbin:/bin"),
+    );
+    command
 }

@@ -1,12 +1,15 @@
 //! Times and memory of ours beside those of Docker, containerd, runc and crun, measured in the same run on the same files.
 //!
 //! ```text
-//! bench [ROW]...      rows: none bridge memory pull runtime (all without arguments)
+//! bench [ROW]...      rows: none bridge memory pull runtime lifecycle compose cp idle logs (all without arguments)
 //! ```
+//!
+//! `MINI_DOCKER` is the directory that `tests/setup/docker` prints. `MINI_BENCH_QUICK=1` shortens the last five rows.
 //!
 //! Ours and the peer take turns, round after round, with a pause before each start: back-to-back starts hide what a first start
 //! costs. A row says `ok` when it is within its bar. Everything runs on a host of its own, as in the tests.
 
+mod containers;
 mod docker;
 mod measure;
 mod rows;
@@ -16,6 +19,22 @@ use std::process::ExitCode;
 
 use tests::Host;
 
+type Measure = fn(&rows::Bench<'_>) -> Vec<table::Row>;
+
+/// Every row, by the name that selects it.
+const ALL: [(&str, Measure); 10] = [
+    ("none", rows::none),
+    ("bridge", rows::bridge),
+    ("memory", rows::memory),
+    ("pull", rows::pull),
+    ("runtime", rows::runtime),
+    ("lifecycle", containers::lifecycle),
+    ("compose", containers::compose),
+    ("cp", containers::copy),
+    ("idle", containers::idle),
+    ("logs", containers::logs),
+];
+
 fn main() -> ExitCode {
     let Some(mut host) = Host::start() else {
         return ExitCode::FAILURE;
@@ -23,17 +42,17 @@ fn main() -> ExitCode {
     host.allow_leaks();
     let wanted: Vec<String> = std::env::args().skip(1).collect();
     for name in &wanted {
-        if !rows::ALL.iter().any(|(known, _)| known == name) {
+        if !ALL.iter().any(|(known, _)| known == name) {
             eprintln!(
                 "bench: no row {name}; there are {}",
-                rows::ALL.map(|(known, _)| known).join(" ")
+                ALL.map(|(known, _)| known).join(" ")
             );
             return ExitCode::from(2);
         }
     }
     let bench = rows::Bench::prepare(&mut host);
     let mut table = table::Table::default();
-    for (name, row) in rows::ALL {
+    for (name, row) in ALL {
         if wanted.is_empty() || wanted.iter().any(|word| word == name) {
             eprintln!("bench: measuring {name} ...");
             table.extend(row(&bench));

@@ -30,19 +30,33 @@ impl<'a> Candidate<'a> {
 
     fn time(&self) -> f64 {
         (self.prepare)();
-        sleep(PAUSE);
-        let mut command = (self.command)();
+        time([(self.command)()])
+    }
+}
+
+/// The seconds that the commands take, one after the other. All must succeed.
+pub(crate) fn time(commands: impl IntoIterator<Item = Command>) -> f64 {
+    let commands: Vec<Command> = commands.into_iter().collect();
+    sleep(PAUSE);
+    let start = Instant::now();
+    for mut command in commands {
         command.stdin(Stdio::null()).stdout(Stdio::null());
-        let start = Instant::now();
         let output = command.output().expect("the command starts");
-        let took = start.elapsed().as_secs_f64();
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(
             output.status.success(),
             "{command:?}: {}: {said}",
             output.status
         );
-        took
+    }
+    start.elapsed().as_secs_f64()
+}
+
+/// A number of rounds or a size; a tenth of it with `MINI_BENCH_QUICK=1`.
+pub(crate) fn scaled(full: usize) -> usize {
+    match std::env::var("MINI_BENCH_QUICK").as_deref() {
+        Ok("1") => full.div_ceil(10),
+        _ => full,
     }
 }
 

@@ -14,24 +14,13 @@ use crate::table::{Bar, Row};
 
 const ROUNDS: usize = 20;
 
-type Measure = fn(&Bench<'_>) -> Vec<Row>;
-
-/// Every row, by the name that selects it.
-pub(crate) const ALL: [(&str, Measure); 5] = [
-    ("none", none),
-    ("bridge", bridge),
-    ("memory", memory),
-    ("pull", pull),
-    ("runtime", runtime),
-];
-
 /// Both engines with the small image, on one fresh file system.
 pub(crate) struct Bench<'a> {
-    host: &'a Host,
-    docker: Docker,
-    small: String,
+    pub(crate) host: &'a Host,
+    pub(crate) docker: Docker,
+    pub(crate) small: String,
     large: String,
-    disk: PathBuf,
+    pub(crate) disk: PathBuf,
 }
 
 impl Bench<'_> {
@@ -71,7 +60,7 @@ impl Bench<'_> {
         ));
     }
 
-    fn minictl(&self, arguments: &[&str]) -> std::process::Command {
+    pub(crate) fn minictl(&self, arguments: &[&str]) -> std::process::Command {
         let mut command = self.host.command(binary("minictl"));
         command.args(arguments);
         command
@@ -94,26 +83,18 @@ impl Bench<'_> {
     }
 }
 
-fn none(bench: &Bench<'_>) -> Vec<Row> {
+pub(crate) fn none(bench: &Bench<'_>) -> Vec<Row> {
     vec![bench.run_and_remove("none", "run --rm --network none busybox true")]
 }
 
-fn bridge(bench: &Bench<'_>) -> Vec<Row> {
+pub(crate) fn bridge(bench: &Bench<'_>) -> Vec<Row> {
     vec![bench.run_and_remove("bridge", "run --rm busybox true, on the default bridge")]
 }
 
 /// The memory of what stays beside an idle container: the parent of its first process.
-fn memory(bench: &Bench<'_>) -> Vec<Row> {
+pub(crate) fn memory(bench: &Bench<'_>) -> Vec<Row> {
     let host = bench.host;
-    let beside = |pid: i32| {
-        let stat =
-            std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("the container's process");
-        let parent = stat
-            .rsplit_once(") ")
-            .and_then(|(_, rest)| rest.split(' ').nth(1))
-            .and_then(|text| text.parse().ok());
-        proportional_memory(parent.expect("a parent"))
-    };
+    let beside = |pid: i32| proportional_memory(parent_of(pid));
     let mut ours = Vec::new();
     let mut theirs = Vec::new();
     let names: Vec<String> = (0..ROUNDS).map(|number| format!("idle{number}")).collect();
@@ -157,7 +138,7 @@ fn memory(bench: &Bench<'_>) -> Vec<Row> {
     }]
 }
 
-fn pull(bench: &Bench<'_>) -> Vec<Row> {
+pub(crate) fn pull(bench: &Bench<'_>) -> Vec<Row> {
     let host = bench.host;
     let settle = || {
         host.sh("sync").ok();
@@ -191,7 +172,7 @@ fn pull(bench: &Bench<'_>) -> Vec<Row> {
 }
 
 /// The runtimes alone, on one bundle.
-fn runtime(bench: &Bench<'_>) -> Vec<Row> {
+pub(crate) fn runtime(bench: &Bench<'_>) -> Vec<Row> {
     let host = bench.host;
     let bundle =
         Bundle::new(host, "bench", "").set("/process/args", serde_json::json!(["/bin/true"]));
@@ -245,4 +226,13 @@ fn runtime(bench: &Bench<'_>) -> Vec<Row> {
         });
     }
     rows
+}
+
+/// The parent of a process.
+pub(crate) fn parent_of(pid: i32) -> i32 {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("the process");
+    stat.rsplit_once(") ")
+        .and_then(|(_, rest)| rest.split(' ').nth(1))
+        .and_then(|text| text.parse().ok())
+        .expect("a parent")
 }

@@ -15,7 +15,7 @@ pub(crate) struct Row {
     pub(crate) ours: f64,
     /// The peer's, in `unit`.
     pub(crate) peer: f64,
-    /// `ms`, `s` or `MB`.
+    /// `ms`, `s`, `MB` or `lines`.
     pub(crate) unit: &'static str,
     /// What ours must be within.
     pub(crate) bar: Bar,
@@ -34,7 +34,11 @@ pub(crate) enum Bar {
 
 impl Row {
     fn ratio(&self) -> f64 {
-        self.ours / self.peer
+        match self.ours == self.peer {
+            // Also if both are zero.
+            true => 1.0,
+            false => self.ours / self.peer,
+        }
     }
 
     fn is_short(&self) -> bool {
