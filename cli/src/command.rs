@@ -52,11 +52,16 @@ Containers:
   stats       Show a live stream of the resource usage of containers
   top         Show the processes of a container
   port        List the published ports of a container
+  cp          Copy files between a container and this host
+  diff        List the files that a container has changed
+  export      Export the files of a container as a tar archive
+  commit      Create an image from a container
 
 Images:
   pull        Pull an image from a registry
   images      List images
   rmi         Remove images
+  import      Create an image from a tar archive of files
   login       Log in to a registry
   logout      Log out from a registry
 
@@ -139,6 +144,11 @@ pub(crate) enum Command {
     Stats(container::stats::Args),
     Top(container::top::Args),
     Port(container::port::Args),
+    Cp(container::cp::Args),
+    Diff(container::diff::Args),
+    Export(container::export::Args),
+    Commit(container::commit::Args),
+    Import(image::import::Args),
     Pull(image::pull::Args),
     Login(login::Args),
     Logout(logout::Args),
@@ -217,7 +227,12 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Stats(args) => C::Stats(args),
         Command::Top(args) => C::Top(args),
         Command::Port(args) => C::Port(args),
+        Command::Cp(args) => C::Cp(args),
+        Command::Diff(args) => C::Diff(args),
+        Command::Export(args) => C::Export(args),
+        Command::Commit(args) => C::Commit(args),
         Command::Container(command) => command,
+        Command::Import(args) => return image::import::import(args, context),
         Command::Inspect(args) => return inspect::inspect(args, context),
         Command::Pull(args) => return image::pull::pull(args, context),
         Command::Login(args) => return login::login(&args, context),

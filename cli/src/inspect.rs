@@ -22,6 +22,9 @@ pub(crate) struct Args {
     #[arg(long = "type", value_name = "TYPE")]
     #[arg(value_parser = ["container", "image", "network", "volume", "service", "task", "node", "secret", "config"])]
     noun: Option<String>,
+    /// Add the size of the files of containers
+    #[arg(short, long)]
+    size: bool,
     /// Names or IDs
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
@@ -57,7 +60,10 @@ pub(crate) fn inspect(args: Args, context: &Context) -> Outcome {
     }
     let engine = context.engine()?;
     container::inspect::several(&args.names, format, |name| {
-        if let Some(found) = find_here(&engine, noun, name)? {
+        if let Some((kind, mut found)) = find_here(&engine, noun, name)? {
+            if args.size && kind == "container" {
+                container::inspect::add_size(&engine, &mut found)?;
+            }
             return Ok(found);
         }
         let found = match noun {
@@ -72,13 +78,18 @@ pub(crate) fn inspect(args: Args, context: &Context) -> Outcome {
     })
 }
 
-fn find_here(engine: &Engine, noun: Option<&str>, name: &str) -> Result<Option<Value>, Failure> {
+/// The type of the object, and the object.
+fn find_here(
+    engine: &Engine,
+    noun: Option<&str>,
+    name: &str,
+) -> Result<Option<(&'static str, Value)>, Failure> {
     let searched = HERE
         .iter()
         .filter(|(known, _)| noun.is_none_or(|noun| noun == *known));
-    for (_, find) in searched {
+    for (kind, find) in searched {
         match find(engine, name) {
-            Ok(object) => return Ok(Some(object)),
+            Ok(object) => return Ok(Some((kind, object))),
             Err(error @ engine::Error::Ambiguous { .. }) => return Err(error.into()),
             // A name that is well-formed for one noun may be malformed for the next one.
             Err(error) if error.kind() == ErrorKind::NotFound => {}

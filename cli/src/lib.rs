@@ -3,6 +3,7 @@
 //! of this host are `engine`'s, which does the work in this very process; a cluster is `minid`'s, which is asked over its socket.
 //! It decides nothing itself and keeps no state but names for daemons.
 
+mod archive_file;
 mod arguments;
 mod cluster;
 mod command;

@@ -3,6 +3,8 @@
 //! Every test has its own host and fails if it leaves anything behind.
 
 mod caller;
+mod commit;
+mod copy;
 mod exec;
 mod faults;
 mod files;

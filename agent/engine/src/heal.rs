@@ -6,6 +6,7 @@ use sys::error::chain;
 use sys::files::Durable;
 
 use crate::change;
+use crate::commit;
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::host;
@@ -105,6 +106,9 @@ fn dead(engine: &Engine, report: &mut HealReport) -> Result<()> {
                     note(report, id, result);
                 } else if layout.change(&id).exists() {
                     let result = change::resume(engine, &id);
+                    note(report, id, result);
+                } else if layout.paused_for_commit(&id).exists() {
+                    let result = commit::resume(engine, &id);
                     note(report, id, result);
                 }
             }

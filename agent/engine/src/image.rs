@@ -134,6 +134,17 @@ fn parse(reference: &str) -> Result<Reference> {
         .map_err(images::Error::from)?)
 }
 
+/// Parses the name for a new image, which can't have a digest.
+pub(crate) fn parse_tag(name: &str) -> Result<Reference> {
+    let reference = parse(name)?;
+    match reference.digest() {
+        None => Ok(reference),
+        Some(_) => Err(Error::Invalid(format!(
+            "invalid name {name}: a digest can't be chosen; use REPOSITORY[:TAG]"
+        ))),
+    }
+}
+
 /// Removes images that no container uses: only untagged ones, or all.
 pub(crate) fn prune(engine: &Engine, all: bool, report: &mut PruneReport) -> Result<()> {
     let exists = |id: &str| engine.layout.container(id).exists();

@@ -1,11 +1,18 @@
 //! Files of a container: paths are looked up inside its root file system, and links never lead out of it.
 
-use std::fs::File;
+use std::ffi::OsString;
+use std::fs::{self, DirBuilder, File};
 use std::io::{self, Read};
 use std::os::fd::{AsFd, OwnedFd};
-use std::path::Path;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
 
-use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
+use nix::errno::Errno;
+use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2, readlinkat};
+use sys::files::{beneath, if_there};
+
+/// How many symbolic links are followed in one path (path_resolution(7)).
+const MAX_LINKS: usize = 40;
 
 /// Opens `path` inside the tree of `root`: symbolic links and `..` never lead out of it (openat2(2)).
 pub(crate) fn open(root: impl AsFd, path: &Path, flags: OFlag) -> io::Result<OwnedFd> {
@@ -18,7 +25,78 @@ pub(crate) fn open(root: impl AsFd, path: &Path, flags: OFlag) -> io::Result<Own
     let how = OpenHow::new()
         .flags(flags | OFlag::O_CLOEXEC)
         .resolve(ResolveFlag::RESOLVE_IN_ROOT | ResolveFlag::RESOLVE_NO_MAGICLINKS);
-    Ok(openat2(root, relative, how)?)
+    loop {
+        match openat2(&root, relative, how) {
+            // A concurrent rename interferes with the lookup of `..`.
+            Err(Errno::EAGAIN) => {}
+            other => return Ok(other?),
+        }
+    }
+}
+
+/// The absolute path inside `root` that `path` leads to, without symbolic links and `..`. Parts that don't exist stay as they are.
+///
+/// The tree may change afterwards, so the result is only safe to use with the other functions here.
+pub(crate) fn resolve(root: impl AsFd, path: &Path) -> io::Result<PathBuf> {
+    let mut rest: Vec<OsString> = path.iter().rev().map(Into::into).collect();
+    let mut resolved = PathBuf::from("/");
+    let mut links = 0;
+    while let Some(part) = rest.pop() {
+        if part == ".." {
+            resolved.pop();
+        } else if part != "." {
+            // The part `/` of an absolute path starts again at the root.
+            resolved.push(part);
+        }
+        let found = if_there(open(&root, &resolved, OFlag::O_PATH | OFlag::O_NOFOLLOW))?;
+        if let Some(target) = found.and_then(|found| readlinkat(found, "").ok()) {
+            links += 1;
+            if links > MAX_LINKS {
+                return Err(Errno::ELOOP.into());
+            }
+            resolved.pop();
+            rest.extend(Path::new(&target).iter().rev().map(Into::into));
+        }
+    }
+    Ok(resolved)
+}
+
+/// Like [`resolve`], but a link in the last part is not followed.
+pub(crate) fn resolve_parent(root: impl AsFd, path: &Path) -> io::Result<PathBuf> {
+    match (path.parent(), path.file_name()) {
+        (Some(parent), Some(name)) => Ok(resolve(root, parent)?.join(name)),
+        _ => resolve(root, path),
+    }
+}
+
+/// Opens a directory inside `root`, and creates it and its parents where they are missing.
+pub(crate) fn create_directories(root: impl AsFd, path: &Path) -> io::Result<OwnedFd> {
+    let flags = OFlag::O_PATH | OFlag::O_DIRECTORY;
+    let mut reached = PathBuf::from("/");
+    let mut directory = open(&root, &reached, flags)?;
+    for name in resolve(&root, path)?.iter().skip(1) {
+        reached.push(name);
+        if if_there(open(&root, &reached, flags))?.is_none() {
+            DirBuilder::new()
+                .mode(0o755)
+                .create(beneath(&directory, name))?;
+        }
+        directory = open(&root, &reached, flags)?;
+    }
+    Ok(directory)
+}
+
+/// Removes a file inside `root`, or a directory with its content. A link in the last part is not followed.
+pub(crate) fn remove(root: impl AsFd, path: &Path) -> io::Result<()> {
+    let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
+        return Ok(());
+    };
+    let parent = open(root, parent, OFlag::O_RDONLY | OFlag::O_DIRECTORY)?;
+    let there = beneath(&parent, name);
+    match fs::symlink_metadata(&there)?.is_dir() {
+        true => fs::remove_dir_all(&there),
+        false => fs::remove_file(&there),
+    }
 }
 
 /// Reads up to `most` bytes of a file below `root`; `None` if it is not a regular file.
@@ -44,7 +122,6 @@ pub(crate) fn read(root: impl AsFd, path: &Path, most: u64) -> io::Result<Option
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::fs;
     use std::os::unix::fs::symlink;
 
     #[test]
@@ -69,5 +146,12 @@ mod tests {
         check("/etc/loop", None);
         check("/etc", None);
         check("/missing/file", None);
+
+        let resolved = |path: &str| resolve(&opened, Path::new(path)).ok();
+        assert_eq!(resolved("etc/absolute"), Some("/inside".into()));
+        assert_eq!(resolved("/etc/upwards/new"), Some("/outside/new".into()));
+        assert_eq!(resolved("/etc/loop"), None);
+        create_directories(&opened, Path::new("/etc/upwards/new")).unwrap();
+        assert!(root.join("outside/new").is_dir());
     }
 }

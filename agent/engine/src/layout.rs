@@ -153,6 +153,11 @@ impl Layout {
         self.run_container(id).join("change.json")
     }
 
+    /// Exists while a commit keeps the container paused.
+    pub(crate) fn paused_for_commit(&self, id: &str) -> PathBuf {
+        self.run_container(id).join("paused-for-commit")
+    }
+
     /// The resolv.conf that a running container was given last.
     pub(crate) fn given_resolv_conf(&self, id: &str) -> PathBuf {
         self.run_container(id).join("resolv.conf")

@@ -16,6 +16,7 @@ mod attach;
 mod boot;
 mod cdi;
 mod change;
+mod commit;
 mod config;
 mod conflicts;
 mod connect;
@@ -27,6 +28,7 @@ mod env_file;
 mod error;
 mod events;
 mod exec;
+mod files;
 mod heal;
 mod health;
 mod host;
@@ -62,19 +64,24 @@ mod update;
 mod users;
 mod volume;
 mod volumes;
+mod writable_layer;
 
 pub use apparmor::apparmor_problem;
 pub use attach::AttachClient;
+pub use commit::NewImage;
 pub use config::Config;
 pub use container::{
     Backoff, Container, ExitStatus, Mount, MountKind, ProcessConfig, Record, State, Status,
 };
+pub use dockerfile::health_json;
 pub use engine::Engine;
 pub use env_file::read_env_file;
 pub use error::{Error, ErrorKind, Result};
 pub use events::{Event, EventKind, EventReader};
+pub use files::{ContainerFiles, CopyOptions};
 pub use heal::HealReport;
 pub use health::{Health, HealthLog, HealthStatus};
+pub use images::{Change, ChangeKind};
 pub use images::{
     CredentialLocation, CredentialSource, Credentials, Image, ImageSummary, LayerState, Platform,
     Progress, PullEvent, PullOptions, Reference, RemoteImage, Removed, credentials, log_in,
@@ -89,3 +96,4 @@ pub use runtime::detach::reset_inherited;
 pub use start::Started;
 pub use stats::{ProcessTable, Stats};
 pub use volume::Volume;
+pub use writable_layer::ContainerSize;

@@ -8,7 +8,6 @@ use std::path::Path;
 
 use images::Snapshot;
 use nix::fcntl::OFlag;
-use sys::files::beneath;
 
 use crate::error::{Error, Result};
 use crate::in_root;
@@ -34,6 +33,14 @@ const MOUNT_POINTS: [(&str, Needs); 7] = [
     ("/etc/resolv.conf", Needs::File),
 ];
 
+/// The paths at which every container has a mount.
+pub(crate) fn paths() -> impl Iterator<Item = &'static str> {
+    let mounted = MOUNT_POINTS
+        .into_iter()
+        .filter(|(_, needs)| *needs != Needs::WayToDirectory);
+    mounted.map(|(path, _)| path)
+}
+
 /// Removes what is in the way. `view` shows the files of `snapshot`, whose container doesn't run.
 pub(crate) fn clear(snapshot: &Snapshot, view: &OwnedFd) -> Result<()> {
     let mut writable = None;
@@ -48,7 +55,7 @@ pub(crate) fn clear(snapshot: &Snapshot, view: &OwnedFd) -> Result<()> {
             Some(root) => root,
             None => snapshot.mount_detached(false)?,
         };
-        remove(&root, Path::new(path)).map_err(Error::io("replace the image's", path))?;
+        in_root::remove(&root, Path::new(path)).map_err(Error::io("replace the image's", path))?;
         writable = Some(root);
     }
     Ok(())
@@ -74,18 +81,6 @@ fn is_in_the_way(root: impl AsFd, path: &Path, needs: Needs) -> io::Result<bool>
         Needs::Directory | Needs::WayToDirectory => !found.is_dir(),
         Needs::File => found.is_dir() || found.is_symlink(),
     })
-}
-
-fn remove(root: &OwnedFd, path: &Path) -> io::Result<()> {
-    let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
-        return Ok(());
-    };
-    let parent = in_root::open(root, parent, OFlag::O_RDONLY | OFlag::O_DIRECTORY)?;
-    let there = beneath(&parent, name);
-    match fs::symlink_metadata(&there)?.is_dir() {
-        true => fs::remove_dir_all(&there),
-        false => fs::remove_file(&there),
-    }
 }
 
 #[cfg(test)]
@@ -125,7 +120,7 @@ mod tests {
         check("loop", [true, true, true]);
         check("out", [true, false, true]);
         for name in ["directory", "file", "out", "to-directory"] {
-            remove(&opened, &Path::new("/").join(name)).unwrap();
+            in_root::remove(&opened, &Path::new("/").join(name)).unwrap();
             assert!(fs::symlink_metadata(root.join(name)).is_err(), "{name}");
         }
         assert!(dir.path().join("outside").exists());

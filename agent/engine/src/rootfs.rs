@@ -3,17 +3,37 @@
 
 use std::fs::File;
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use images::Snapshot;
 use nix::fcntl::OFlag;
 
+use crate::container::Record;
+use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::in_root;
 use crate::users::{self, Identity};
 
 /// Larger than any real file; the rest is ignored.
 const MAX_PASSWD_SIZE: u64 = 8 << 20;
+
+/// The snapshot of a container. `operation` is the verb for the error if it is missing.
+pub(crate) fn snapshot(
+    engine: &Engine,
+    record: &Record,
+    operation: &'static str,
+) -> Result<Snapshot> {
+    engine
+        .store()?
+        .snapshot(&record.id)?
+        .ok_or_else(|| Error::State {
+            operation,
+            object: format!("container {}", record.name),
+            why: "its writable layer is missing; remove the container and create it again"
+                .to_owned(),
+        })
+}
 
 /// A read-only view of a snapshot that is mounted nowhere.
 pub(crate) fn open(snapshot: &Snapshot) -> Result<OwnedFd> {
@@ -40,5 +60,3 @@ pub(crate) fn identity(root: &OwnedFd, user: &str, groups: &[String]) -> Result<
     };
     users::resolve(user, groups, &read("/etc/passwd")?, &read("/etc/group")?)
 }
-
-use std::os::unix::fs::OpenOptionsExt;

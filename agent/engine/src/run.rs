@@ -97,7 +97,10 @@ fn container_id(id: &str) -> Result<ContainerId> {
     id.parse().map_err(failed("name", id))
 }
 
-fn failed(operation: &'static str, container: &str) -> impl FnOnce(runtime::Error) -> Error {
+pub(crate) fn failed(
+    operation: &'static str,
+    container: &str,
+) -> impl FnOnce(runtime::Error) -> Error {
     let container = container.to_owned();
     move |source| Error::Runtime {
         operation,

@@ -266,7 +266,7 @@ fn run_once(
 }
 
 /// Creates missing directories again if the mount allows that.
-fn check_sources(record: &Record) -> Result<()> {
+pub(crate) fn check_sources(record: &Record) -> Result<()> {
     for mount in &record.mounts {
         if let MountKind::Bind { source, .. } = &mount.kind {
             let create = record.spec.container.mounts.iter().any(|requested| {
@@ -386,15 +386,7 @@ fn write_spec(
     mounted: &MountedVolumes,
 ) -> Result<()> {
     let request = &record.spec;
-    let snapshot = engine
-        .store()?
-        .snapshot(&record.id)?
-        .ok_or_else(|| Error::State {
-            operation: "start",
-            object: format!("container {}", record.name),
-            why: "its writable layer is missing; remove the container and create it again"
-                .to_owned(),
-        })?;
+    let snapshot = rootfs::snapshot(engine, record, "start")?;
     let root = rootfs::open(&snapshot)?;
     let identity = rootfs::identity(&root, &record.process.user, &request.container.group_add)?;
     mount_points::clear(&snapshot, &root)?;

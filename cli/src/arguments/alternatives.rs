@@ -231,21 +231,7 @@ const VERBS: &[(&str, &[&str], &str)] = &[
         &["sh", "shell", "bash", "ssh"],
         "use `minictl exec -it CONTAINER sh`",
     ),
-    (
-        "",
-        &["cp", "copy"],
-        "files can't be copied yet; use `minictl exec CONTAINER cat FILE` with > or, the other way, `minictl exec -i CONTAINER tee FILE` with <",
-    ),
-    (
-        "",
-        &["diff"],
-        "the changed files of a container can't be listed yet",
-    ),
-    (
-        "",
-        &["export"],
-        "use `minictl exec CONTAINER tar -c DIR` with > to get the files of a running container",
-    ),
+    ("", &["copy"], "use `minictl cp`"),
     ("", &["prune"], "use `minictl system prune`"),
     ("", &["df"], "use `minictl system df`"),
     ("system", &["events"], "use `minictl events`"),
@@ -258,12 +244,12 @@ const VERBS: &[(&str, &[&str], &str)] = &[
     ),
     (
         "",
-        &["push", "build", "buildx", "builder", "commit", "tag"],
+        &["push", "build", "buildx", "builder", "tag"],
         "build, tag and push images with another tool, such as docker, then use `minictl pull IMAGE`",
     ),
     (
         "",
-        &["load", "import", "save"],
+        &["load", "save"],
         "images come from registries only so far; push the image to one, then `minictl pull IMAGE`",
     ),
     (

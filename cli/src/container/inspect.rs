@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use engine::{Container, Engine, Health, Mount, MountKind, Status};
 use serde_json::{Map, Value, json};
-use spec::health::HealthCheck;
 
 use crate::container::{suggest::explain, view};
 use crate::context::Context;
@@ -18,6 +17,9 @@ pub(crate) struct Args {
     /// Format the output: json, or a template such as '{{.State.Status}}'
     #[arg(short, long, value_name = "FORMAT")]
     format: Option<String>,
+    /// Add the size of the files: SizeRw of the writable layer, SizeRootFs with the image
+    #[arg(short, long)]
+    size: bool,
     /// Names or IDs
     #[arg(required = true, value_name = "CONTAINER")]
     containers: Vec<String>,
@@ -27,8 +29,22 @@ pub(crate) struct Args {
 pub(crate) fn inspect(args: Args, context: &Context) -> Outcome {
     let engine = context.engine()?;
     several(&args.containers, args.format.as_deref(), |name| {
-        object_of(&engine, name).map_err(explain(context, "inspect", name))
+        let mut object = object_of(&engine, name).map_err(explain(context, "inspect", name))?;
+        if args.size {
+            add_size(&engine, &mut object)?;
+        }
+        Ok(object)
     })
+}
+
+/// Adds the size of its files to the object of a container.
+pub(crate) fn add_size(engine: &Engine, object: &mut Value) -> Result<(), engine::Error> {
+    let container = engine.container(object["Id"].as_str().unwrap_or_default())?;
+    if let Some(size) = engine.size(&container.record)? {
+        object["SizeRw"] = json!(size.writable);
+        object["SizeRootFs"] = json!(size.total);
+    }
+    Ok(())
 }
 
 /// Looks up every name, reports errors, and prints the objects that were found.
@@ -171,26 +187,7 @@ fn config(container: &Container) -> Value {
         "StopTimeout": request.stop_timeout,
     });
     if let Some(check) = &record.health {
-        object["Healthcheck"] = healthcheck(check);
-    }
-    object
-}
-
-/// The health check as in an image's config: durations in nanoseconds, defaults left out.
-fn healthcheck(check: &HealthCheck) -> Value {
-    let mut object = json!({ "Test": check.test });
-    for (name, length) in [
-        ("Interval", check.interval),
-        ("Timeout", check.timeout),
-        ("StartPeriod", check.start_period),
-        ("StartInterval", check.start_interval),
-    ] {
-        if let Some(length) = length.filter(|length| !length.is_zero()) {
-            object[name] = json!(u64::try_from(length.as_nanos()).unwrap_or(u64::MAX));
-        }
-    }
-    if let Some(retries) = check.retries.filter(|retries| *retries > 0) {
-        object["Retries"] = json!(retries);
+        object["Healthcheck"] = engine::health_json(check);
     }
     object
 }
@@ -362,6 +359,8 @@ fn no_endpoint() -> Value {
 
 #[cfg(test)]
 mod tests {
+    use spec::health::HealthCheck;
+
     use super::*;
     use crate::container::sample;
     use crate::output::template::Template;

@@ -1,8 +1,12 @@
 //! Containers: one file per verb.
 
 pub(crate) mod attach;
+pub(crate) mod commit;
+pub(crate) mod cp;
 pub(crate) mod create;
+pub(crate) mod diff;
 pub(crate) mod exec;
+pub(crate) mod export;
 pub(crate) mod foreground;
 pub(crate) mod inspect;
 pub(crate) mod kill;
@@ -59,6 +63,10 @@ pub(crate) enum ContainerCommand {
     Stats(stats::Args),
     Top(top::Args),
     Port(port::Args),
+    Cp(cp::Args),
+    Diff(diff::Args),
+    Export(export::Args),
+    Commit(commit::Args),
     Prune(prune::Args),
 }
 
@@ -84,6 +92,10 @@ pub(crate) fn perform(command: ContainerCommand, context: &Context) -> Outcome {
         ContainerCommand::Stats(args) => stats::stats(args, context),
         ContainerCommand::Top(args) => top::top(args, context),
         ContainerCommand::Port(args) => port::port(args, context),
+        ContainerCommand::Cp(args) => cp::copy(args, context),
+        ContainerCommand::Diff(args) => diff::diff(args, context),
+        ContainerCommand::Export(args) => export::export(args, context),
+        ContainerCommand::Commit(args) => commit::commit(args, context),
         ContainerCommand::Prune(args) => prune::prune(args, context),
     }
 }

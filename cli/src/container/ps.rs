@@ -2,7 +2,6 @@
 
 use engine::{Container, MountKind};
 use jiff::Timestamp;
-use serde_json::Value;
 
 use crate::container::view;
 use crate::context::Context;
@@ -23,6 +22,9 @@ pub(crate) struct Args {
     /// Print only IDs
     #[arg(short, long)]
     quiet: bool,
+    /// Show the size of the files that each container has written, and with its image
+    #[arg(short, long)]
+    size: bool,
     /// Don't truncate the output
     #[arg(long)]
     no_trunc: bool,
@@ -75,11 +77,22 @@ pub(crate) fn list(args: Args, context: &Context) -> Outcome {
         return Ok(0);
     }
     let now = Timestamp::now();
-    let rows: Vec<Value> = containers
-        .iter()
-        .map(|container| view::row(container, args.no_trunc, now))
-        .collect();
-    print(&listing(&rows, &view::COLUMNS, args.format.as_deref())?)?;
+    let format = args.format.as_deref();
+    // Measuring reads every writable layer, so it is only done on request.
+    let with_size = args.size || format.is_some_and(|format| format.contains(".Size"));
+    let mut rows = Vec::new();
+    for container in &containers {
+        let mut row = view::row(container, args.no_trunc, now);
+        if with_size {
+            row["Size"] = engine.size(&container.record)?.map(view::size).into();
+        }
+        rows.push(row);
+    }
+    let columns = match args.size {
+        true => &view::COLUMNS_WITH_SIZE,
+        false => &view::COLUMNS,
+    };
+    print(&listing(&rows, columns, format)?)?;
     Ok(0)
 }
 

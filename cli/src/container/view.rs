@@ -1,11 +1,12 @@
 //! How a container is shown in one row: Docker's words for its state, ports and command. Pure.
 
-use engine::{Container, HealthStatus, MountKind, PortMapping, Status};
+use engine::{Container, ContainerSize, HealthStatus, MountKind, PortMapping, Status};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use spec::network::NetworkAttach;
 
 use crate::output::format::Columns;
+use crate::output::size::decimal;
 use crate::output::{age, ellipsis, joined, short_id};
 
 /// The fields of a row of `ps`.
@@ -24,6 +25,7 @@ pub(crate) const COLUMNS: Columns = Columns {
         ("LocalVolumes", "LOCAL VOLUMES"),
         ("Mounts", "MOUNTS"),
         ("Networks", "NETWORKS"),
+        ("Size", "SIZE"),
     ],
     shown: &[
         "ID",
@@ -35,6 +37,30 @@ pub(crate) const COLUMNS: Columns = Columns {
         "Names",
     ],
 };
+
+/// The fields of a row of `ps --size`.
+pub(crate) const COLUMNS_WITH_SIZE: Columns = Columns {
+    all: COLUMNS.all,
+    shown: &[
+        "ID",
+        "Image",
+        "Command",
+        "RunningFor",
+        "Status",
+        "Ports",
+        "Names",
+        "Size",
+    ],
+};
+
+/// `12kB (virtual 4.2MB)`: the writable layer, and in parentheses the same with the image.
+pub(crate) fn size(size: ContainerSize) -> String {
+    format!(
+        "{} (virtual {})",
+        decimal(size.writable),
+        decimal(size.total)
+    )
+}
 
 /// The row; ids and commands whole when `full`.
 pub(crate) fn row(container: &Container, full: bool, now: Timestamp) -> Value {

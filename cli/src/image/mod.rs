@@ -1,5 +1,6 @@
 //! Images: one file per verb.
 
+pub(crate) mod import;
 pub(crate) mod inspect;
 pub(crate) mod ls;
 pub(crate) mod prune;
@@ -20,6 +21,7 @@ pub(crate) enum ImageCommand {
     #[command(visible_alias = "remove")]
     Rm(rm::Args),
     Inspect(inspect::Args),
+    Import(import::Args),
     Prune(prune::Args),
 }
 
@@ -29,6 +31,7 @@ pub(crate) fn perform(command: ImageCommand, context: &Context) -> Outcome {
         ImageCommand::Pull(args) => pull::pull(args, context),
         ImageCommand::Rm(args) => rm::remove(args, context),
         ImageCommand::Inspect(args) => inspect::inspect(args, context),
+        ImageCommand::Import(args) => import::import(args, context),
         ImageCommand::Prune(args) => prune::prune(args, context),
     }
 }

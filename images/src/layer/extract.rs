@@ -99,6 +99,20 @@ impl<'a> Extractor<'a> {
         Ok(total)
     }
 
+    /// Copies the content of `directory` to the destination, which also gets its mode, owner and time.
+    ///
+    /// # Errors
+    /// As [`copy`](Self::copy).
+    pub fn mirror(mut self, directory: BorrowedFd<'_>) -> StoreResult<()> {
+        let here = OsStr::new(".");
+        walk(directory, b".", b"", &mut |found| {
+            let attributes = self.attributes(&found.attributes()?);
+            self.directories.push((Vec::new(), attributes));
+            Ok(Next::Skip)
+        })?;
+        self.copy(directory, here, here).map(drop)
+    }
+
     /// Extracts a tar archive, which may be compressed with gzip or zstd. Returns the bytes of the expanded archive.
     ///
     /// # Errors

@@ -224,7 +224,7 @@ fn ports(words: &[String]) -> Result<Vec<String>, String> {
 }
 
 /// Docker's format: durations are nanoseconds, and defaults are left out.
-fn health_json(check: &HealthCheck) -> Value {
+pub fn health_json(check: &HealthCheck) -> Value {
     let nanoseconds = |time: Option<Duration>| u64::try_from(time?.as_nanos()).ok();
     let mut object = json!({ "Test": check.test });
     for (name, number) in [

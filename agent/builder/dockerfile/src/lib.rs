@@ -22,7 +22,7 @@ mod step;
 mod words;
 
 pub use chmod::Chmod;
-pub use config::{Config, apply_changes};
+pub use config::{Config, apply_changes, health_json};
 pub use error::{Error, Lines};
 pub use ignore::Ignore;
 pub use mount::{CacheSharing, Mount, MountKind, Permissions};

@@ -1,21 +1,13 @@
 //! The first use of an empty volume: the image's files at its target are copied into it, as Docker does. The source is a
 //! detached, read-only mount of the root file system, walked by descriptor; no name in it can lead out of it.
 
-use std::collections::HashMap;
-use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
-use std::os::fd::OwnedFd;
-use std::os::unix::fs::{
-    FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt, lchown, symlink,
-};
-use std::path::{Path, PathBuf};
-use std::rc::Rc;
+use std::os::fd::{AsFd, OwnedFd};
+use std::path::Path;
 
+use images::layer::{Extractor, Owner};
 use nix::fcntl::OFlag;
-use nix::sys::stat::{Mode, SFlag, mknod};
-use sys::attributes as xattr;
-use sys::files::beneath;
 
 use crate::error::{Error, Result};
 use crate::in_root;
@@ -64,14 +56,11 @@ pub(crate) fn copy_up_shared(source: &OwnedFd, target: &Path, data: &Path) -> Re
 }
 
 fn copy(source: &OwnedFd, target: &Path, data: &Path) -> Result<()> {
-    let destination = Rc::new(open_directory(data).map_err(Error::io("open", data))?);
-    let mut copier = Copier {
-        links: HashMap::new(),
-    };
-    copier
-        .directory(source, &destination)
-        .map_err(|(path, error)| {
-            Error::io("copy into the volume from the image", target.join(path))(error)
+    let volume = File::open(data).map_err(Error::io("open", data))?;
+    Extractor::new(volume.as_fd(), Path::new("/"), Owner::Original)
+        .mirror(source.as_fd())
+        .map_err(|error| {
+            Error::io("copy into the volume from the image", target)(io::Error::other(error))
         })
 }
 
@@ -97,131 +86,10 @@ fn clear(directory: &Path) -> Result<()> {
     Ok(())
 }
 
-fn open_directory(path: &Path) -> io::Result<OwnedFd> {
-    let file = File::options()
-        .read(true)
-        .custom_flags(libc::O_DIRECTORY | libc::O_NOFOLLOW)
-        .open(path)?;
-    Ok(file.into())
-}
-
-/// Where it failed, beneath the target, and why.
-type Failed = (PathBuf, io::Error);
-
-struct Copier {
-    /// Device and inode of files with several names, and where the first one was copied to: by its directory's
-    /// descriptor, for a container that has the volume already might put a link in the place of a directory.
-    links: HashMap<(u64, u64), (Rc<OwnedFd>, OsString)>,
-}
-
-impl Copier {
-    fn directory(&mut self, source: &OwnedFd, destination: &Rc<OwnedFd>) -> Result<(), Failed> {
-        let here = |error| (PathBuf::new(), error);
-        let listing = beneath(source, "");
-        let mut names: Vec<OsString> = fs::read_dir(&listing)
-            .and_then(|entries| entries.map(|entry| entry.map(|e| e.file_name())).collect())
-            .map_err(here)?;
-        names.sort();
-        for name in &names {
-            self.entry(source, destination, name)
-                .map_err(|(below, error)| (Path::new(name).join(below), error))?;
-        }
-        // Last, because creating entries changes its modification time.
-        let meta = fs::metadata(&listing).map_err(here)?;
-        attributes(&beneath(source, "."), &beneath(destination, "."), &meta).map_err(here)
-    }
-
-    fn entry(
-        &mut self,
-        source: &OwnedFd,
-        destination: &Rc<OwnedFd>,
-        name: &OsString,
-    ) -> Result<(), Failed> {
-        let here = |error| (PathBuf::new(), error);
-        let from = beneath(source, name);
-        let to = beneath(destination, name);
-        let meta = fs::symlink_metadata(&from).map_err(here)?;
-        let kind = meta.file_type();
-        if kind.is_dir() {
-            fs::create_dir(&to).map_err(here)?;
-            let from = open_directory(&from).map_err(here)?;
-            let to = Rc::new(open_directory(&to).map_err(here)?);
-            return self.directory(&from, &to);
-        }
-        if meta.nlink() > 1 {
-            let key = (meta.dev(), meta.ino());
-            if let Some((directory, first)) = self.links.get(&key) {
-                return fs::hard_link(beneath(directory, first), &to).map_err(here);
-            }
-            self.links
-                .insert(key, (Rc::clone(destination), name.clone()));
-        }
-        if kind.is_symlink() {
-            symlink(fs::read_link(&from).map_err(here)?, &to).map_err(here)?;
-        } else if kind.is_file() {
-            copy_file(&from, &to).map_err(here)?;
-        } else {
-            let kind = match (
-                kind.is_fifo(),
-                kind.is_char_device(),
-                kind.is_block_device(),
-            ) {
-                (true, _, _) => SFlag::S_IFIFO,
-                (_, true, _) => SFlag::S_IFCHR,
-                (_, _, true) => SFlag::S_IFBLK,
-                // A socket is useless without the process that listens on it.
-                _ => return Ok(()),
-            };
-            mknod(&to, kind, Mode::empty(), meta.rdev()).map_err(|errno| here(errno.into()))?;
-        }
-        attributes(&from, &to, &meta).map_err(here)
-    }
-}
-
-fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
-    let mut source = File::options()
-        .read(true)
-        .custom_flags(libc::O_NOFOLLOW)
-        .open(from)?;
-    let mut destination = File::options()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .custom_flags(libc::O_NOFOLLOW)
-        .open(to)?;
-    io::copy(&mut source, &mut destination)?;
-    Ok(())
-}
-
-/// Owner, then mode (chown clears setuid), then extended attributes (chown clears capabilities), then times.
-fn attributes(from: &Path, to: &Path, meta: &fs::Metadata) -> io::Result<()> {
-    lchown(to, Some(meta.uid()), Some(meta.gid()))?;
-    if !meta.file_type().is_symlink() {
-        fs::set_permissions(to, fs::Permissions::from_mode(meta.mode() & 0o7777))?;
-    }
-    for (name, value) in xattr::all(from)? {
-        if name.to_bytes().starts_with(b"trusted.overlay.")
-            || name.to_bytes().starts_with(b"user.overlay.")
-        {
-            continue;
-        }
-        match xattr::set(to, &name, &value) {
-            // The volume's file system may know no attributes.
-            Err(error) if error.raw_os_error() == Some(libc::ENOTSUP) => {}
-            other => other?,
-        }
-    }
-    if meta.is_file() || meta.is_dir() {
-        let times = fs::FileTimes::new()
-            .set_modified(meta.modified()?)
-            .set_accessed(meta.accessed()?);
-        File::open(to)?.set_times(times)?;
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+
     use super::*;
 
     fn fill(root: &OwnedFd, target: &str, volume: &Path) {

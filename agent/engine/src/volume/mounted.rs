@@ -176,7 +176,7 @@ fn parent(pid: i32) -> Option<i32> {
 }
 
 /// Runs a closure on a thread with its own working directory and mount namespace.
-fn on_own_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+pub(crate) fn on_own_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     thread::scope(|scope| {
         let thread = scope.spawn(|| {
             // If this fails, setns(2) fails too and reports the error.

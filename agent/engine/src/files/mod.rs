@@ -1,0 +1,271 @@
+//! The files of a container as its processes see them, with its volumes and bind mounts, whether it runs or not.
+//!
+//! The container is not trusted: it may have links to anywhere, and change them during a copy. So paths are only ever opened inside its
+//! root, by the kernel ([`in_root`]), and trees are read and written by descriptor ([`Extractor`]).
+
+mod plan;
+mod view;
+
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::os::fd::{AsFd, OwnedFd};
+use std::path::{Path, PathBuf};
+
+use images::layer::{Extractor, Owner, write_tar_of};
+use nix::fcntl::OFlag;
+use nix::sys::statvfs::{FsFlags, fstatvfs};
+use sys::files::{beneath, if_there};
+
+use crate::container::Record;
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::{in_root, records, rootfs};
+use plan::{Ending, Existing, Placement};
+use view::View;
+
+/// How files are copied. These are the options of `docker cp`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct CopyOptions {
+    /// If the source is a symlink, copy its target.
+    pub follow_link: bool,
+    /// Copies in the container belong to its user, if it has one; otherwise they keep the IDs of their owner and group. Copies on the host
+    /// keep their owner; otherwise they belong to the caller.
+    pub archive: bool,
+}
+
+/// Access to the files of a container. A stopped container can't be started or removed until this is dropped.
+#[derive(Debug)]
+pub struct ContainerFiles {
+    record: Record,
+    view: View,
+}
+
+impl Engine {
+    /// Opens the files of a container.
+    ///
+    /// # Errors
+    /// No such container, or one of its volumes or bind mounts can't be mounted.
+    pub fn files(&self, name: &str) -> Result<ContainerFiles> {
+        let record = records::find(&self.layout, name)?;
+        let view = View::open(self, &record)?;
+        Ok(ContainerFiles { record, view })
+    }
+}
+
+impl ContainerFiles {
+    /// Copies a file or directory of the host into the container, by the rules of `docker cp`. Returns the bytes of all files.
+    ///
+    /// # Errors
+    /// The source or the directory of the target is missing, the target is read-only, a file and a directory have the same name, or I/O
+    /// errors. Files that were copied before stay.
+    pub fn copy_in(&self, source: &Path, target: &Path, options: &CopyOptions) -> Result<u64> {
+        let host = open_host_root()?;
+        let source = Side::host(&host).source(source, options.follow_link)?;
+        let (directory, name) = self.side().target(target, &source)?;
+        let extractor = self.extractor(&directory, options)?;
+        Ok(extractor.copy(source.directory.as_fd(), &source.name, &name)?)
+    }
+
+    /// Copies a file or directory of the container to the host, by the rules of `docker cp`. Returns the bytes of all files.
+    ///
+    /// # Errors
+    /// As [`copy_in`](Self::copy_in).
+    pub fn copy_out(&self, source: &Path, target: &Path, options: &CopyOptions) -> Result<u64> {
+        let host = open_host_root()?;
+        let host = Side::host(&host);
+        let source = self.side().source(source, options.follow_link)?;
+        let (directory, name) = host.target(target, &source)?;
+        let owner = match options.archive {
+            true => Owner::Original,
+            false => Owner::Caller,
+        };
+        // The target directory is the root here, so that nothing from the container can be written outside of it.
+        let root = host.open_directory(&directory)?;
+        let extractor = Extractor::new(root.as_fd(), Path::new("/"), owner);
+        Ok(extractor.copy(source.directory.as_fd(), &source.name, &name)?)
+    }
+
+    /// Writes a file or directory of the container to `out` as a tar archive.
+    ///
+    /// # Errors
+    /// The source is missing, or I/O errors.
+    pub fn write_archive(
+        &self,
+        source: &Path,
+        options: &CopyOptions,
+        out: impl Write,
+    ) -> Result<()> {
+        let source = self.side().source(source, options.follow_link)?;
+        let directory = source.directory.as_fd();
+        Ok(write_tar_of(
+            directory,
+            &source.name,
+            &source.copy_name,
+            out,
+        )?)
+    }
+
+    /// Extracts a tar archive to a directory of the container. Returns the bytes of the expanded archive.
+    ///
+    /// # Errors
+    /// The directory is missing or read-only, the archive is damaged, or I/O errors. Files that were extracted before stay.
+    pub fn extract(
+        &self,
+        archive: impl Read + Send,
+        directory: &Path,
+        options: &CopyOptions,
+    ) -> Result<u64> {
+        Ok(self.extractor(directory, options)?.extract(archive)?)
+    }
+
+    /// Creates a directory and its missing parents.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn create_directories(&self, path: &Path) -> Result<()> {
+        in_root::create_directories(self.view.root(), path)
+            .map(drop)
+            .map_err(self.side().failed("create", path))
+    }
+
+    /// Removes a file, or a directory with its content. It may be missing.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn remove(&self, path: &Path) -> Result<()> {
+        if_there(in_root::remove(self.view.root(), path))
+            .map(drop)
+            .map_err(self.side().failed("remove", path))
+    }
+
+    fn extractor(&self, directory: &Path, options: &CopyOptions) -> Result<Extractor<'_>> {
+        let side = self.side();
+        let opened = side.open_directory(directory)?;
+        if fstatvfs(&opened).is_ok_and(|mount| mount.flags().contains(FsFlags::ST_RDONLY)) {
+            return Err(Error::Refused(format!(
+                "can't copy to {}: it is read-only; copy to a writable volume of the container",
+                side.show(directory)
+            )));
+        }
+        let user = &self.record.process.user;
+        let owner = match options.archive && !user.is_empty() {
+            true => {
+                let identity = rootfs::identity(self.view.root(), user, &[])?;
+                Owner::Fixed(identity.uid, identity.gid)
+            }
+            false => Owner::Original,
+        };
+        Ok(Extractor::new(self.view.root().as_fd(), directory, owner))
+    }
+
+    fn side(&self) -> Side<'_> {
+        Side {
+            root: self.view.root(),
+            container: Some(&self.record.name),
+        }
+    }
+}
+
+fn open_host_root() -> Result<OwnedFd> {
+    Ok(File::open("/").map_err(Error::io("open", "/"))?.into())
+}
+
+/// One end of a copy: the host or the container.
+struct Side<'a> {
+    root: &'a OwnedFd,
+    /// The name of the container; `None` for the host.
+    container: Option<&'a str>,
+}
+
+/// What is copied.
+struct Source {
+    directory: OwnedFd,
+    /// Its name in `directory`.
+    name: OsString,
+    /// The name of its copy in a target directory; `.` if only its content is copied.
+    copy_name: OsString,
+    is_directory: bool,
+}
+
+impl<'a> Side<'a> {
+    fn host(root: &'a OwnedFd) -> Side<'a> {
+        Side {
+            root,
+            container: None,
+        }
+    }
+
+    fn source(&self, given: &Path, follow_link: bool) -> Result<Source> {
+        let find = || -> io::Result<Source> {
+            let ending = Ending::of(given);
+            let path = self.absolute(given)?;
+            let resolved = match follow_link || ending != Ending::Name {
+                true => in_root::resolve(self.root, &path)?,
+                false => in_root::resolve_parent(self.root, &path)?,
+            };
+            let here = OsStr::new(".");
+            let name = resolved.file_name().unwrap_or(here);
+            let parent = resolved.parent().unwrap_or(&resolved);
+            let directory = in_root::open(self.root, parent, OFlag::O_PATH | OFlag::O_DIRECTORY)?;
+            let is_directory = fs::symlink_metadata(beneath(&directory, name))?.is_dir();
+            let copy_name = match ending {
+                Ending::Slash | Ending::Dot if !is_directory => {
+                    return Err(io::Error::from_raw_os_error(libc::ENOTDIR));
+                }
+                Ending::Dot => here,
+                Ending::Slash | Ending::Name => path.file_name().unwrap_or(name),
+            };
+            Ok(Source {
+                directory,
+                name: name.to_owned(),
+                copy_name: copy_name.to_owned(),
+                is_directory,
+            })
+        };
+        find().map_err(self.failed("copy from", given))
+    }
+
+    /// The directory in which the copy is created, and its name there.
+    fn target(&self, given: &Path, source: &Source) -> Result<(PathBuf, OsString)> {
+        let find = || -> io::Result<(PathBuf, Existing)> {
+            let resolved = in_root::resolve(self.root, &self.absolute(given)?)?;
+            let existing = match if_there(in_root::open(self.root, &resolved, OFlag::O_PATH))? {
+                None => Existing::Nothing,
+                Some(found) => Existing::of(File::from(found).metadata()?.file_type()),
+            };
+            Ok((resolved, existing))
+        };
+        let (resolved, existing) = find().map_err(self.failed("copy to", given))?;
+        let placement = plan::place(source.is_directory, existing, Ending::of(given))
+            .map_err(|why| Error::Invalid(format!("can't copy to {}: {why}", self.show(given))))?;
+        Ok(match (placement, resolved.parent(), resolved.file_name()) {
+            (Placement::AsTarget, Some(parent), Some(name)) => (parent.into(), name.into()),
+            _ => (resolved, source.copy_name.clone()),
+        })
+    }
+
+    fn open_directory(&self, path: &Path) -> Result<OwnedFd> {
+        in_root::open(self.root, path, OFlag::O_PATH | OFlag::O_DIRECTORY)
+            .map_err(self.failed("copy to directory", path))
+    }
+
+    /// Relative paths start at the container's root, or at the working directory on the host.
+    fn absolute(&self, path: &Path) -> io::Result<PathBuf> {
+        match self.container {
+            Some(_) => Ok(Path::new("/").join(path)),
+            None => std::path::absolute(path),
+        }
+    }
+
+    fn show(&self, path: &Path) -> String {
+        match self.container {
+            Some(container) => format!("{container}:{}", path.display()),
+            None => path.display().to_string(),
+        }
+    }
+
+    fn failed(&self, operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
+        Error::io(operation, self.show(path))
+    }
+}

@@ -1,0 +1,115 @@
+//! Where a copy goes: the rules of `docker cp`. Pure.
+
+use std::fs::FileType;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+/// How a path ends, as it was typed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ending {
+    Name,
+    /// `dir/`: it must be a directory.
+    Slash,
+    /// `dir/.`: as a source, it means the content of the directory.
+    Dot,
+}
+
+impl Ending {
+    pub(super) fn of(path: &Path) -> Ending {
+        let path = path.as_os_str().as_bytes();
+        let mut parts = path.rsplit(|byte| *byte == b'/');
+        match parts.find(|part| !part.is_empty()) {
+            None | Some(b".") => Ending::Dot,
+            Some(_) if path.ends_with(b"/") => Ending::Slash,
+            Some(_) => Ending::Name,
+        }
+    }
+}
+
+/// What is at the target, after symlinks were followed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Existing {
+    Nothing,
+    File,
+    Directory,
+    /// A device, a FIFO or a socket.
+    Special,
+}
+
+impl Existing {
+    pub(super) fn of(kind: FileType) -> Existing {
+        match (kind.is_dir(), kind.is_file()) {
+            (true, _) => Existing::Directory,
+            (_, true) => Existing::File,
+            _ => Existing::Special,
+        }
+    }
+}
+
+/// Where the copy is created.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Placement {
+    /// In the target directory, with the name of the source.
+    InTarget,
+    /// With the path of the target.
+    AsTarget,
+}
+
+/// Decides where the copy is created, or says why there is no such place.
+pub(super) fn place(
+    source_is_directory: bool,
+    target: Existing,
+    ending: Ending,
+) -> Result<Placement, &'static str> {
+    match (target, source_is_directory, ending) {
+        (Existing::Directory, _, _) => Ok(Placement::InTarget),
+        (Existing::Special, _, _) => Err("it is neither a directory nor a regular file"),
+        (Existing::File, true, _) => Err("it is a file, and the source is a directory"),
+        (Existing::File, false, Ending::Slash | Ending::Dot) => Err("it is not a directory"),
+        (Existing::Nothing, false, Ending::Slash | Ending::Dot) => {
+            Err("no such directory; create it first")
+        }
+        (Existing::File | Existing::Nothing, _, _) => Ok(Placement::AsTarget),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn endings_are_read_as_they_were_typed() {
+        for (path, ending) in [
+            ("a", Ending::Name),
+            ("a.", Ending::Name),
+            ("a/..", Ending::Name),
+            ("a/", Ending::Slash),
+            ("a/.", Ending::Dot),
+            ("a/./", Ending::Dot),
+            (".", Ending::Dot),
+            ("/", Ending::Dot),
+        ] {
+            assert_eq!(Ending::of(Path::new(path)), ending, "{path}");
+        }
+    }
+
+    #[test]
+    fn copies_are_placed_as_docker_places_them() {
+        use Placement::{AsTarget, InTarget};
+        for (directory, target, ending, expected) in [
+            (false, Existing::Nothing, Ending::Name, Some(AsTarget)),
+            (false, Existing::Nothing, Ending::Slash, None),
+            (false, Existing::File, Ending::Name, Some(AsTarget)),
+            (false, Existing::File, Ending::Slash, None),
+            (false, Existing::Directory, Ending::Name, Some(InTarget)),
+            (false, Existing::Special, Ending::Name, None),
+            (true, Existing::Nothing, Ending::Name, Some(AsTarget)),
+            (true, Existing::Nothing, Ending::Slash, Some(AsTarget)),
+            (true, Existing::File, Ending::Name, None),
+            (true, Existing::Directory, Ending::Dot, Some(InTarget)),
+        ] {
+            let placed = place(directory, target, ending).ok();
+            assert_eq!(placed, expected, "{directory} {target:?} {ending:?}");
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! The root of a container with all its mounts.
+//!
+//! A running container has it in its mount namespace. For a stopped one, the same mounts are made in a new namespace that only a descriptor
+//! keeps alive. Nothing is mounted on the host, and nothing is left if this process is killed.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::path::{Path, PathBuf};
+
+use nix::fcntl::OFlag;
+use nix::mount::{MsFlags, mount};
+use nix::sched::{CloneFlags, unshare};
+use rustix::mount::{MoveMountFlags, move_mount};
+use sys::files::{beneath, if_there};
+
+use crate::container::{MountKind, Record};
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::lock::Lock;
+use crate::volume::mounted::{self, PreparedVolumes, on_own_thread};
+use crate::{in_root, rootfs, run, start, volume};
+
+#[derive(Debug)]
+pub(super) struct View {
+    root: OwnedFd,
+    /// Keeps the mounts attached to each other, even if the container ends.
+    _namespace: File,
+    /// Of a stopped container and its volumes: its writable layer must not be mounted twice.
+    _locks: Vec<Lock>,
+}
+
+/// A mount that is not attached yet.
+struct Detached {
+    target: PathBuf,
+    mount: OwnedFd,
+}
+
+impl View {
+    pub(super) fn open(engine: &Engine, record: &Record) -> Result<View> {
+        if let Some(view) = View::of_running(engine, record) {
+            return Ok(view);
+        }
+        let volumes = mounted::mount_all(engine, record)?;
+        let directory = engine.layout.container(&record.id);
+        let lock = Lock::wait(&directory)?.ok_or_else(|| Error::container(&record.name))?;
+        if let Some(view) = View::of_running(engine, record) {
+            return Ok(view);
+        }
+        let root = rootfs::snapshot(engine, record, "open the files of")?.mount_detached(false)?;
+        start::check_sources(record)?;
+        let namespace = on_own_thread(|| assemble(engine, record, &root, &volumes))?;
+        let mut locks = volumes.locks;
+        locks.push(lock);
+        Ok(View {
+            root,
+            _namespace: namespace,
+            _locks: locks,
+        })
+    }
+
+    pub(super) fn root(&self) -> &OwnedFd {
+        &self.root
+    }
+
+    fn of_running(engine: &Engine, record: &Record) -> Option<View> {
+        let pid = run::status(&engine.runtime, &record.id)?.pid;
+        let namespace = File::open(format!("/proc/{pid}/ns/mnt")).ok()?;
+        let root = rootfs::of_process(pid).ok()?;
+        // Still the same process, so these are not the files of a later one with the same number.
+        (run::status(&engine.runtime, &record.id)?.pid == pid).then_some(View {
+            root,
+            _namespace: namespace,
+            _locks: Vec::new(),
+        })
+    }
+}
+
+/// Moves this thread to a new mount namespace, and attaches the container's mounts below `root` there. Returns the namespace.
+fn assemble(
+    engine: &Engine,
+    record: &Record,
+    root: &OwnedFd,
+    volumes: &PreparedVolumes,
+) -> Result<File> {
+    let failed = || Error::io("mount the files of container", &record.name);
+    let namespace = enter_new_namespace().map_err(failed())?;
+    // From here on, volumes with options can be bound from their directories like all others.
+    for (name, volume) in &volumes.sources {
+        let data = volume::data(&engine.layout.volumes(), name);
+        File::open(&volume.path)
+            .and_then(|mount| attach(&mount.into(), File::open(data)?))
+            .map_err(failed())?;
+    }
+    let mounts = detached_mounts(engine, record, volumes)?;
+    // Any directory would do. Only attached mounts can have others below them.
+    File::open(engine.layout.container(&record.id))
+        .and_then(|place| attach(root, place))
+        .map_err(failed())?;
+    for Detached { target, mount } in &mounts {
+        mount_point(root, target, mount)
+            .and_then(|point| attach(mount, point))
+            .map_err(Error::io("mount in the container", target))?;
+    }
+    if record.spec.container.read_only {
+        let flags = MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY;
+        change(&path_of(root), flags).map_err(failed())?;
+    }
+    Ok(namespace)
+}
+
+fn enter_new_namespace() -> io::Result<File> {
+    unshare(CloneFlags::CLONE_NEWNS)?;
+    change(Path::new("/"), MsFlags::MS_REC | MsFlags::MS_PRIVATE)?;
+    File::open("/proc/thread-self/ns/mnt")
+}
+
+/// The mounts of a container whose content outlasts a stop, parents first.
+fn detached_mounts(
+    engine: &Engine,
+    record: &Record,
+    volumes: &PreparedVolumes,
+) -> Result<Vec<Detached>> {
+    let read_only_trees = engine.host()?.read_only_trees;
+    let bind = |source: &Path, target: &Path, recursive: bool, read_only: bool| {
+        let mut options = vec![if recursive { "rbind" } else { "bind" }.to_owned()];
+        if read_only {
+            options.push(
+                if recursive && read_only_trees {
+                    "rro"
+                } else {
+                    "ro"
+                }
+                .to_owned(),
+            );
+        }
+        let target = target.to_owned();
+        runtime::mount_detached("bind", source, &options)
+            .map(|mount| Detached { target, mount })
+            .map_err(run::failed("mount the files of", &record.name))
+    };
+    let mut mounts = Vec::new();
+    for name in ["hostname", "hosts", "resolv.conf"] {
+        let source = engine.layout.file(&record.id, name);
+        if source.exists() {
+            mounts.push(bind(&source, &Path::new("/etc").join(name), false, false)?);
+        }
+    }
+    for requested in &record.mounts {
+        let (target, read_only) = (&requested.target, requested.read_only);
+        mounts.push(match &requested.kind {
+            MountKind::Bind { source, recursive } => bind(source, target, *recursive, read_only)?,
+            MountKind::Volume { name, .. } => {
+                let data = volume::data(&engine.layout.volumes(), name);
+                let mounted = volumes.sources.get(name);
+                bind(
+                    &data,
+                    target,
+                    true,
+                    read_only || mounted.is_some_and(|volume| volume.read_only),
+                )?
+            }
+            MountKind::Tmpfs { .. } => continue,
+        });
+    }
+    mounts.sort_by_key(|mount| mount.target.components().count());
+    Ok(mounts)
+}
+
+/// Opens the file or directory at which `mount` is attached, and creates it if it is missing, as a start would.
+fn mount_point(root: &OwnedFd, target: &Path, mount: &OwnedFd) -> io::Result<OwnedFd> {
+    if let Some(point) = if_there(in_root::open(root, target, OFlag::O_PATH))? {
+        return Ok(point);
+    }
+    if fs::metadata(path_of(mount))?.is_dir() {
+        return in_root::create_directories(root, target);
+    }
+    let target = in_root::resolve(root, target)?;
+    let parent = in_root::create_directories(root, target.parent().unwrap_or(&target))?;
+    let name = target.file_name().unwrap_or_default();
+    Ok(File::create_new(beneath(&parent, name))?.into())
+}
+
+/// Attaches a mount, and makes it private: mounts below the clone of a shared mount would also appear on the host.
+fn attach(mount: &OwnedFd, point: impl AsFd) -> io::Result<()> {
+    let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH | MoveMountFlags::MOVE_MOUNT_T_EMPTY_PATH;
+    move_mount(mount, "", point, "", flags)?;
+    change(&path_of(mount), MsFlags::MS_REC | MsFlags::MS_PRIVATE)
+}
+
+fn change(path: &Path, flags: MsFlags) -> io::Result<()> {
+    Ok(mount(
+        None::<&str>,
+        path,
+        None::<&str>,
+        flags,
+        None::<&str>,
+    )?)
+}
+
+fn path_of(file: &OwnedFd) -> PathBuf {
+    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
+}

@@ -1,0 +1,125 @@
+//! `minictl cp`: copies files between a container and the host.
+
+use std::ffi::OsStr;
+use std::io::{self, IsTerminal};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use engine::CopyOptions;
+
+use crate::archive_file;
+use crate::context::Context;
+use crate::failure::{Failure, Outcome, print_stderr};
+use crate::output::size;
+
+/// Copy files between a container and this host
+///
+/// The container may be running or stopped. If the target is a directory, the source is copied into it; SOURCE/. copies only the content of
+/// a directory. With - as the source, a tar archive from standard input is extracted to a directory of the container. With - as the target,
+/// the source is written to standard output as a tar archive.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  minictl cp web:/etc/nginx/nginx.conf .
+  minictl cp ./site/. web:/usr/share/nginx/html")]
+pub(crate) struct Args {
+    /// Give copies in the container to its user; keep the owners of copies on this host
+    #[arg(short, long)]
+    pub(crate) archive: bool,
+    /// If the source is a symbolic link, copy its target
+    #[arg(short = 'L', long)]
+    pub(crate) follow_link: bool,
+    /// Don't print how much was copied
+    #[arg(short, long)]
+    pub(crate) quiet: bool,
+    /// CONTAINER:PATH, a path on this host, or -
+    pub(crate) source: PathBuf,
+    /// CONTAINER:PATH, a path on this host, or -
+    pub(crate) target: PathBuf,
+}
+
+pub(crate) fn copy(args: Args, context: &Context) -> Outcome {
+    let options = CopyOptions {
+        follow_link: args.follow_link,
+        archive: args.archive,
+    };
+    let open = |container| Ok::<_, Failure>(context.engine()?.files(container)?);
+    let copied = match (Place::of(&args.source), Place::of(&args.target)) {
+        (Place::Host(source), Place::Container(name, target)) => {
+            open(name)?.copy_in(source, target, &options)?
+        }
+        (Place::Container(name, source), Place::Host(target)) => {
+            open(name)?.copy_out(source, target, &options)?
+        }
+        (Place::Stream, Place::Container(name, target)) => {
+            let input = archive_file::open(None)?;
+            open(name)?.extract(input, target, &options)?
+        }
+        (Place::Container(name, source), Place::Stream) => {
+            let files = open(name)?;
+            archive_file::write(None, |out| Ok(files.write_archive(source, &options, out)?))?;
+            return Ok(0);
+        }
+        (Place::Container(..), Place::Container(..)) => {
+            return Err(Failure::new(
+                "can't copy between containers; use `minictl cp A:PATH - | minictl cp - B:DIRECTORY`",
+            ));
+        }
+        _ => {
+            return Err(Failure::new(
+                "either the source or the target must be in a container; write it as CONTAINER:PATH",
+            ));
+        }
+    };
+    if !args.quiet && io::stderr().is_terminal() {
+        let (size, target) = (size::decimal(copied), args.target.display());
+        print_stderr(&format!("Copied {size} to {target}\n"));
+    }
+    Ok(0)
+}
+
+/// A source or a target.
+#[derive(Debug, PartialEq, Eq)]
+enum Place<'a> {
+    Host(&'a Path),
+    Container(&'a str, &'a Path),
+    /// `-`: a tar archive on standard input or output.
+    Stream,
+}
+
+impl Place<'_> {
+    /// A path on the host that contains a colon must start with `/` or `.`.
+    fn of(argument: &Path) -> Place<'_> {
+        let text = argument.as_os_str().as_bytes();
+        if text == b"-" {
+            return Place::Stream;
+        }
+        if let Some(colon) = text.iter().position(|byte| *byte == b':')
+            && !matches!(text[0], b'/' | b'.' | b':')
+            && let Ok(container) = str::from_utf8(&text[..colon])
+        {
+            return Place::Container(container, Path::new(OsStr::from_bytes(&text[colon + 1..])));
+        }
+        Place::Host(argument)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_colon_names_a_container_unless_the_path_is_explicit() {
+        let path = Path::new;
+        for (text, expected) in [
+            ("-", Place::Stream),
+            ("file", Place::Host(path("file"))),
+            ("web:/a:b", Place::Container("web", path("/a:b"))),
+            ("web:", Place::Container("web", path(""))),
+            ("./a:b", Place::Host(path("./a:b"))),
+            ("/a:b", Place::Host(path("/a:b"))),
+        ] {
+            assert_eq!(Place::of(path(text)), expected);
+        }
+    }
+}

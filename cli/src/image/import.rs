@@ -1,0 +1,52 @@
+//! `minictl import`: a new image from a tar archive of files.
+
+use std::path::PathBuf;
+
+use engine::NewImage;
+
+use crate::archive_file;
+use crate::context::Context;
+use crate::failure::{Failure, Outcome, print};
+
+/// Create an image from a tar archive of a root file system
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl import -c 'CMD [\"sh\"]' rootfs.tar.gz base:1")]
+pub(crate) struct Args {
+    /// Apply a Dockerfile instruction to the image, such as CMD, ENV, EXPOSE or USER
+    #[arg(short, long = "change", value_name = "INSTRUCTION")]
+    changes: Vec<String>,
+    /// Add a comment to the history of the image
+    #[arg(short, long)]
+    message: Option<String>,
+    /// Set the platform of the image, such as linux/arm64 [default: this host's]
+    #[arg(long)]
+    platform: Option<String>,
+    /// The archive, which may be compressed with gzip, zstd, xz or bzip2; - is standard input
+    file: PathBuf,
+    /// Name of the new image
+    #[arg(value_name = "REPOSITORY[:TAG]")]
+    name: Option<String>,
+}
+
+pub(crate) fn import(args: Args, context: &Context) -> Outcome {
+    let shown = args.file.to_string_lossy();
+    if shown.starts_with("http://") || shown.starts_with("https://") {
+        return Err(Failure::new(format!(
+            "can't import from a URL; use `curl -fL {shown} | minictl import -`"
+        )));
+    }
+    let new = NewImage {
+        name: args.name,
+        author: None,
+        message: args
+            .message
+            .or_else(|| Some(format!("Imported from {shown}"))),
+        changes: args.changes,
+    };
+    let input = archive_file::open(Some(&args.file))?;
+    let image = context
+        .engine()?
+        .import(input, &new, args.platform.as_deref())?;
+    print(&format!("{}\n", image.id))?;
+    Ok(0)
+}
