@@ -47,7 +47,7 @@ pub(crate) fn lifecycle(bench: &Bench<'_>) -> Vec<Row> {
     for (count, rounds) in [(1, 20), (10, 5), (100, 3)] {
         let (count, rounds) = (scaled(count), scaled(rounds));
         let works =
-            ["start", "exec in", "stop", "rm"].map(|verb| format!("{verb} {count} containers"));
+            ["start", "exec in", "stop", "rm"].map(|verb| format!("{verb} containers: {count}"));
         rows.extend(phases(works, rounds, Bar::Ratio(0.125), |client| {
             let ids = client.idle(bench, &["create"], count);
             let all = |verb| time([client.command(bench, &with_ids(&[verb], &ids))]);
