@@ -1,12 +1,47 @@
 //! A command line that isn't understood: what is wrong with it in one sentence, and the exit code.
 
 mod alternatives;
+mod docker_options;
 
-use clap::CommandFactory;
+use std::error::Error as _;
+use std::ffi::OsString;
+
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{CommandFactory, Parser};
 
 use crate::command::CommandLine;
 use crate::failure::{Failure, print, print_error, print_stderr};
+
+/// Reads a command line. As in Docker, a switch may have a value: `--init=true`, `-d=false`.
+pub(crate) fn parse(mut words: Vec<OsString>) -> Result<CommandLine, clap::Error> {
+    loop {
+        match CommandLine::try_parse_from(&words) {
+            Err(error) if resolve_switch(&error, &mut words).is_some() => {}
+            parsed => return parsed,
+        }
+    }
+}
+
+/// If the error is about a switch with a value, replaces that word by the switch, or removes it.
+fn resolve_switch(error: &clap::Error, words: &mut Vec<OsString>) -> Option<()> {
+    let option = context(error, ContextKind::InvalidArg);
+    let is_meant = |name: &str| match error.kind() {
+        ErrorKind::TooManyValues => name == option,
+        // The sign was read as one more letter.
+        ErrorKind::UnknownArgument => option == "-=" && name.len() == 2 && name.starts_with('-'),
+        _ => false,
+    };
+    let (index, name, value) = words.iter().enumerate().find_map(|(index, word)| {
+        let (name, value) = word.to_str()?.split_once('=')?;
+        is_meant(name).then(|| (index, name.to_owned(), value.to_lowercase()))
+    })?;
+    match value.as_str() {
+        "true" | "1" => words[index] = name.into(),
+        "false" | "0" => drop(words.remove(index)),
+        _ => return None,
+    }
+    Some(())
+}
 
 /// Prints what is wrong with the command line, or the help that was asked for, and returns the exit code: 0 for help,
 /// 125 for what isn't understood, as Docker has it, 1 for what is missing (125 in the verbs that start a process).
@@ -67,6 +102,9 @@ fn message(error: &clap::Error, command: &clap::Command, path: &str) -> String {
         ErrorKind::UnknownArgument if typed.starts_with('-') => {
             let typed = typed.split('=').next().unwrap_or_default();
             let what = format!("unknown option {typed} for {path}");
+            if let Some((_, why)) = docker_options::missing(verbs, typed) {
+                return format!("{path} has no option {typed}: {why}");
+            }
             if let Some(instead) = alternatives::flag(command, verbs, typed) {
                 return format!("{what}: {instead}");
             }
@@ -92,6 +130,7 @@ fn message(error: &clap::Error, command: &clap::Command, path: &str) -> String {
                 missing.split(", ").collect::<Vec<_>>().join(" and ")
             )
         }
+        ErrorKind::ValueValidation if let Some(what) = invalid_value(error) => what,
         _ => {
             let text = error.render().to_string();
             let first = text.split("\n\n").next().unwrap_or_default();
@@ -103,6 +142,19 @@ fn message(error: &clap::Error, command: &clap::Command, path: &str) -> String {
         }
     };
     format!("{what}; see `{path} --help`")
+}
+
+/// The error of an option's own parser, if that quotes the value, with the option in place of the kind of value. Clap would put its own
+/// "invalid value" in front.
+fn invalid_value(error: &clap::Error) -> Option<String> {
+    let option = context(error, ContextKind::InvalidArg);
+    let option = option
+        .split(' ')
+        .next()
+        .filter(|name| name.starts_with('-'))?;
+    let told = error.source()?.to_string();
+    let (_, rest) = told.strip_prefix("invalid ")?.split_once(" \"")?;
+    Some(format!("invalid {option} \"{rest}"))
 }
 
 /// The known word that was mistyped, if there is one: what only begins alike is another word.
@@ -149,9 +201,28 @@ mod wording;
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-
     use super::*;
+
+    #[test]
+    fn switches_may_have_a_value() {
+        fn check(line: &str, same_as: Option<&str>) {
+            let parsed = |line: &str| {
+                let words = line.split_whitespace().map(OsString::from);
+                parse(words.collect()).ok().map(|line| format!("{line:?}"))
+            };
+            assert_eq!(
+                parsed(line),
+                same_as.map(|line| parsed(line).unwrap()),
+                "{line}"
+            );
+        }
+        check(
+            "minictl run -e A=true --rm=true --privileged=False -d=true -t=false alpine x --rm=true",
+            Some("minictl run -e A=true --rm -d alpine x --rm=true"),
+        );
+        check("minictl ps --all=1", Some("minictl ps --all"));
+        check("minictl run --rm=maybe alpine", None);
+    }
 
     #[test]
     fn a_verbs_help_leaves_out_what_all_verbs_have() {
@@ -266,7 +337,7 @@ mod tests {
         );
         check(
             "minictl run --detach-keys ctrl- alpine",
-            "invalid value 'ctrl-' for '--detach-keys <KEYS>': invalid detach keys \"ctrl-\": write keys separated by \
+            "invalid --detach-keys \"ctrl-\": write keys separated by \
              commas, such as ctrl-p,ctrl-q or ctrl-x,a; see `minictl run --help`",
             125,
         );

@@ -38,14 +38,12 @@ mod wait;
 
 use std::process::ExitCode;
 
-use clap::Parser;
-
 use command::CommandLine;
 use context::Context;
 
 /// The program `minictl`.
 pub fn main() -> ExitCode {
-    let code = match CommandLine::try_parse() {
+    let code = match arguments::parse(std::env::args_os().collect()) {
         Ok(line) => perform(line),
         Err(error) => arguments::refuse(&error),
     };

@@ -29,6 +29,9 @@ pub struct CreateOptions {
     pub pid_file: Option<PathBuf>,
     /// A unix socket that gets the pidfd of init.
     pub pidfd_socket: Option<PathBuf>,
+    /// The program of another OCI runtime, which creates the container's processes. Of the other options, only `stdio` applies then, and the
+    /// caller becomes a subreaper.
+    pub external: Option<PathBuf>,
 }
 
 /// Options for executing a process in a container.

@@ -9,9 +9,10 @@ use nix::unistd::{chdir, chroot, fchdir, pivot_root};
 
 use crate::error::{Error, Result};
 use crate::mountinfo::Mount;
+use crate::mounts::idmap::MappedMounts;
 use crate::mounts::{self, Context, MountPlan, devices, filesystem, restrict};
 use crate::safefs::{Create, Root};
-use crate::sys::mount as sys;
+use crate::sys::{clone, mount as sys};
 
 /// The plan of the root file system.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,15 +34,38 @@ pub(crate) struct RootPlan {
     pub(crate) working_directory: PathBuf,
 }
 
-/// Attaches the root at its path in this mount namespace, and creates all mounts and devices in it. `sources` are the open sources of the
-/// mounts, in order.
-pub(crate) fn build(
-    plan: &RootPlan,
-    sources: &[Option<OwnedFd>],
-    context: &Context,
-) -> Result<Root> {
-    let root = attach_root(plan)?;
-    for (planned, source) in plan.mounts.iter().zip(sources) {
+/// What the root file system is made of, as descriptors. Root of a user namespace may not be allowed to follow the paths, so they are opened
+/// before init becomes that user.
+#[derive(Debug)]
+pub(crate) struct Sources {
+    /// The directory of the root.
+    directory: OwnedFd,
+    /// The overlay, if it was created already.
+    overlay: Option<OwnedFd>,
+    /// The source of each planned mount that is a bind.
+    mounts: Vec<Option<OwnedFd>>,
+}
+
+impl Sources {
+    /// Opens them in this mount namespace.
+    pub(crate) fn open(plan: &RootPlan, mapped: MappedMounts) -> Result<Sources> {
+        let source = |(planned, mapped): (&MountPlan, Option<OwnedFd>)| match mapped {
+            Some(mount) => Ok(Some(mount)),
+            None => mounts::open_source(planned),
+        };
+        let sources = plan.mounts.iter().zip(mapped.mounts).map(source);
+        Ok(Sources {
+            mounts: sources.collect::<Result<_>>()?,
+            directory: mounts::open_path(&plan.path)?,
+            overlay: mapped.overlay,
+        })
+    }
+}
+
+/// Attaches the root at its path in this mount namespace, and creates all mounts and devices in it.
+pub(crate) fn build(plan: &RootPlan, sources: Sources, context: &Context) -> Result<Root> {
+    let root = attach_root(plan, &sources.directory, sources.overlay)?;
+    for (planned, source) in plan.mounts.iter().zip(&sources.mounts) {
         mounts::make(&root, planned, source.as_ref(), context)?;
     }
     devices::make(&root, &plan.devices, plan.bind_devices)?;
@@ -49,22 +73,37 @@ pub(crate) fn build(
     Ok(root)
 }
 
-fn attach_root(plan: &RootPlan) -> Result<Root> {
+/// Runs `work` in a new mount namespace in which only the root is attached, for another runtime that `work` starts. The calling process must
+/// have one thread. Its working directory is `/` afterwards.
+pub(crate) fn while_attached<T>(plan: &RootPlan, work: impl FnOnce() -> Result<T>) -> Result<T> {
+    const OWN: &str = "/proc/self/ns/mnt";
+    let own = std::fs::File::open(OWN).map_err(Error::sys("open", OWN))?;
+    clone::unshare(libc::CLONE_NEWNS).map_err(Error::sys("make the namespace", "mnt"))?;
+    let done = mounts::open_path(&plan.path)
+        .and_then(|directory| attach_root(plan, &directory, None))
+        .and_then(|_| work());
+    clone::enter(own.as_fd(), libc::CLONE_NEWNS)
+        .map_err(Error::sys("return to the namespace", "mnt"))?;
+    done
+}
+
+/// Attaches the root at `directory`. `created` is its overlay, if that exists already.
+fn attach_root(plan: &RootPlan, directory: &OwnedFd, created: Option<OwnedFd>) -> Result<Root> {
     let path = plan.path.display();
     // Mounts must not propagate to the host.
     propagate(Path::new("/"), plan.propagation).map_err(Error::sys(
         "set the propagation of",
         "the mounts of the host",
     ))?;
-    let directory = mounts::open_path(&plan.path)?;
     if plan.propagation.contains(MsFlags::MS_SHARED) {
         make_parent_private(&plan.path)?;
     }
-    let tree = match &plan.overlay {
-        Some(overlay) => filesystem::make(overlay, &directory).map_err(|error| {
+    let tree = match (created, &plan.overlay) {
+        (Some(overlay), _) => overlay,
+        (None, Some(overlay)) => filesystem::make(overlay, directory).map_err(|error| {
             error.within(format!("mount {} as the root file system", overlay.kind))
         })?,
-        None => sys::clone_tree(directory.as_fd(), true)
+        (None, None) => sys::clone_tree(directory.as_fd(), true)
             .map_err(Error::sys("clone the root file system", &path))?,
     };
     sys::attach(tree.as_fd(), directory.as_fd())

@@ -165,6 +165,16 @@ impl Runtime {
             return Ok(());
         }
         let (_, init) = self.running_init(id)?;
+        // A frozen sandbox would not answer its runtime.
+        if let Some(runtime) = record.external_runtime(&self.root.join(id.as_str()))
+            && signal != libc::SIGKILL
+            && !cgroups.is_frozen()
+        {
+            return runtime.kill(signal).map_err(|error| match init.alive() {
+                true => error,
+                false => stopped(id),
+            });
+        }
         let failed = || Error::sys("signal", format!("container {id}"));
         let process = pidfd::open(init.pid).map_err(failed())?;
         if !init.alive() {
@@ -208,6 +218,9 @@ impl Runtime {
         cgroups.kill_all().map_err(failed)?;
         if let Some(init) = init {
             await_end(init).map_err(failed)?;
+        }
+        if let Some(runtime) = record.external_runtime(directory.path()) {
+            runtime.delete();
         }
         cgroups.remove().map_err(failed)?;
         if record.hooks {

@@ -15,6 +15,7 @@ use nix::fcntl::{Flock, FlockArg, OFlag};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, ErrorKind, Result};
+use crate::external::External;
 use crate::id::ContainerId;
 
 /// The version of the OCI runtime specification that states are written in.
@@ -98,6 +99,17 @@ pub(crate) struct Record {
     /// Its processes keep the session keyring of their caller.
     #[serde(default)]
     pub(crate) no_new_keyring: bool,
+    /// The program of another runtime that runs it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) external: Option<PathBuf>,
+}
+
+impl Record {
+    /// The other runtime that runs the container, if there is one. `directory` is the container's state directory.
+    pub(crate) fn external_runtime(&self, directory: &Path) -> Option<External> {
+        let program = self.external.as_ref()?;
+        Some(External::new(program, directory, &self.id))
+    }
 }
 
 /// The container's init. The start time distinguishes it from later processes with the same ID.
@@ -384,6 +396,7 @@ mod tests {
             init: Some(Init::of(std::process::id() as i32).unwrap()),
             hooks: false,
             no_new_keyring: false,
+            external: None,
         };
         made.save(&record).unwrap();
         let read = made.record().unwrap().unwrap();

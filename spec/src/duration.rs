@@ -46,6 +46,9 @@ impl FromStr for Span {
                 .find(|c: char| !(c.is_ascii_digit() || c == '.'))
                 .ok_or_else(|| fail("a unit is missing"))?;
             let (number, behind) = rest.split_at(end);
+            if number.is_empty() {
+                return Err(fail("a number is missing"));
+            }
             let (unit, nanoseconds) = UNITS
                 .iter()
                 .find(|(unit, _)| behind.starts_with(unit))

@@ -50,6 +50,34 @@ pub fn file_mode(text: &str) -> Result<u32, ParseError> {
         })
 }
 
+/// `--userns`: whose user and group IDs a container has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum UsernsMode {
+    /// Those of the host: root in the container is root.
+    #[default]
+    Host,
+    /// A range of its own, in a new user namespace.
+    Auto,
+}
+
+impl FromStr for UsernsMode {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        match text {
+            "" | "host" => Ok(UsernsMode::Host),
+            "auto" => Ok(UsernsMode::Auto),
+            _ => Err(ParseError::new(
+                "user namespace mode",
+                text,
+                "it is unknown",
+                "host or auto",
+            )),
+        }
+    }
+}
+
 /// Whether a namespace is shared.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

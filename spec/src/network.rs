@@ -36,6 +36,9 @@ pub struct NetworkEndpoint {
     /// Its address; `None` for the next free one.
     #[serde(default)]
     pub ip: Option<Ipv4Addr>,
+    /// Its Ethernet address; `None` for one that follows from `ip`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mac: Option<MacAddress>,
 }
 
 impl NetworkEndpoint {
@@ -45,6 +48,7 @@ impl NetworkEndpoint {
             network: network.into(),
             aliases: Vec::new(),
             ip: None,
+            mac: None,
         }
     }
 }
@@ -52,7 +56,7 @@ impl NetworkEndpoint {
 impl FromStr for NetworkAttach {
     type Err = ParseError;
 
-    /// A name, `bridge`, `default`, `host`, `none`, `container:NAME`, or `name=NET,alias=NAME,ip=ADDRESS`.
+    /// A name, `bridge`, `default`, `host`, `none`, `container:NAME`, or `name=NET,alias=NAME,ip=ADDRESS,mac-address=ADDRESS`.
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let fail = |why: String| {
             ParseError::new(
@@ -94,12 +98,44 @@ impl FromStr for NetworkAttach {
                             .map_err(|_| fail(format!("{ip:?} is not an IPv4 address")))?,
                     );
                 }
-                _ => return Err(fail(format!("{part:?} is not name=, alias= or ip="))),
+                Some(("mac-address", mac)) => endpoint.mac = Some(mac.parse()?),
+                _ => {
+                    return Err(fail(format!(
+                        "{part:?} is not name=, alias=, ip= or mac-address="
+                    )));
+                }
             }
         }
         match endpoint.network.is_empty() {
             true => Err(fail("name= is missing".to_owned())),
             false => Ok(NetworkAttach::Network(endpoint)),
+        }
+    }
+}
+
+/// The Ethernet address of one interface: `02:42:ac:11:00:02`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct MacAddress(pub [u8; 6]);
+
+impl FromStr for MacAddress {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        let fail = |why: &str| ParseError::new("MAC address", text, why, "02:42:ac:11:00:02");
+        let byte = |digits: &str| {
+            let is_byte =
+                digits.len() == 2 && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
+            u8::from_str_radix(digits, 16).ok().filter(|_| is_byte)
+        };
+        let bytes: Option<Vec<u8>> = text.split([':', '-']).map(byte).collect();
+        match bytes.and_then(|bytes| <[u8; 6]>::try_from(bytes).ok()) {
+            None => Err(fail("it is not six pairs of hexadecimal digits")),
+            Some([0, 0, 0, 0, 0, 0]) => Err(fail("it is zero")),
+            Some([first, ..]) if first & 1 == 1 => Err(fail(
+                "it is a multicast address, because its first byte is odd",
+            )),
+            Some(bytes) => Ok(MacAddress(bytes)),
         }
     }
 }
@@ -178,6 +214,19 @@ mod tests {
     use super::*;
 
     #[test]
+    fn mac_addresses_are_read() {
+        fn check(text: &str, expected: Option<[u8; 6]>) {
+            assert_eq!(text.parse().ok(), expected.map(MacAddress), "{text:?}");
+        }
+        check("02:42:AC:11:00:ff", Some([2, 0x42, 0xac, 0x11, 0, 0xff]));
+        check("02-00-00-00-00-01", Some([2, 0, 0, 0, 0, 1]));
+        check("02:00:00:00:00", None);
+        check("02:00:00:00:00:+1", None);
+        check("01:00:00:00:00:01", None);
+        check("00:00:00:00:00:00", None);
+    }
+
+    #[test]
     fn networks_are_read() {
         fn check(text: &str, expected: Option<NetworkAttach>) {
             assert_eq!(text.parse().ok(), expected, "{text:?}");
@@ -206,6 +255,7 @@ mod tests {
                 network: "shop".to_owned(),
                 aliases: vec!["db".to_owned(), "sql".to_owned()],
                 ip: Some(Ipv4Addr::new(10, 1, 2, 3)),
+                mac: None,
             })),
         );
         check("", None);

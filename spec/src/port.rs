@@ -12,8 +12,8 @@ use crate::fields::{fields, needed};
 /// Ports that a container publishes on its host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PortSpec {
-    /// Where to listen; `None` is every address of the host.
-    pub host_ip: Option<Ipv4Addr>,
+    /// Where to listen; `None` is every address of the host, `0.0.0.0` every IPv4 address, and `::` every IPv6 address.
+    pub host_ip: Option<IpAddr>,
     /// First and last port of the host; `None` for any free one.
     pub host_ports: Option<(u16, u16)>,
     /// First and last port of the container.
@@ -89,15 +89,7 @@ impl FromStr for PortSpec {
     /// As for services, but for what only they can have.
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let fail = |why: String| ParseError::new("port", text, why, EXAMPLE);
-        let read: PublishedPorts = text.parse()?;
-        let host_ip = match read.host_ip {
-            Some(IpAddr::V6(_)) => {
-                let why = "ports can't be published on IPv6 addresses yet: use an IPv4 address";
-                return Err(fail(why.to_owned()));
-            }
-            Some(IpAddr::V4(address)) => Some(address),
-            None => None,
-        };
+        let read = read(text)?;
         if read.protocol == Protocol::Sctp {
             return Err(fail(
                 "the protocol \"sctp\" is not supported: use tcp or udp".to_owned(),
@@ -107,7 +99,7 @@ impl FromStr for PortSpec {
             return Err(fail("only services can have the mode http".to_owned()));
         }
         Ok(PortSpec {
-            host_ip,
+            host_ip: read.host_ip.map(|address| address.to_canonical()),
             host_ports: read.host_ports,
             container_ports: read.container_ports,
             protocol: read.protocol,
@@ -133,24 +125,31 @@ impl FromStr for PublishedPorts {
 
     /// `[ADDRESS:][HOST_PORT[-LAST]:]PORT[-LAST][/PROTOCOL]`, or `published=8080,target=80,protocol=tcp,mode=host`.
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let read = match text.contains('=') {
-            true => long(text),
-            false => short(text),
-        };
-        read.and_then(|ports| match ports.host_ports {
-            Some(host) if length(host) != length(ports.container_ports) => {
-                match length(ports.container_ports) {
-                    1 => Ok(ports),
-                    wanted => Err(format!(
-                        "{} host ports can't be mapped to {wanted} container ports",
-                        length(host)
-                    )),
-                }
-            }
-            _ => Ok(ports),
-        })
-        .map_err(|why| ParseError::new("port", text, why, EXAMPLE))
+        let mut ports = read(text)?;
+        // Services don't tell IPv4 and IPv6 apart.
+        ports.host_ip.take_if(|address| address.is_unspecified());
+        Ok(ports)
     }
+}
+
+fn read(text: &str) -> Result<PublishedPorts, ParseError> {
+    let read = match text.contains('=') {
+        true => long(text),
+        false => short(text),
+    };
+    read.and_then(|ports| match ports.host_ports {
+        Some(host) if length(host) != length(ports.container_ports) => {
+            match length(ports.container_ports) {
+                1 => Ok(ports),
+                wanted => Err(format!(
+                    "{} host ports can't be mapped to {wanted} container ports",
+                    length(host)
+                )),
+            }
+        }
+        _ => Ok(ports),
+    })
+    .map_err(|why| ParseError::new("port", text, why, EXAMPLE))
 }
 
 fn short(text: &str) -> Result<PublishedPorts, String> {
@@ -210,7 +209,7 @@ fn long(text: &str) -> Result<PublishedPorts, String> {
     Ok(ports)
 }
 
-/// `None` for every address.
+/// `None` if there is none.
 fn address(text: &str) -> Result<Option<IpAddr>, String> {
     let address = match text.trim_matches(['[', ']']) {
         "" => return Ok(None),
@@ -219,7 +218,7 @@ fn address(text: &str) -> Result<Option<IpAddr>, String> {
             .parse()
             .map_err(|_| format!("{text:?} is not an IP address"))?,
     };
-    Ok(Some(address).filter(|address| !address.is_unspecified()))
+    Ok(Some(address))
 }
 
 fn host_range(text: &str) -> Result<Option<(u16, u16)>, String> {
@@ -330,7 +329,7 @@ mod tests {
         fn check(text: &str, expected: Result<&str, &str>) {
             let read = text.parse::<PortSpec>();
             let shown = read.map(|spec| {
-                let address = spec.host_ip.unwrap_or(Ipv4Addr::UNSPECIFIED);
+                let address = spec.host_ip.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
                 let pairs = spec.pairs();
                 pairs
                     .map(|(host, port)| format!("{address}:{host}->{port}/{}", spec.protocol))
@@ -373,8 +372,10 @@ mod tests {
         check("8001-8000:80-81", Err("before its start"));
         check("8000-8001:80-82", Err("2 host ports can't be mapped to 3"));
         check("80:80/sctp", Err("use tcp or udp"));
-        check("[::1]:80:80", Err("IPv6"));
-        check("::1:80:80", Err("IPv6"));
+        check("[::1]:80:80", Ok("::1:80->80/tcp"));
+        check("[::]::80", Ok(":::0->80/tcp"));
+        check("[::ffff:10.0.0.1]:80:80", Ok("10.0.0.1:80->80/tcp"));
+        check("::1:80:80", Ok("::1:80->80/tcp"));
         check("target=80,mode=http", Err("only services"));
     }
 

@@ -30,6 +30,10 @@ pub struct Resources {
     pub cpu_period: Option<u64>,
     /// Microseconds of processor time in each period.
     pub cpu_quota: Option<i64>,
+    /// Period of `cpu_rt_runtime` in microseconds.
+    pub cpu_rt_period: Option<u64>,
+    /// Microseconds of processor time for real-time processes in each period.
+    pub cpu_rt_runtime: Option<i64>,
     /// Processors.
     pub cpuset_cpus: Option<CpuList>,
     /// Memory nodes.
@@ -38,6 +42,8 @@ pub struct Resources {
     pub pids_limit: Option<PidsLimit>,
     /// Weight of input and output, 10 to 1000.
     pub blkio_weight: Option<u16>,
+    /// Weights of input and output on single devices, 10 to 1000.
+    pub blkio_weight_device: Vec<DeviceRate>,
     /// Bytes read per second.
     pub device_read_bps: Vec<DeviceRate>,
     /// Bytes written per second.
@@ -78,6 +84,14 @@ impl Resources {
         let has_cpus = self.cpus.is_some_and(|cpus| cpus.0 > 0);
         if has_cpus && (self.cpu_quota.is_some() || self.cpu_period.is_some()) {
             return Err("--cpus can't be combined with --cpu-quota or --cpu-period".to_owned());
+        }
+        let mut weights = self.blkio_weight_device.iter();
+        if let Some(wrong) = weights.find(|weight| !(10..=1000).contains(&weight.rate)) {
+            return Err(format!(
+                "--blkio-weight-device {}:{}: use a weight from 10 to 1000",
+                wrong.device.display(),
+                wrong.rate
+            ));
         }
         match self.blkio_weight {
             None | Some(0 | 10..=1000) => Ok(()),

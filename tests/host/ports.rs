@@ -242,9 +242,15 @@ fn ranges_and_free_ports() {
     let image = host.busybox();
     web(&host, "range", &image, &["-p", "9000-9002:80-82"]);
     answers(host.namespaces(), "127.0.0.1:9000", "range");
-    host.minictl("port range")
-        .ok()
-        .prints("80/tcp -> 0.0.0.0:9000\n81/tcp -> 0.0.0.0:9001\n82/tcp -> 0.0.0.0:9002");
+    let listed = host.minictl("port range").ok().lines();
+    assert_eq!(
+        listed[..2],
+        ["80/tcp -> 0.0.0.0:9000", "80/tcp -> [::]:9000"]
+    );
+    assert_eq!(
+        listed[4..],
+        ["82/tcp -> 0.0.0.0:9002", "82/tcp -> [::]:9002"]
+    );
     web(&host, "free", &image, &["-p", "80"]);
     let target = host.minictl("port free 80").ok().text();
     let port: u16 = target
@@ -258,7 +264,7 @@ fn ranges_and_free_ports() {
         .configured(serde_json::json!({"ExposedPorts": {"80/tcp": {}, "53/udp": {}}}));
     let exposes = host.registry().push("exposes", "1", &exposes);
     web(&host, "all", &exposes, &["-P"]);
-    assert_eq!(host.minictl("port all").ok().lines().len(), 2);
+    assert_eq!(host.minictl("port all").ok().lines().len(), 4);
     host.minictl("rm -f range free all").ok();
 }
 

@@ -193,3 +193,32 @@ fn each_namespace_is_new_or_joined() {
     assert_eq!(joined[4], own[4], "the network namespace is joined");
     assert_eq!(joined[2], own[2], "the host name is the host's");
 }
+
+#[test]
+fn bind_mounts_can_map_owners() {
+    let host = tests::host!();
+    // The sources are below a directory that only root of the host may enter.
+    let source = host.path("private/source");
+    let script = "mkdir -p below; chmod 700 ..; mount -t tmpfs -o uid=5 none below; touch file; chown 5 file";
+    let source = source.display();
+    host.sh(&format!("mkdir -p {source}; cd {source}; {script}"))
+        .ok();
+    let mappings = |host_id: u32| json!([{"containerID": 0, "hostID": host_id, "size": 1000}]);
+    let bind = |name: &str, option: &str| json!({"destination": format!("/dev/{name}"), "source": source.to_string(), "options": ["rbind", option]});
+    let mut own = bind("own", "ro");
+    (own["uidMappings"], own["gidMappings"]) = (mappings(100_020), mappings(100_020));
+    let script = "cd /dev; stat -c %u plain/file top/file top/below all/below own/file";
+    let mut bundle = Bundle::new(&host, "c1", script)
+        .set("/linux/uidMappings", mappings(100_000))
+        .set("/linux/gidMappings", mappings(100_000))
+        .mount(bind("plain", "ro"))
+        .mount(bind("top", "idmap"))
+        .mount(bind("all", "ridmap"))
+        .mount(own);
+    // The network namespace is the host's, and must be joined before the user namespace is created.
+    bundle.config["linux"]["namespaces"] = json!([
+        {"type": "user"}, {"type": "mount"}, {"type": "pid"}, {"type": "uts"}, {"type": "network", "path": "/proc/self/ns/net"},
+    ]);
+    bundle.run().ok().prints("65534\n5\n65534\n5\n25");
+    host.sh(&format!("umount {source}/below")).ok();
+}

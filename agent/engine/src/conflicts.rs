@@ -1,5 +1,7 @@
 //! Errors that name the container that is in the way. The network and the image store know only its id; people read its name.
 
+use std::net::SocketAddr;
+
 use crate::container::short;
 use crate::engine::Engine;
 use crate::error::Error;
@@ -16,7 +18,7 @@ pub(crate) fn of_network(engine: &Engine, error: network::Error) -> Error {
             holder: Some(network::Holder::Endpoint(id)),
         } => Error::State {
             operation: "publish",
-            object: format!("port {address}:{port}/{protocol}"),
+            object: format!("port {}/{protocol}", SocketAddr::new(address, port)),
             why: format!(
                 "it is already in use by container {}; stop that container, or choose another port",
                 name(&id)

@@ -155,6 +155,7 @@ fn spec_with(record: &Record, endpoints: Vec<NetworkEndpoint>) -> RunSpec {
     // They applied to the first network, and are part of its endpoint now.
     spec.network_aliases.clear();
     spec.ip = None;
+    spec.mac_address = None;
     spec.networks = endpoints.into_iter().map(NetworkAttach::Network).collect();
     if spec.networks.is_empty() {
         spec.networks.push(NetworkAttach::None);

@@ -80,6 +80,23 @@ pub struct Record {
     pub spec: RunSpec,
     /// The parent of its cgroup, such as `mini`.
     pub cgroup_parent: String,
+    /// The IDs of its user namespace, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id_range: Option<IdRange>,
+}
+
+/// The user and group IDs of the host that a container's IDs from 0 on stand for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IdRange {
+    /// The user ID of the container's root on the host.
+    pub uid: u32,
+    /// Its group ID.
+    pub gid: u32,
+}
+
+impl IdRange {
+    /// How many user IDs and group IDs a container has.
+    pub const SIZE: u32 = 65_536;
 }
 
 impl Record {

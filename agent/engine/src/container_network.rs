@@ -38,9 +38,11 @@ pub(crate) struct ContainerNetwork {
 }
 
 /// Makes the network of a container: a namespace that is connected to its networks, or that of the host or of another container.
+/// `own` is the new network namespace of its user namespace, if it has one.
 pub(crate) fn set_up(
     engine: &Engine,
     record: &Record,
+    own: Option<OwnedFd>,
     inherited: &mut Vec<OwnedFd>,
 ) -> Result<ContainerNetwork> {
     let spec = &record.spec;
@@ -76,7 +78,7 @@ pub(crate) fn set_up(
         NetworkPlan::None => {
             // It may be connected to a network later, which publishes them then.
             reserve(engine, record, inherited)?;
-            let namespace = Netns::create()?;
+            let namespace = new_namespace(own)?;
             network.linger_file = Some(engine.networks.linger_file(&namespace)?);
             network.namespace = Some(hand_over(namespace, inherited));
         }
@@ -89,7 +91,7 @@ pub(crate) fn set_up(
         }
         NetworkPlan::Networks(endpoints) => {
             let ports = reserve(engine, record, inherited)?;
-            let namespace = Netns::create()?;
+            let namespace = new_namespace(own)?;
             network.linger_file = Some(engine.networks.linger_file(&namespace)?);
             let mut ports = Some(ports);
             for (index, endpoint) in endpoints.iter().enumerate() {
@@ -110,6 +112,13 @@ pub(crate) fn set_up(
         }
     }
     Ok(network)
+}
+
+fn new_namespace(own: Option<OwnedFd>) -> network::Result<OwnedFd> {
+    match own {
+        Some(namespace) => Netns::prepare(&namespace).map(|()| namespace),
+        None => Netns::create(),
+    }
 }
 
 /// Connects the network namespace of a container to a network.
@@ -138,6 +147,7 @@ pub(crate) fn join(
             .map(|server| server.0)
             .collect(),
         ip: endpoint.ip,
+        mac: endpoint.mac.map(|mac| mac.0),
         ports,
         of_cluster: record.spec.of_cluster,
     });

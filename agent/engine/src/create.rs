@@ -11,7 +11,7 @@ use images::Image;
 use jiff::Timestamp;
 use spec::environment;
 use spec::health::HealthCheck;
-use spec::mode::Sharing;
+use spec::mode::{Sharing, UsernsMode};
 use spec::mount::{MountSource, MountSpec};
 use spec::network::NetworkAttach;
 use spec::volume::VolumeSpec;
@@ -24,6 +24,7 @@ use crate::engine::Engine;
 use crate::env_file::read_env_file;
 use crate::error::{Error, Result};
 use crate::events::Event;
+use crate::external_runtime;
 use crate::health;
 use crate::host;
 use crate::id;
@@ -38,6 +39,7 @@ use crate::remove;
 use crate::request::RunSpec;
 use crate::restart;
 use crate::rootfs;
+use crate::userns;
 use crate::volume::{self, copy_up, mounted};
 
 pub(crate) fn create(engine: &Engine, spec: &RunSpec) -> Result<Record> {
@@ -77,14 +79,13 @@ fn check(engine: &Engine, spec: &RunSpec) -> Result<()> {
         }
         NetworkPlan::Host | NetworkPlan::None => {}
     }
-    if let Sharing::Container(other) = &spec.container.ipc.0 {
-        return Err(Error::Refused(format!(
-            "--ipc container:{other} is not supported yet; use --ipc host for both containers, or a volume"
-        )));
+    for sharing in [&spec.container.pid.0, &spec.container.ipc.0] {
+        if let Sharing::Container(other) = sharing {
+            records::find(&engine.layout, other)?;
+        }
     }
-    if let Sharing::Container(other) = &spec.container.pid.0 {
-        records::find(&engine.layout, other)?;
-    }
+    userns::check(spec)?;
+    external_runtime::find(spec)?;
     // Only checked here; they are computed again at each start.
     resources(spec, engine.host()?.cpus, &[], &BlockDevices::default())?;
     host::check_sets(&spec.container.resources)
@@ -157,6 +158,10 @@ fn make(
     let snapshot = engine.store()?.prepare(id, image)?;
     let mounts = mounts(engine, spec, &merged.volumes, id)?;
     fill_volumes(engine, spec, &mounts, &snapshot)?;
+    let allocated = match spec.userns {
+        UsernsMode::Auto => Some(userns::allocate(layout)?),
+        UsernsMode::Host => None,
+    };
     let record = Record {
         id: id.to_owned(),
         name,
@@ -176,6 +181,7 @@ fn make(
             .unwrap_or(&engine.config.cgroup_parent)
             .trim_matches('/')
             .to_owned(),
+        id_range: allocated.as_ref().map(|(range, _lock)| *range),
     };
     // With --rm the container needn't survive a power failure.
     let durable = if spec.remove {
@@ -188,7 +194,7 @@ fn make(
     Ok(record)
 }
 
-/// The request with ids in place of the names of other containers, which may be renamed.
+/// The request with ids in place of the names of other containers, which may be renamed, and with the path of its runtime.
 fn by_id(engine: &Engine, spec: &RunSpec) -> Result<RunSpec> {
     let mut spec = spec.clone();
     for attach in &mut spec.networks {
@@ -196,9 +202,12 @@ fn by_id(engine: &Engine, spec: &RunSpec) -> Result<RunSpec> {
             *other = records::find(&engine.layout, other)?.id;
         }
     }
-    if let Sharing::Container(other) = &mut spec.container.pid.0 {
-        *other = records::find(&engine.layout, other)?.id;
+    for sharing in [&mut spec.container.pid.0, &mut spec.container.ipc.0] {
+        if let Sharing::Container(other) = sharing {
+            *other = records::find(&engine.layout, other)?.id;
+        }
     }
+    spec.runtime = external_runtime::find(&spec)?.map(|path| path.display().to_string());
     Ok(spec)
 }
 

@@ -113,7 +113,7 @@ fn open_files(capabilities: u64) -> Result<u64> {
 }
 
 /// Version and patch level of the kernel.
-fn release() -> Option<(u32, u32)> {
+pub(crate) fn release() -> Option<(u32, u32)> {
     let name = uname().ok()?;
     let mut numbers = name
         .release()
@@ -242,6 +242,7 @@ pub(crate) fn block_devices(resources: &Resources) -> Result<BlockDevices> {
             .collect()
     };
     Ok(BlockDevices {
+        weights: look_up(&resources.blkio_weight_device)?,
         read_bps: look_up(&resources.device_read_bps)?,
         write_bps: look_up(&resources.device_write_bps)?,
         read_iops: look_up(&resources.device_read_iops)?,

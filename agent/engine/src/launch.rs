@@ -112,6 +112,14 @@ fn arguments(command: &mut Command, launch: &Launch<'_>) {
     let record = launch.record;
     let id = &record.id;
     let spec = &record.spec;
+    let (log, log_size) = match spec.discard_logs {
+        // Size 0: it is never rotated.
+        true => (PathBuf::from("/dev/null"), 0),
+        false => (
+            layout.log(id),
+            spec.container.log_max_size.map_or(LOG_SIZE, |size| size.0),
+        ),
+    };
     command
         .arg("--root")
         .arg(layout.runtime())
@@ -121,14 +129,9 @@ fn arguments(command: &mut Command, launch: &Launch<'_>) {
         .arg("--cgroup-parent")
         .arg(&engine.config.cgroup_parent)
         .arg("--log")
-        .arg(layout.log(id))
+        .arg(log)
         .arg("--log-max-size")
-        .arg(
-            spec.container
-                .log_max_size
-                .map_or(LOG_SIZE, |size| size.0)
-                .to_string(),
-        )
+        .arg(log_size.to_string())
         .arg("--log-max-files")
         .arg(
             spec.container
@@ -142,6 +145,14 @@ fn arguments(command: &mut Command, launch: &Launch<'_>) {
         .arg(layout.attach_socket(id));
     if record.process.stdin {
         command.arg("--stdin");
+    }
+    if let Some(runtime) = &spec.runtime {
+        command.arg("--runtime").arg(runtime);
+    }
+    for socket in &launch.inherited {
+        if let Some(target) = network::forward_target(socket) {
+            command.arg(format!("--forward={}={target}", socket.as_raw_fd()));
+        }
     }
     if launch.probed {
         command

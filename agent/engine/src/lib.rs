@@ -28,6 +28,7 @@ mod env_file;
 mod error;
 mod events;
 mod exec;
+mod external_runtime;
 mod files;
 mod heal;
 mod health;
@@ -44,6 +45,7 @@ mod lifecycle_tests;
 mod lock;
 mod logs;
 mod mount_points;
+mod namespaces;
 mod network_files;
 mod network_plan;
 mod oci;
@@ -61,6 +63,7 @@ mod start;
 mod stats;
 mod stop;
 mod update;
+mod userns;
 mod users;
 mod volume;
 mod volumes;
@@ -71,7 +74,7 @@ pub use attach::AttachClient;
 pub use commit::NewImage;
 pub use config::Config;
 pub use container::{
-    Backoff, Container, ExitStatus, Mount, MountKind, ProcessConfig, Record, State, Status,
+    Backoff, Container, ExitStatus, IdRange, Mount, MountKind, ProcessConfig, Record, State, Status,
 };
 pub use dockerfile::health_json;
 pub use engine::Engine;

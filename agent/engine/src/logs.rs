@@ -45,6 +45,14 @@ pub(crate) fn logs(
     each: &mut dyn FnMut(LogEntry<'_>) -> bool,
 ) -> Result<()> {
     let record = records::find(&engine.layout, name)?;
+    if record.spec.discard_logs {
+        return Err(Error::State {
+            operation: "show the log of",
+            object: format!("container {}", record.name),
+            why: "it was created with --log-driver none; use `minictl attach` to see its output"
+                .to_owned(),
+        });
+    }
     let path = engine.layout.log(&record.id);
     // Watch first, so that no write is missed.
     let mut watch = match options.follow {

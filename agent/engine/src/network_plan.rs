@@ -1,6 +1,6 @@
 //! Which networks a container joins and which ports it publishes.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 use network::PortMapping;
 use spec::network::{NetworkAttach, NetworkEndpoint};
@@ -60,6 +60,7 @@ pub(crate) fn plan(spec: &RunSpec) -> Result<NetworkPlan> {
     let first = &mut endpoints[0];
     first.aliases.extend(spec.network_aliases.iter().cloned());
     first.ip = first.ip.or(spec.ip);
+    first.mac = first.mac.or(spec.mac_address);
     for (index, endpoint) in endpoints.iter().enumerate() {
         if endpoints[..index]
             .iter()
@@ -93,6 +94,11 @@ pub(crate) fn plan(spec: &RunSpec) -> Result<NetworkPlan> {
 }
 
 fn without_endpoints(spec: &RunSpec, plan: NetworkPlan) -> Result<NetworkPlan> {
+    if spec.mac_address.is_some() {
+        return Err(Error::Invalid(
+            "--mac-address can't be combined with --network none, host or container:NAME: the container has no interface of its own".to_owned(),
+        ));
+    }
     match spec.network_aliases.is_empty() && spec.ip.is_none() {
         true => Ok(plan),
         false => Err(Error::Invalid(
@@ -142,7 +148,7 @@ pub(crate) fn published(record: &Record) -> Vec<Publish> {
 
 /// Ports of the host, each with one of the container. A host publishes no SCTP.
 fn mappings(
-    host_ip: Option<Ipv4Addr>,
+    host_ip: Option<IpAddr>,
     protocol: Protocol,
     pairs: impl Iterator<Item = (u16, u16)>,
 ) -> Vec<PortMapping> {
@@ -216,6 +222,7 @@ mod tests {
                 network: "a".to_owned(),
                 aliases: vec!["x".to_owned()],
                 ip: Some([10, 0, 0, 9].into()),
+                mac: None,
             }])),
         );
         check(&spec(&["none", "a"], |_| {}), Err("can't be combined"));

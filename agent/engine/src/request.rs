@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use spec::ContainerConfig;
-use spec::mode::{CgroupMode, PullPolicy, UtsMode};
+use spec::mode::{CgroupMode, PullPolicy, UsernsMode, UtsMode};
 use spec::mount::VolumesFrom;
-use spec::network::NetworkAttach;
+use spec::network::{MacAddress, NetworkAttach};
 use spec::port::{ExposedPort, PortSpec};
 use spec::restart::RestartPolicy;
 
@@ -43,6 +43,8 @@ pub struct RunSpec {
     pub network_aliases: Vec<String>,
     /// Address on the (first) network.
     pub ip: Option<Ipv4Addr>,
+    /// Ethernet address on the (first) network.
+    pub mac_address: Option<MacAddress>,
     /// Published ports.
     pub ports: Vec<PortSpec>,
     /// Publish every exposed port on a free one.
@@ -55,6 +57,12 @@ pub struct RunSpec {
     pub uts: UtsMode,
     /// Cgroup namespace.
     pub cgroupns: CgroupMode,
+    /// User namespace.
+    pub userns: UsernsMode,
+    /// Name or path of another OCI runtime, such as `runc`; `None` is `minirun`. A record has the absolute path.
+    pub runtime: Option<String>,
+    /// Keep no log of the container's output.
+    pub discard_logs: bool,
     /// How long the network stays after the end for what connections have still to deliver; `None` is 30 s, zero not at all.
     pub linger: Option<Duration>,
     /// Annotations handed to the runtime, `KEY=VALUE`.

@@ -3,12 +3,10 @@
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::Ipv4Addr;
-use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use spec::mode::Sharing;
 use spec::mount::MountSource;
 use spec::security::SecurityOption;
 use sys::files::Durable;
@@ -17,7 +15,7 @@ use crate::apparmor;
 use crate::attach::AttachClient;
 use crate::cdi;
 use crate::container::{Container, ExitStatus, MountKind, Record};
-use crate::container_network::{self, ContainerNetwork, hand_over, namespace_of};
+use crate::container_network::ContainerNetwork;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::Event;
@@ -27,6 +25,7 @@ use crate::json;
 use crate::launch::{self, Launch};
 use crate::lock::{self, Lock};
 use crate::mount_points;
+use crate::namespaces;
 use crate::network_files::{self, Resolver};
 use crate::oci::{self, Input, Namespaces, RootSource};
 use crate::records;
@@ -233,11 +232,7 @@ fn run_once(
 
     check_sources(record)?;
     let mut inherited = volumes.descriptors;
-    let mut network = container_network::set_up(engine, record, &mut inherited)?;
-    let namespaces = Namespaces {
-        network: network.namespace.take(),
-        pid: pid_namespace(engine, record, &mut inherited)?,
-    };
+    let (mut network, namespaces) = namespaces::set_up(engine, record, &mut inherited)?;
     let files = write_files(engine, record, &network)?;
     write_spec(
         engine,
@@ -277,23 +272,6 @@ pub(crate) fn check_sources(record: &Record) -> Result<()> {
         }
     }
     Ok(())
-}
-
-fn pid_namespace(
-    engine: &Engine,
-    record: &Record,
-    inherited: &mut Vec<OwnedFd>,
-) -> Result<Option<PathBuf>> {
-    match &record.spec.container.pid.0 {
-        Sharing::Container(other) => {
-            let owner = records::find(&engine.layout, other)?;
-            Ok(Some(hand_over(
-                namespace_of(engine, &owner, "pid")?,
-                inherited,
-            )))
-        }
-        _ => Ok(None),
-    }
 }
 
 /// Writes hosts, hostname and resolv.conf; returns the directory in which they are.

@@ -1,7 +1,7 @@
 //! Who holds a port that could not be bound.
 
 use std::fs;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
 use crate::error::Holder;
@@ -34,7 +34,7 @@ pub(crate) fn find(mapping: &PortMapping, endpoints: &[Endpoint]) -> PortUse {
             .lines()
             .filter_map(read_socket)
         {
-            if socket.port != mapping.host_port || !socket.may_collide(mapping.host()) {
+            if socket.port != mapping.host_port || !socket.may_collide(mapping.host_ip) {
                 continue;
             }
             if socket.state == TIME_WAIT {
@@ -67,8 +67,10 @@ pub(crate) fn is_listened_on(protocol: Protocol, port: u16) -> bool {
 
 /// Whether two mappings claim the same port.
 pub(crate) fn collide(a: &PortMapping, b: &PortMapping) -> bool {
-    let hosts = match (a.host(), b.host()) {
-        (Some(a), Some(b)) => a == b,
+    let hosts = match (a.host_ip, b.host_ip) {
+        (Some(a), Some(b)) => {
+            a.is_ipv4() == b.is_ipv4() && (a == b || a.is_unspecified() || b.is_unspecified())
+        }
         _ => true,
     };
     hosts && a.protocol == b.protocol && a.host_port == b.host_port
@@ -95,9 +97,12 @@ struct Socket {
 }
 
 impl Socket {
-    fn may_collide(&self, wanted: Option<Ipv4Addr>) -> bool {
+    fn may_collide(&self, wanted: Option<IpAddr>) -> bool {
         match (self.address, wanted) {
-            (Some(has), Some(wants)) => has == wants || has.is_unspecified(),
+            (Some(has), Some(IpAddr::V4(wants))) => {
+                has == wants || has.is_unspecified() || wants.is_unspecified()
+            }
+            (Some(_), Some(IpAddr::V6(_))) => false,
             _ => true,
         }
     }
@@ -204,6 +209,9 @@ mod tests {
         check(mapping("127.0.0.1", 80, Protocol::Tcp), true);
         check(mapping("", 80, Protocol::Udp), false);
         check(mapping("", 81, Protocol::Tcp), false);
+        check(mapping("::1", 80, Protocol::Tcp), true);
+        let of = |host| mapping(host, 80, Protocol::Tcp);
+        assert!(collide(&of("::"), &of("::1")) && !collide(&of("::"), &of("0.0.0.0")));
         assert!(!collide(
             &mapping("10.0.0.1", 80, Protocol::Tcp),
             &mapping("10.0.0.2", 80, Protocol::Tcp)

@@ -7,7 +7,7 @@ use crate::error::{Error, Result};
 use crate::linger;
 use crate::model::{Attachment, Driver, Endpoint, EndpointSpec, Network, PortMapping, embed_ipv4};
 use crate::names;
-use crate::netlink::{self, Link, Route, Veth};
+use crate::netlink::{self, Link, MacAddr, Route, Veth};
 use crate::netns::Netns;
 use crate::networks::Networks;
 use crate::nft::Ruleset;
@@ -333,7 +333,7 @@ fn describe(
         ipv6: overlay::prefix(network, bridge).map(|prefix| embed_ipv4(prefix, ip)),
         prefix_len: network.subnet.prefix_len(),
         gateway,
-        mac: names::mac_of(ip).to_string(),
+        mac: mac_of(spec, ip).to_string(),
         mtu: bridge.mtu,
         ports,
         connected: jiff::Timestamp::now(),
@@ -357,7 +357,7 @@ fn plug(
         bridge,
         netns: spec.netns,
         name: spec.ifname,
-        mac: names::mac_of(endpoint.ip),
+        mac: mac_of(spec, endpoint.ip),
         mtu: endpoint.mtu,
     })?;
     sysctl::without_ipv6(&endpoint.host_ifname)?;
@@ -386,7 +386,13 @@ fn plug(
     }
     // The bridge's own follows from its port's.
     route.notice_carrier(&endpoint.host_ifname)?;
-    route.notice_carrier(&network.bridge)
+    route.notice_carrier(&network.bridge)?;
+    // Set again, now that the link works, to announce it: neighbours may remember another one for this IP address.
+    inside.set_mac(spec.ifname, mac_of(spec, endpoint.ip))
+}
+
+fn mac_of(spec: &EndpointSpec<'_>, ip: Ipv4Addr) -> MacAddr {
+    spec.mac.map_or_else(|| names::mac_of(ip), MacAddr)
 }
 
 /// Forgets the flows to published UDP ports that others answer: a client that goes on to send would be sent there for as long.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use ipnet::{IpNet, Ipv4Net};
 
@@ -141,10 +141,10 @@ pub enum Error {
     },
 
     /// A port to publish is taken.
-    #[error("port {address}:{port}/{protocol} is already in use{}", Held(.holder))]
+    #[error("port {}/{protocol} is already in use{}", SocketAddr::new(*.address, *.port), Held(.holder))]
     PortTaken {
         /// The host address asked for (0.0.0.0 for any).
-        address: Ipv4Addr,
+        address: IpAddr,
         /// The host port asked for.
         port: u16,
         /// tcp or udp.
@@ -157,7 +157,7 @@ pub enum Error {
     #[error("publish port {port}/{protocol}: this host has no address {address}")]
     NoSuchHostAddress {
         /// The host address asked for.
-        address: Ipv4Addr,
+        address: IpAddr,
         /// The host port asked for.
         port: u16,
         /// tcp or udp.

@@ -60,6 +60,7 @@ pub use names::{OUR_LINKS, overlay_bridge};
 pub use netns::Netns;
 pub use networks::{DEFAULT_NETWORK, Networks, Options};
 pub use overlay::find_overlap;
+pub use ports::forward_target;
 pub use protocol::{ParsePortError, Protocol};
 pub use rootless::uplink_problem;
 pub use switch::{Plug, Switch};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::OwnedFd;
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
@@ -195,8 +195,8 @@ pub struct NetworkSpec {
 /// One published port; ranges come expanded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PortMapping {
-    /// The host's address; `None` (or 0.0.0.0) means every one.
-    pub host_ip: Option<Ipv4Addr>,
+    /// The host's address; `None` means every one, `0.0.0.0` every IPv4 address, and `::` every IPv6 address.
+    pub host_ip: Option<IpAddr>,
     /// The host's port; 0 lets [`Networks::reserve_ports`](crate::Networks::reserve_ports) choose.
     pub host_port: u16,
     /// The endpoint's port.
@@ -206,20 +206,57 @@ pub struct PortMapping {
 }
 
 impl PortMapping {
-    /// The host address, with every spelling of "any" as `None`.
+    /// The IPv4 address at which the kernel translates the port; `None` for every one. A port of an IPv6 address is translated at the
+    /// loopback address that its clients are forwarded to.
     pub fn host(&self) -> Option<Ipv4Addr> {
-        self.host_ip.filter(|ip| !ip.is_unspecified())
+        match self.host_ip? {
+            IpAddr::V4(address) => Some(address).filter(|address| !address.is_unspecified()),
+            IpAddr::V6(address) => Some(loopback_for(address)),
+        }
+    }
+
+    /// The host's addresses: for a port of every address, `0.0.0.0` and `::`.
+    pub fn addresses(&self) -> Vec<IpAddr> {
+        match self.host_ip {
+            Some(address) => vec![address],
+            None => vec![Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()],
+        }
+    }
+
+    /// The host's port at the first of its [`addresses`](Self::addresses).
+    pub fn host_address(&self) -> SocketAddr {
+        let address = self.host_ip.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        SocketAddr::new(address, self.host_port)
+    }
+
+    /// A mapping for each of its [`addresses`](Self::addresses).
+    pub fn by_address(self) -> impl Iterator<Item = PortMapping> {
+        self.addresses()
+            .into_iter()
+            .map(move |address| PortMapping {
+                host_ip: Some(address),
+                ..self
+            })
     }
 }
 
+/// The address in 127.128.0.0/9 that stands for an IPv6 address of the host in the port maps. It is the remainder by a prime, so that
+/// addresses that differ in few digits don't share one.
+pub(crate) fn loopback_for(address: Ipv6Addr) -> Ipv4Addr {
+    const FIRST: Ipv4Addr = Ipv4Addr::new(127, 128, 0, 0);
+    const PRIME: u128 = (1 << 23) - 15;
+    Ipv4Addr::from(u32::from(FIRST) + (u128::from(address) % PRIME) as u32)
+}
+
 impl fmt::Display for PortMapping {
-    /// As `docker ps` shows it: `0.0.0.0:8080->80/tcp`.
+    /// As `docker ps` shows it: `0.0.0.0:8080->80/tcp`, `[::1]:8080->80/tcp`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ip = self.host_ip.unwrap_or(Ipv4Addr::UNSPECIFIED);
         write!(
             f,
-            "{ip}:{}->{}/{}",
-            self.host_port, self.container_port, self.protocol
+            "{}->{}/{}",
+            self.host_address(),
+            self.container_port,
+            self.protocol
         )
     }
 }
@@ -243,6 +280,8 @@ pub struct EndpointSpec<'a> {
     pub dns: Vec<IpAddr>,
     /// A fixed address; `None` takes the next free one.
     pub ip: Option<Ipv4Addr>,
+    /// A fixed Ethernet address; `None` takes one that follows from the IPv4 address.
+    pub mac: Option<[u8; 6]>,
     /// Ports to publish, with every host port chosen (see [`Networks::reserve_ports`](crate::Networks::reserve_ports)).
     pub ports: Vec<PortMapping>,
     /// Whether the cluster has asked for it: it may join networks of the cluster that are not attachable.

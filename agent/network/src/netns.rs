@@ -24,17 +24,14 @@ impl Netns {
                 .map_err(Error::system("create", "network namespace"))?;
             let netns = File::open("/proc/thread-self/ns/net")
                 .map_err(Error::system("open", "/proc/thread-self/ns/net"))?;
-            let _turn = netlink::rtnl_turn();
-            Route::open()?.set_up("lo")?;
-            for (path, value) in DEFAULTS {
-                // A kernel without IPv6 has no such file; and without these the namespace is still whole.
-                let _ = File::options()
-                    .write(true)
-                    .open(path)
-                    .and_then(|mut f| f.write_all(value.as_bytes()));
-            }
+            set_defaults()?;
             Ok(netns.into())
         })
+    }
+
+    /// Sets up a new namespace that was made elsewhere, as [`create`](Self::create) does.
+    pub fn prepare(netns: impl AsFd) -> Result<()> {
+        Netns::enter(netns, set_defaults)
     }
 
     /// Runs `work` in a thread inside `netns`; the calling thread stays where it is.
@@ -48,8 +45,24 @@ impl Netns {
     }
 }
 
-/// Docker's defaults for a namespace of its own (`ip-sysctl.rst`).
-const DEFAULTS: [(&str, &str); 4] = [
+/// Sets up the namespace of the calling thread.
+fn set_defaults() -> Result<()> {
+    let _turn = netlink::rtnl_turn();
+    Route::open()?.set_up("lo")?;
+    for (path, value) in DEFAULTS {
+        // A kernel without IPv6 has no such file; and without these the namespace is still whole.
+        let _ = File::options()
+            .write(true)
+            .open(path)
+            .and_then(|mut f| f.write_all(value.as_bytes()));
+    }
+    Ok(())
+}
+
+/// Docker's defaults for a namespace of its own (`ip-sysctl.rst`). With `arp_notify`, an interface announces its Ethernet address when that
+/// is set.
+const DEFAULTS: [(&str, &str); 5] = [
+    ("/proc/sys/net/ipv4/conf/default/arp_notify", "1"),
     ("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0"),
     // For a user namespace, which refuses the next range because it does not have all these groups.
     ("/proc/sys/net/ipv4/ping_group_range", "0 65535"),

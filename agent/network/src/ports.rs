@@ -1,27 +1,27 @@
-//! Reserving host ports: a bound socket that never listens makes the port "in use" for everybody else, without a
-//! process that passes the data on. A port of every address is reserved for IPv6 as well: a process that listens there would be who answers
-//! at `localhost`.
+//! Reserving host ports. For IPv4, a bound socket that never listens makes the port "in use" for everybody else, without a process that
+//! passes the data on. For IPv6, the socket takes clients, and its holder forwards them to the IPv4 side: see [`forward_target`].
 
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddrV4, SocketAddrV6};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsRawFd, OwnedFd};
 
 use nix::errno::Errno;
 use nix::sys::socket::{
-    AddressFamily, SockFlag, SockType, SockaddrIn, SockaddrIn6, bind, connect, getsockname,
-    setsockopt, socket, sockopt,
+    AddressFamily, Backlog, SockFlag, SockType, SockaddrIn, SockaddrIn6, SockaddrStorage, bind,
+    connect, getpeername, getsockname, getsockopt, listen, setsockopt, socket, sockopt,
 };
 
 use crate::conflict::{self, PortUse};
 use crate::error::{Error, Holder, Result};
-use crate::model::PortMapping;
+use crate::model::{PortMapping, loopback_for};
 use crate::networks::Networks;
 use crate::protocol::Protocol;
 use crate::rootless;
 
 impl Networks {
-    /// Reserves host ports: binds a socket for each mapping (never listening), so that this host's processes and
+    /// Reserves host ports: binds a socket for each mapping, so that this host's processes and
     /// other endpoints see the port as taken, and chooses a port where the mapping says 0. The mappings come back in
-    /// the same order with every host port filled in. Keep the descriptors (close-on-exec) as long as the endpoint.
+    /// the same order with every host port filled in. Keep the descriptors (close-on-exec) as long as the endpoint,
+    /// and forward the clients of those that have a [`forward_target`].
     pub fn reserve_ports(&self, ports: &[PortMapping]) -> Result<(Vec<OwnedFd>, Vec<PortMapping>)> {
         let mut sockets = Vec::with_capacity(ports.len());
         let mut chosen = Vec::with_capacity(ports.len());
@@ -37,31 +37,48 @@ impl Networks {
                     reason,
                 });
             }
-            let (reserved, host_port) = self.reserve(mapping)?;
+            // Without root, the uplink relays IPv6 as it does IPv4.
+            let clients = match self.rootless {
+                Some(_) => Ipv6Clients::Refused,
+                None => Ipv6Clients::Forwarded,
+            };
+            let (reserved, mapping) = self.reserve(mapping, clients)?;
             sockets.extend(match self.rootless {
                 Some(_) => rootless::share_with_uplink(reserved, mapping.protocol)?,
                 None => reserved,
             });
-            chosen.push(PortMapping {
-                host_port,
-                ..*mapping
-            });
+            chosen.push(mapping);
         }
         Ok((sockets, chosen))
     }
 
+    /// Reserves a port of every address for something that the kernel answers by itself, such as a service. The sockets take no clients.
+    pub fn hold_port(&self, protocol: Protocol, port: u16) -> Result<Vec<OwnedFd>> {
+        let mapping = PortMapping {
+            host_ip: None,
+            host_port: port,
+            container_port: port,
+            protocol,
+        };
+        Ok(self.reserve(&mapping, Ipv6Clients::Refused)?.0)
+    }
+
     /// Whether somebody on this host waits at a port to be spoken to, be it the calling process. One whose end of a
-    /// connection happens to have that port doesn't; a port that is reserved isn't waited at.
+    /// connection happens to have that port doesn't; a port that is held isn't waited at.
     pub fn is_listened_on(&self, protocol: Protocol, port: u16) -> bool {
         conflict::is_listened_on(protocol, port)
     }
 
-    fn reserve(&self, mapping: &PortMapping) -> Result<(Vec<OwnedFd>, u16)> {
-        let errno = match bound(mapping, false) {
+    fn reserve(
+        &self,
+        mapping: &PortMapping,
+        clients: Ipv6Clients,
+    ) -> Result<(Vec<OwnedFd>, PortMapping)> {
+        let errno = match bound(mapping, false, clients) {
             Ok(reserved) => return Ok(reserved),
             Err(errno) => errno,
         };
-        let address = mapping.host().unwrap_or(Ipv4Addr::UNSPECIFIED);
+        let address = mapping.host_address().ip();
         let (port, protocol) = (mapping.host_port, mapping.protocol);
         match errno {
             Errno::EADDRINUSE => match conflict::find(mapping, &self.endpoints()?) {
@@ -69,7 +86,7 @@ impl Networks {
                 PortUse::By(Holder::Process { .. }) | PortUse::Unknown
                     if self.rootless.is_some()
                         && protocol == Protocol::Tcp
-                        && let Ok(reserved) = bound(mapping, true) =>
+                        && let Ok(reserved) = bound(mapping, true, clients) =>
                 {
                     Ok(reserved)
                 }
@@ -79,7 +96,9 @@ impl Networks {
                     protocol,
                     holder: Some(holder),
                 }),
-                PortUse::TimeWait if let Ok(reserved) = bound(mapping, true) => Ok(reserved),
+                PortUse::TimeWait if let Ok(reserved) = bound(mapping, true, clients) => {
+                    Ok(reserved)
+                }
                 PortUse::TimeWait | PortUse::Unknown => Err(Error::PortTaken {
                     address,
                     port,
@@ -91,14 +110,14 @@ impl Networks {
                 "port {port} can't be published without root: use a port from 1024 up, or ask root to run \
                  `sysctl net.ipv4.ip_unprivileged_port_start={port}`"
             ))),
-            Errno::EADDRNOTAVAIL => Err(Error::NoSuchHostAddress {
+            Errno::EADDRNOTAVAIL | Errno::EAFNOSUPPORT => Err(Error::NoSuchHostAddress {
                 address,
                 port,
                 protocol,
             }),
             errno => Err(Error::system(
                 "reserve port",
-                format_args!("{address}:{port}/{protocol}"),
+                format_args!("{}/{protocol}", mapping.host_address()),
             )(errno)),
         }
     }
@@ -109,21 +128,60 @@ const CHOICES: usize = 100;
 /// The port of a service that never answers.
 const DISCARD: u16 = 9;
 
-/// Bound sockets and their port. `past_closed` binds over connections that are closed already; not for every bind,
+/// What the IPv6 socket of a reserved port does with clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Ipv6Clients {
+    /// It takes them, to be forwarded.
+    Forwarded,
+    /// They are refused, and try IPv4.
+    Refused,
+}
+
+/// Where the holder of a socket from [`Networks::reserve_ports`] must forward its clients to; `None` if it takes no IPv6 clients. The target
+/// is the same port on a loopback address, so clients reach whichever endpoint has the port at that moment.
+pub fn forward_target(socket: &OwnedFd) -> Option<SocketAddrV4> {
+    let address = getsockname::<SockaddrStorage>(socket.as_raw_fd()).ok()?;
+    let address = address.as_sockaddr_in6()?;
+    let takes_clients = match getsockopt(socket, sockopt::SockType).ok()? {
+        SockType::Stream => getsockopt(socket, sockopt::AcceptConn).ok()?,
+        _ => getpeername::<SockaddrIn6>(socket.as_raw_fd()).is_err(),
+    };
+    takes_clients.then(|| SocketAddrV4::new(loopback_for(address.ip()), address.port()))
+}
+
+/// Bound sockets, and the mapping as they have it. `past_closed` binds over connections that are closed already; not for every bind,
 /// since a process that does the same could then take the port from us.
-fn bound(mapping: &PortMapping, past_closed: bool) -> Result<(Vec<OwnedFd>, u16), Errno> {
+fn bound(
+    mapping: &PortMapping,
+    past_closed: bool,
+    clients: Ipv6Clients,
+) -> Result<(Vec<OwnedFd>, PortMapping), Errno> {
+    let at = |host_ip, host_port| PortMapping {
+        host_ip,
+        host_port,
+        ..*mapping
+    };
+    let ipv6 = |address, port| {
+        let address = SocketAddrV6::new(address, port, 0, 0);
+        bound_ipv6(mapping.protocol, address, past_closed, clients)
+    };
+    if let Some(IpAddr::V6(address)) = mapping.host_ip {
+        let socket = ipv6(address, mapping.host_port)?;
+        let port = getsockname::<SockaddrIn6>(socket.as_raw_fd())?.port();
+        return Ok((vec![socket], at(mapping.host_ip, port)));
+    }
     let mut chosen = 0;
     loop {
         let (ipv4, port) = bound_ipv4(mapping, past_closed)?;
-        if mapping.host().is_some() {
-            return Ok((vec![ipv4], port));
+        if mapping.host_ip.is_some() {
+            return Ok((vec![ipv4], at(mapping.host_ip, port)));
         }
-        match bound_ipv6(mapping.protocol, port, past_closed) {
-            Ok(ipv6) => return Ok((vec![ipv4, ipv6], port)),
+        match ipv6(Ipv6Addr::UNSPECIFIED, port) {
+            Ok(ipv6) => return Ok((vec![ipv4, ipv6], at(None, port))),
             Err(Errno::EADDRINUSE) if mapping.host_port == 0 && chosen < CHOICES => chosen += 1,
             Err(errno @ Errno::EADDRINUSE) => return Err(errno),
             // This host has no IPv6.
-            Err(_) => return Ok((vec![ipv4], port)),
+            Err(_) => return Ok((vec![ipv4], at(Some(Ipv4Addr::UNSPECIFIED.into()), port))),
         }
     }
 }
@@ -139,12 +197,20 @@ fn bound_ipv4(mapping: &PortMapping, past_closed: bool) -> Result<(OwnedFd, u16)
     Ok((socket, port))
 }
 
-fn bound_ipv6(protocol: Protocol, port: u16, past_closed: bool) -> Result<OwnedFd, Errno> {
-    let socket = unbound(AddressFamily::Inet6, protocol, past_closed)?;
+fn bound_ipv6(
+    protocol: Protocol,
+    address: SocketAddrV6,
+    past_closed: bool,
+    clients: Ipv6Clients,
+) -> Result<OwnedFd, Errno> {
+    // Nobody can take the port from a listener. Its connections inherit the option, so that they don't block the next one.
+    let listens = protocol == Protocol::Tcp && clients == Ipv6Clients::Forwarded;
+    let socket = unbound(AddressFamily::Inet6, protocol, past_closed || listens)?;
     setsockopt(&socket, sockopt::Ipv6V6Only, &true)?;
-    let address = SocketAddrV6::new(Ipv6Addr::UNSPECIFIED, port, 0, 0);
     bind(socket.as_raw_fd(), &SockaddrIn6::from(address))?;
-    if protocol == Protocol::Udp {
+    if listens {
+        listen(&socket, Backlog::MAXALLOWABLE)?;
+    } else if protocol == Protocol::Udp && clients == Ipv6Clients::Refused {
         // It would take in what clients send to `localhost`, and nobody would read it. Connected to nobody it is passed by: they are
         // refused, and try IPv4.
         let nobody = SocketAddrV6::new(Ipv6Addr::LOCALHOST, DISCARD, 0, 0);
@@ -181,7 +247,8 @@ mod tests {
             container_port: 53,
             protocol: Protocol::Udp,
         };
-        let (_held, port) = bound(&mapping, false).unwrap();
+        let (_held, mapping) = bound(&mapping, false, Ipv6Clients::Refused).unwrap();
+        let port = mapping.host_port;
         let Ok(client) = UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)) else {
             println!("skipped: no IPv6 here");
             return;

@@ -378,19 +378,9 @@ const FLAGS: &[(&[&str], &[&str], &str)] = &[
         "the image comes after the options: `minictl service create --name NAME IMAGE`",
     ),
     (
-        &["service create", "service update", "run", "create"],
+        &["service create", "service update"],
         &["--log-driver"],
         "logs are kept in files on the node; use --log-opt for their size",
-    ),
-    (
-        &["run", "create"],
-        &["--link"],
-        "containers on the same --network find each other by name",
-    ),
-    (
-        &["run", "create"],
-        &["--runtime"],
-        "this is not supported yet; use --device or --gpus for devices of the host",
     ),
     (
         &["run"],

@@ -37,6 +37,8 @@ pub(crate) fn attach(args: Args, context: &Context) -> Outcome {
     }
     let foreground = Foreground {
         stdin,
+        stdout: true,
+        stderr: true,
         tty: container.record.process.tty,
         detach_keys: args.detach_keys,
         proxy_signals: args.proxy_signals,

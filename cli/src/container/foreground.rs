@@ -1,5 +1,6 @@
 //! A container in the foreground: this terminal, or these pipes, are its own until it ends.
 
+use std::fs::File;
 use std::io::{stderr, stdin, stdout};
 use std::os::fd::AsFd;
 
@@ -17,6 +18,10 @@ use crate::terminal::size;
 #[derive(Debug)]
 pub(crate) struct Foreground {
     pub(crate) stdin: bool,
+    /// Whether its standard output is shown, and not discarded.
+    pub(crate) stdout: bool,
+    /// The same for its standard error.
+    pub(crate) stderr: bool,
     pub(crate) tty: bool,
     pub(crate) detach_keys: DetachKeys,
     pub(crate) proxy_signals: bool,
@@ -83,10 +88,12 @@ fn relay(
         proxy_signals: foreground.proxy_signals && raw.is_none(),
     };
     let (input, output, errors) = (stdin(), stdout(), stderr());
+    let null = File::options().write(true).open("/dev/null")?;
+    let shown = |is_shown, stream| if is_shown { stream } else { null.as_fd() };
     let streams = Streams {
         input: input.as_fd(),
-        output: output.as_fd(),
-        errors: errors.as_fd(),
+        output: shown(foreground.stdout, output.as_fd()),
+        errors: shown(foreground.stderr, errors.as_fd()),
     };
     let ended = session::relay(
         Channel::new(client.into_socket()),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use engine::{Container, Engine, Health, Mount, MountKind, Status};
+use engine::{Container, Engine, Health, IdRange, Mount, MountKind, Status};
 use serde_json::{Map, Value, json};
 
 use crate::container::{suggest::explain, view};
@@ -203,6 +203,10 @@ fn host_config(container: &Container) -> Value {
         "Privileged": request.privileged,
         "ReadonlyRootfs": request.read_only,
         "Init": request.init,
+        "Runtime": spec.runtime.as_deref().unwrap_or("minirun"),
+        "UsernsMode": spec.userns,
+        "IDMappings": record.id_range.map(id_mappings),
+        "LogConfig": { "Type": if spec.discard_logs { "none" } else { "local" } },
         "CapAdd": request.cap_add,
         "CapDrop": request.cap_drop,
         "SecurityOpt": request.security_opt,
@@ -225,6 +229,12 @@ fn host_config(container: &Container) -> Value {
         "PidsLimit": request.resources.pids_limit.as_ref().and_then(|limit| limit.0),
         "Resources": request.resources,
     })
+}
+
+/// Each mapping is `CONTAINER_ID:HOST_ID:SIZE`.
+fn id_mappings(range: IdRange) -> Value {
+    let mapping = |first: u32| [format!("0:{first}:{}", IdRange::SIZE)];
+    json!({ "UidMap": mapping(range.uid), "GidMap": mapping(range.gid) })
 }
 
 fn mount(mount: &Mount) -> Value {
@@ -290,9 +300,10 @@ fn port_bindings(container: &Container) -> Value {
         .endpoints
         .iter()
         .flat_map(|endpoint| &endpoint.ports)
+        .flat_map(|port| port.by_address())
     {
         let binding = json!({
-            "HostIp": port.host_ip.unwrap_or(std::net::Ipv4Addr::UNSPECIFIED),
+            "HostIp": port.host_address().ip(),
             "HostPort": port.host_port.to_string(),
         });
         match ports

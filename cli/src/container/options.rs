@@ -36,9 +36,18 @@ pub(crate) struct Options {
     /// Read labels from a file
     #[arg(long = "label-file", value_name = "FILE")]
     pub(crate) label_files: Vec<std::path::PathBuf>,
+    /// Keep the output in files (local, json-file), or discard it (none)
+    #[arg(long, value_name = "DRIVER")]
+    pub(crate) log_driver: Option<String>,
     /// Limit the log files: max-size=10m, max-file=3
     #[arg(long = "log-opt", value_name = "OPTION")]
     pub(crate) log_options: Vec<String>,
+    /// Run the container with another OCI runtime: a name such as runc, or a path (default: minirun)
+    #[arg(long, value_name = "RUNTIME")]
+    pub(crate) runtime: Option<String>,
+    /// Don't verify signatures of the image, which is the default
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", hide = true)]
+    pub(crate) disable_content_trust: Option<bool>,
     /// Pass an annotation to the runtime: KEY=VALUE
     #[arg(long = "annotation", value_name = "ANNOTATION")]
     pub(crate) annotations: Vec<String>,
@@ -161,6 +170,9 @@ pub(crate) struct StorageOptions {
     /// Mount the volumes of another container
     #[arg(long = "volumes-from", value_name = "CONTAINER[:ro]")]
     pub(crate) volumes_from: Vec<String>,
+    /// Create volumes with the driver local, which is the default
+    #[arg(long, value_name = "DRIVER", hide = true)]
+    pub(crate) volume_driver: Option<String>,
     /// Mount the root file system read-only
     #[arg(long)]
     pub(crate) read_only: bool,
@@ -173,7 +185,7 @@ pub(crate) struct StorageOptions {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Network")]
 pub(crate) struct NetworkOptions {
-    /// Publish a port: [ADDRESS:][HOST_PORT:]PORT[/udp]
+    /// Publish a port: [ADDRESS:][HOST_PORT:]PORT[/udp]; write an IPv6 address in brackets
     #[arg(short, long = "publish", value_name = "PORT")]
     pub(crate) publish: Vec<String>,
     /// Publish all exposed ports to free ports of the host
@@ -195,6 +207,9 @@ pub(crate) struct NetworkOptions {
     /// Set the IPv4 address
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) ip: Option<String>,
+    /// Set the Ethernet address: 02:42:ac:11:00:02
+    #[arg(long, value_name = "ADDRESS")]
+    pub(crate) mac_address: Option<String>,
     /// Set the host name
     #[arg(short, long, value_name = "NAME")]
     pub(crate) hostname: Option<String>,
@@ -263,15 +278,24 @@ pub(crate) struct ChangeableLimits {
 pub(crate) struct LimitOptions {
     #[command(flatten)]
     pub(crate) changeable: ChangeableLimits,
-    /// Set the memory swappiness (0 to 100)
-    #[arg(long, value_name = "NUMBER")]
-    pub(crate) memory_swappiness: Option<u64>,
+    /// Set the period of the real-time limit (microseconds; cgroup v1 only)
+    #[arg(long, value_name = "MICROSECONDS")]
+    pub(crate) cpu_rt_period: Option<u64>,
+    /// Limit the CPU time of real-time processes in each period (microseconds; cgroup v1 only)
+    #[arg(long, value_name = "MICROSECONDS", allow_negative_numbers = true)]
+    pub(crate) cpu_rt_runtime: Option<i64>,
+    /// Set the memory swappiness (0 to 100; -1 for that of the host)
+    #[arg(long, value_name = "NUMBER", allow_negative_numbers = true, value_parser = clap::value_parser!(i8).range(-1..=100))]
+    pub(crate) memory_swappiness: Option<i8>,
     /// Disable the kernel's OOM killer for the container
     #[arg(long)]
     pub(crate) oom_kill_disable: bool,
     /// Adjust how likely the OOM killer is to kill the container (-1000 to 1000)
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
     pub(crate) oom_score_adj: Option<i32>,
+    /// Set the share of block I/O on one device (10 to 1000): /dev/sda:200
+    #[arg(long, value_name = "WEIGHT")]
+    pub(crate) blkio_weight_device: Vec<String>,
     /// Limit the bytes per second read from a device: /dev/sda:10mb
     #[arg(long, value_name = "RATE")]
     pub(crate) device_read_bps: Vec<String>,
@@ -332,4 +356,7 @@ pub(crate) struct SecurityOptions {
     /// Set the cgroup namespace: private or host
     #[arg(long, value_name = "MODE")]
     pub(crate) cgroupns: Option<String>,
+    /// Set the user namespace: host, or auto for user and group IDs that no other container has
+    #[arg(long, value_name = "MODE")]
+    pub(crate) userns: Option<String>,
 }

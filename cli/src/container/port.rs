@@ -44,14 +44,11 @@ fn lines(container: &Container, port: Option<&str>) -> Vec<String> {
     let ports = container
         .endpoints
         .iter()
-        .flat_map(|endpoint| &endpoint.ports);
-    let line = |mapping: &engine::PortMapping| {
+        .flat_map(|endpoint| &endpoint.ports)
+        .flat_map(|port| port.by_address());
+    let line = |mapping: engine::PortMapping| {
         let inner = format!("{}/{}", mapping.container_port, mapping.protocol);
-        let outer = format!(
-            "{}:{}",
-            mapping.host_ip.unwrap_or(std::net::Ipv4Addr::UNSPECIFIED),
-            mapping.host_port
-        );
+        let outer = mapping.host_address();
         match port {
             None => Some(format!("{inner} -> {outer}\n")),
             Some(port) => (port == inner).then(|| format!("{outer}\n")),

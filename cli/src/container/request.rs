@@ -40,6 +40,7 @@ pub(crate) fn read(options: Options) -> Result<Request, Failure> {
 }
 
 fn spec(options: Options) -> Result<RunSpec, Failure> {
+    refuse_unsupported(&options)?;
     let mounts = mounts(&options.storage)?;
     let resources = resources(&options.limits)?;
     let health = health(&options.health)?;
@@ -68,7 +69,7 @@ fn spec(options: Options) -> Result<RunSpec, Failure> {
         init: process.init,
         mounts,
         read_only: storage.read_only,
-        shm_size: optional(storage.shm_size)?,
+        shm_size: named("--shm-size", &storage.shm_size)?,
         dns: all(&network.dns)?,
         dns_search: network.dns_search,
         dns_options: network.dns_options,
@@ -112,20 +113,29 @@ fn spec(options: Options) -> Result<RunSpec, Failure> {
         of_cluster: false,
         network_aliases: network.aliases,
         ip: network.ip.map(|text| address(&text)).transpose()?,
+        mac_address: optional(network.mac_address)?,
         ports: all(&network.publish)?,
         publish_all: network.publish_all,
         expose: all(&network.expose)?,
         device_cgroup_rules: security.device_rules,
         uts: optional(security.uts)?.unwrap_or_default(),
         cgroupns: optional(security.cgroupns)?.unwrap_or_default(),
-        linger: optional::<Span>(network.linger.as_ref())?.map(|span| span.0),
+        userns: optional(security.userns)?.unwrap_or_default(),
+        runtime: options.runtime,
+        discard_logs: discards_logs(options.log_driver.as_deref())?,
+        linger: duration("--linger", &network.linger)?,
         annotations: options.annotations,
     })
 }
 
 fn resources(limits: &LimitOptions) -> Result<Resources, Failure> {
     Ok(Resources {
-        memory_swappiness: limits.memory_swappiness,
+        cpu_rt_period: limits.cpu_rt_period,
+        cpu_rt_runtime: limits.cpu_rt_runtime,
+        memory_swappiness: limits
+            .memory_swappiness
+            .and_then(|value| value.try_into().ok()),
+        blkio_weight_device: all(&limits.blkio_weight_device)?,
         oom_kill_disable: limits.oom_kill_disable,
         device_read_bps: all(&limits.device_read_bps)?,
         device_write_bps: all(&limits.device_write_bps)?,
@@ -138,15 +148,15 @@ fn resources(limits: &LimitOptions) -> Result<Resources, Failure> {
 /// The limits that can be changed later, and no other.
 pub(crate) fn changeable(limits: &ChangeableLimits) -> Result<Resources, Failure> {
     Ok(Resources {
-        memory: optional(limits.memory.as_ref())?,
-        memory_swap: optional(limits.memory_swap.as_ref())?,
-        memory_reservation: optional(limits.memory_reservation.as_ref())?,
+        memory: named("--memory", &limits.memory)?,
+        memory_swap: named("--memory-swap", &limits.memory_swap)?,
+        memory_reservation: named("--memory-reservation", &limits.memory_reservation)?,
         cpus: optional(limits.cpus.as_ref())?,
         cpu_shares: optional(limits.cpu_shares.as_ref())?,
         cpu_period: limits.cpu_period,
         cpu_quota: limits.cpu_quota,
-        cpuset_cpus: optional(limits.cpuset_cpus.as_ref())?,
-        cpuset_mems: optional(limits.cpuset_mems.as_ref())?,
+        cpuset_cpus: named("--cpuset-cpus", &limits.cpuset_cpus)?,
+        cpuset_mems: named("--cpuset-mems", &limits.cpuset_mems)?,
         pids_limit: optional(limits.pids_limit.as_ref())?,
         blkio_weight: limits.blkio_weight,
         ..Resources::default()
@@ -155,18 +165,15 @@ pub(crate) fn changeable(limits: &ChangeableLimits) -> Result<Resources, Failure
 
 /// `None` if no option is given.
 fn health(options: &HealthOptions) -> Result<Option<HealthCheck>, Failure> {
-    let length = |text: &Option<String>| -> Result<Option<Duration>, Failure> {
-        Ok(optional::<Span>(text.as_ref())?.map(|span| span.0))
-    };
     let check = HealthCheck {
         test: match options.command.as_deref() {
             None | Some("") => Vec::new(),
             Some(command) => vec!["CMD-SHELL".to_owned(), command.to_owned()],
         },
-        interval: length(&options.interval)?,
-        timeout: length(&options.timeout)?,
-        start_period: length(&options.start_period)?,
-        start_interval: length(&options.start_interval)?,
+        interval: duration("--health-interval", &options.interval)?,
+        timeout: duration("--health-timeout", &options.timeout)?,
+        start_period: duration("--health-start-period", &options.start_period)?,
+        start_interval: duration("--health-start-interval", &options.start_interval)?,
         retries: options.retries,
     };
     match (options.disabled, check == HealthCheck::default()) {
@@ -202,6 +209,31 @@ fn mounts(storage: &StorageOptions) -> Result<Vec<MountSpec>, Failure> {
         .chain(tmpfs)
         .collect::<Result<_, _>>()
         .map_err(refusal)
+}
+
+/// Refuses values of Docker's that have no counterpart.
+fn refuse_unsupported(options: &Options) -> Result<(), Failure> {
+    if options.disable_content_trust == Some(false) {
+        return Err(Failure::new(
+            "--disable-content-trust=false is not supported: signatures of images are not checked; name the image by its digest, NAME@sha256:..., to get exactly that content",
+        ));
+    }
+    match options.storage.volume_driver.as_deref() {
+        None | Some("" | "local") => Ok(()),
+        Some(driver) => Err(Failure::new(format!(
+            "--volume-driver {driver} is not supported: there are no volume plugins; use `minictl volume create --opt` for NFS and other file systems"
+        ))),
+    }
+}
+
+fn discards_logs(driver: Option<&str>) -> Result<bool, Failure> {
+    match driver {
+        None | Some("" | "local" | "json-file") => Ok(false),
+        Some("none") => Ok(true),
+        Some(driver) => Err(Failure::new(format!(
+            "--log-driver {driver} is not supported: logs are kept in files; let a log collector read the LogPath that `minictl inspect` shows, which is in CRI format"
+        ))),
+    }
 }
 
 /// `--entrypoint ""` clears the image's.
@@ -241,6 +273,24 @@ fn optional<T: FromStr<Err = ParseError>>(
     text: Option<impl AsRef<str>>,
 ) -> Result<Option<T>, Failure> {
     text.map(|text| one(text.as_ref())).transpose()
+}
+
+/// Like [`optional`], for a notation that several options use: the error names the option.
+fn named<T: FromStr<Err = ParseError>>(
+    option: &'static str,
+    text: &Option<String>,
+) -> Result<Option<T>, Failure> {
+    let value = text.as_deref().map(str::parse).transpose();
+    value.map_err(|error| {
+        refusal(ParseError {
+            what: option,
+            ..error
+        })
+    })
+}
+
+fn duration(option: &'static str, text: &Option<String>) -> Result<Option<Duration>, Failure> {
+    Ok(named::<Span>(option, text)?.map(|span| span.0))
 }
 
 fn all<T: FromStr<Err = ParseError>>(texts: &[String]) -> Result<Vec<T>, Failure> {

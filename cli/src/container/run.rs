@@ -23,6 +23,16 @@ pub(crate) struct Args {
     /// Run in the background and print the container ID
     #[arg(short, long)]
     pub(crate) detach: bool,
+    /// Attach only this stream: stdin, stdout or stderr; without stdout and stderr, print the container ID
+    #[arg(
+        short,
+        long,
+        value_name = "STREAM",
+        ignore_case = true,
+        hide_possible_values = true,
+        conflicts_with = "detach"
+    )]
+    pub(crate) attach: Vec<Stream>,
     /// Forward signals to the container
     #[arg(long = "sig-proxy", value_name = "BOOL", default_value = "true", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true", action = clap::ArgAction::Set, hide_possible_values = true)]
@@ -32,6 +42,14 @@ pub(crate) struct Args {
     pub(crate) detach_keys: DetachKeys,
     #[command(flatten)]
     pub(crate) options: Options,
+}
+
+/// A standard stream of the container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Stream {
+    Stdin,
+    Stdout,
+    Stderr,
 }
 
 /// Runs the container; the exit code is its own when we have waited for it.
@@ -54,11 +72,18 @@ pub(crate) fn run(args: Args, context: &Context) -> Outcome {
         print_id(&container, &format!("container {container} was started"))?;
         return Ok(0);
     }
+    let shows = |stream| args.attach.is_empty() || args.attach.contains(&stream);
+    let (stdout, stderr) = (shows(Stream::Stdout), shows(Stream::Stderr));
+    if !stdout && !stderr {
+        print_id(&container, &format!("container {container} was created"))?;
+    }
     foreground::start(
         &engine,
         &container,
         Foreground {
             stdin: interactive,
+            stdout,
+            stderr,
             tty,
             detach_keys: args.detach_keys,
             proxy_signals: args.proxy_signals,

@@ -35,6 +35,7 @@ pub(crate) fn container() -> Container {
             }],
             health: None,
             spec: RunSpec::new("registry.example/shop:2"),
+            id_range: None,
             cgroup_parent: "mini".to_owned(),
         },
         state: State {

@@ -55,6 +55,8 @@ pub(crate) fn start(args: Args, context: &Context) -> Outcome {
     }
     let foreground = Foreground {
         stdin,
+        stdout: true,
+        stderr: true,
         tty: container.record.process.tty,
         detach_keys: args.detach_keys,
         proxy_signals: true,

@@ -177,7 +177,8 @@ fn ports(container: &Container) -> String {
     let mut published: Vec<PortMapping> = container
         .endpoints
         .iter()
-        .flat_map(|endpoint| endpoint.ports.iter().copied())
+        .flat_map(|endpoint| &endpoint.ports)
+        .flat_map(|port| port.by_address())
         .collect();
     published.sort_by_key(|port| {
         (
@@ -220,9 +221,8 @@ fn ranges(ports: &[PortMapping]) -> Vec<String> {
     let text = |(first, more): &(PortMapping, u16)| match more {
         0 => first.to_string(),
         more => format!(
-            "{}:{}-{}->{}-{}/{}",
-            first.host_ip.unwrap_or(std::net::Ipv4Addr::UNSPECIFIED),
-            first.host_port,
+            "{}-{}->{}-{}/{}",
+            first.host_address(),
             first.host_port + more,
             first.container_port,
             first.container_port + more,
@@ -355,7 +355,7 @@ mod tests {
         );
         assert_eq!(
             container.endpoints[0].ports[0].host_ip,
-            Some(Ipv4Addr::LOCALHOST)
+            Some(Ipv4Addr::LOCALHOST.into())
         );
     }
 }

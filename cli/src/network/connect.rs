@@ -34,6 +34,7 @@ pub(crate) fn connect(args: Args, context: &Context) -> Outcome {
         network: args.network,
         aliases: args.aliases,
         ip: args.ip.map(|text| address(&text)).transpose()?,
+        mac: None,
     };
     let warnings = context.engine()?.connect(&args.container, endpoint)?;
     warnings.iter().for_each(|warning| print_error(warning));

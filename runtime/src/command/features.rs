@@ -41,7 +41,7 @@ pub(super) fn run(_: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
             "apparmor": {"enabled": true},
             "selinux": {"enabled": false},
             "intelRdt": {"enabled": false},
-            "mountExtensions": {"idmap": {"enabled": false}},
+            "mountExtensions": {"idmap": {"enabled": true}},
         },
     });
     let text = serde_json::to_string_pretty(&features).unwrap_or_default();

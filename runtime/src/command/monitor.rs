@@ -1,6 +1,8 @@
 //! `minirun monitor`
 
 use std::ffi::OsString;
+use std::net::SocketAddrV4;
+use std::os::fd::RawFd;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -22,6 +24,7 @@ The command returns at once. The result of the start is written to the report de
 
 Options:
       --bundle DIR            Use the OCI bundle in this directory
+      --runtime PROGRAM       Let this OCI runtime create the container's processes
       --cgroup-parent PATH    Move the monitor from its caller's cgroup to this one (default: mini)
       --lock-fd N             Hold this locked file (flock) while the container runs
       --log FILE              Write the container's output to this file, in CRI format
@@ -31,6 +34,7 @@ Options:
       --attach-fd N           Connect this socket to the container's streams
       --attach-socket PATH    Accept connections to the container's streams on this socket
       --stdin                 Take standard input from the connected sockets
+      --forward N=ADDR:PORT   Forward the clients of this IPv6 socket to an IPv4 address; can be repeated
       --health-check FILE     Read the health check from this JSON file; needs --health-file
       --health-file FILE      Write the results of the health check to this file
       --health-command ARG    Run this command when the health status changes; one argument at a time, the status
@@ -68,6 +72,7 @@ fn parse(runtime: Runtime, parser: &mut lexopt::Parser) -> Result<Options> {
     let (mut linger_timeout, mut linger_command) = (LINGER_TIMEOUT, Vec::new());
     let mut health_command = Vec::new();
     let mut cgroup_parent = "mini".to_owned();
+    let (mut external_runtime, mut forwards) = (None, Vec::new());
     let mut id = Id::default();
     while let Some(argument) = parser.next().map_err(usage)? {
         match argument {
@@ -91,6 +96,8 @@ fn parse(runtime: Runtime, parser: &mut lexopt::Parser) -> Result<Options> {
             Long("exit-command") => exit_command.push(value(parser)?),
             Long("firewall-command") => firewall_command.push(value(parser)?),
             Long("health-command") => health_command.push(value(parser)?),
+            Long("runtime") => external_runtime = Some(value(parser)?.into()),
+            Long("forward") => forwards.push(forward(&text(parser)?)?),
             Long("stdin") => stdin = true,
             Value(given) => id.set(given)?,
             other => return Err(usage(other.unexpected())),
@@ -116,6 +123,8 @@ fn parse(runtime: Runtime, parser: &mut lexopt::Parser) -> Result<Options> {
     let needed = |path: Option<PathBuf>, name: &str| path.ok_or_else(|| missing(name));
     Ok(Options {
         runtime,
+        external_runtime,
+        forwards,
         bundle: needed(bundle, "--bundle")?,
         cgroup_parent: cgroup_parent.clone(),
         lock_fd: lock_fd.ok_or_else(|| missing("--lock-fd"))?,
@@ -141,6 +150,16 @@ fn parse(runtime: Runtime, parser: &mut lexopt::Parser) -> Result<Options> {
             command: linger_command,
         }),
         id: id.get()?,
+    })
+}
+
+fn forward(text: &str) -> Result<(RawFd, SocketAddrV4)> {
+    let parts = text.split_once('=');
+    let read = parts.and_then(|(fd, target)| fd.parse().ok().zip(target.parse().ok()));
+    read.ok_or_else(|| {
+        Error::invalid(format!(
+            "invalid --forward {text:?}: use a value such as 7=127.0.0.1:8080"
+        ))
     })
 }
 

@@ -8,15 +8,17 @@ use nix::poll::PollFlags;
 
 use super::firewall::HostWatcher;
 use super::health::{Prober, Wait};
+use super::proxy::Proxy;
 use super::relay::{Relay, Source};
 use super::signals;
 
-/// Handles streams, health checks and changes of the host until the container's init has ended. Returns its status from waitpid(2), or `None`
+/// Handles streams, forwarded ports, health checks and changes of the host until the container's init has ended. Returns its status from waitpid(2), or `None`
 /// if there is no such child.
 pub(super) fn run_until_exit(
     relay: &mut Relay,
     mut prober: Option<&mut Prober>,
     mut firewall: Option<&mut HostWatcher>,
+    mut proxy: Option<&mut Proxy>,
     pid: i32,
 ) -> Option<i32> {
     signals::wake_on_child_exit();
@@ -38,6 +40,10 @@ pub(super) fn run_until_exit(
             interests.extend(fds.map(|fd| (Source::HostWatcher, fd, PollFlags::POLLIN)));
             timeout = earlier(timeout, firewall.next_timeout());
         }
+        if let Some(proxy) = &proxy {
+            interests.push((Source::Proxy, proxy.event_fd(), PollFlags::POLLIN));
+            timeout = earlier(timeout, proxy.next_timeout(now));
+        }
         let ready = wait(&interests, timeout);
         relay.serve(&ready);
         let is_ready = |by: Source| ready.iter().any(|(source, _)| *source == by);
@@ -46,6 +52,9 @@ pub(super) fn run_until_exit(
         }
         if let Some(firewall) = &mut firewall {
             firewall.serve(is_ready(Source::HostWatcher));
+        }
+        if let Some(proxy) = &mut proxy {
+            proxy.serve(is_ready(Source::Proxy), Instant::now());
         }
     }
 }

@@ -45,12 +45,19 @@ fn run_monitor(options: Options) -> ! {
         mut relay,
         mut prober,
         mut firewall,
+        mut proxy,
         exit_file,
         lock,
         network,
     } = started;
     memory::release();
-    let status = event_loop::run_until_exit(&mut relay, prober.as_mut(), firewall.as_mut(), pid);
+    let status = event_loop::run_until_exit(
+        &mut relay,
+        prober.as_mut(),
+        firewall.as_mut(),
+        proxy.as_mut(),
+        pid,
+    );
     drop((prober, firewall));
     relay.drain();
     let exit = Exit::new(
@@ -60,6 +67,9 @@ fn run_monitor(options: Options) -> ! {
         SystemTime::now(),
         start::oom_killed(&runtime, &id),
     );
+    if let Some(proxy) = proxy {
+        proxy.finish(&lock, &options.cgroup_parent);
+    }
     // Before the exit is recorded, because a reader of the record may release the network if it does not seem to be in use.
     let lingering = network.and_then(|network| network.linger(&lock));
     // If this fails, the next command finds a container without a recorded exit.

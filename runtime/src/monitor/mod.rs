@@ -1,4 +1,4 @@
-//! The monitor: a process that runs beside a container. It holds the container's streams and log, runs its health checks, reaps it, records
+//! The monitor: a process that runs beside a container. It holds the container's streams and log, forwards its IPv6 ports, runs its health checks, reaps it, records
 //! its exit, deletes it, and finally executes the exit command.
 //!
 //! It has one thread with one poll loop. A full disk, a dead client or a terminal's signals do not end the container. If the monitor is
@@ -16,6 +16,7 @@ mod lifecycle;
 mod linger;
 mod memory;
 mod options;
+mod proxy;
 mod relay;
 mod report;
 mod signals;

@@ -1,6 +1,7 @@
 //! Options of a monitor.
 
 use std::ffi::OsString;
+use std::net::SocketAddrV4;
 use std::os::fd::RawFd;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,6 +13,10 @@ use crate::{ContainerId, Runtime};
 pub struct Options {
     /// The runtime that creates the container.
     pub runtime: Runtime,
+    /// The program of another OCI runtime, which creates the container's processes.
+    pub external_runtime: Option<PathBuf>,
+    /// IPv6 sockets, listening or bound for UDP, each with the address that its clients are forwarded to.
+    pub forwards: Vec<(RawFd, SocketAddrV4)>,
     /// The OCI bundle.
     pub bundle: PathBuf,
     /// The parent of the containers' cgroups. The monitor leaves its caller's cgroup and moves there.

@@ -103,6 +103,8 @@ pub(super) enum Source {
     Probe,
     /// A change of the host's nftables, or the end of the resolver. The relay ignores it.
     HostWatcher,
+    /// A client of a forwarded port. The relay ignores it.
+    Proxy,
 }
 
 impl Relay {
@@ -177,7 +179,7 @@ impl Relay {
                 Source::Client(index) => self.serve_client(index, *flags),
                 Source::Input => self.write_input(),
                 Source::Output(index) => self.serve_output(index),
-                Source::Listener | Source::Probe | Source::HostWatcher => {}
+                Source::Listener | Source::Probe | Source::HostWatcher | Source::Proxy => {}
             }
         }
         self.outputs.retain(|output| !output.ended);

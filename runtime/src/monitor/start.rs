@@ -13,6 +13,7 @@ use super::firewall::HostWatcher;
 use super::health::Prober;
 use super::linger::Network;
 use super::options::Options;
+use super::proxy::Proxy;
 use super::relay::{Input, Output, Relay, nonblocking};
 use super::signals;
 use crate::cgroup::Cgroups;
@@ -32,6 +33,7 @@ pub(super) struct Started {
     pub(super) relay: Relay,
     pub(super) prober: Option<Prober>,
     pub(super) firewall: Option<HostWatcher>,
+    pub(super) proxy: Option<Proxy>,
     pub(super) exit_file: ExitFile,
     /// Locked while it is open.
     pub(super) lock: OwnedFd,
@@ -62,6 +64,7 @@ pub(super) fn start(options: &Options) -> Result<Started> {
     let runtime = options.runtime.clone();
     let prepared = Prober::prepare(options)?;
     let firewall = HostWatcher::watch(options);
+    let proxy = proxy(options)?;
     let (created, network) = create(&runtime, options, theirs)?;
     let (outputs, input) = match created.terminal {
         Some(master) => terminal_streams(master, options.stdin)?,
@@ -74,11 +77,21 @@ pub(super) fn start(options: &Options) -> Result<Started> {
         started_at: SystemTime::now(),
         prober: prepared.map(|job| Prober::new(job, Instant::now())),
         firewall,
+        proxy,
         relay: Relay::new(outputs, input, clients, listener, log),
         exit_file,
         lock,
         network,
     })
+}
+
+fn proxy(options: &Options) -> Result<Option<Proxy>> {
+    let forwards = options.forwards.iter();
+    let sockets = forwards.map(|(fd, target)| Ok((inherited(*fd, "--forward")?, *target)));
+    let sockets = sockets.collect::<Result<Vec<_>>>()?;
+    (!sockets.is_empty())
+        .then(|| Proxy::new(sockets))
+        .transpose()
 }
 
 fn inherited(fd: RawFd, option: &str) -> Result<OwnedFd> {
@@ -123,6 +136,7 @@ fn create(
         terminal: Terminal::Caller,
         start_gate: StartGate::Held,
         die_with_parent: true,
+        external: options.external_runtime.clone(),
         ..CreateOptions::default()
     };
     let mut created = runtime.create(&options.id, &options.bundle, create)?;

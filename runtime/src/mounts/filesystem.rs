@@ -167,6 +167,7 @@ pub(crate) fn private(kind: &str, words: &[&str]) -> Result<OwnedFd> {
         kind: kind.to_owned(),
         source: PathBuf::from(kind),
         options,
+        id_map: None,
     };
     make(&planned, &super::open_path(Path::new("/"))?)
 }

@@ -4,6 +4,7 @@
 pub(crate) mod cgroup;
 pub(crate) mod devices;
 pub(crate) mod filesystem;
+pub(crate) mod idmap;
 pub(crate) mod options;
 pub(crate) mod overlay;
 pub(crate) mod restrict;
@@ -20,6 +21,7 @@ use nix::sys::statfs::{PROC_SUPER_MAGIC, SYSFS_MAGIC};
 use crate::error::{Error, ErrorKind, Result};
 use crate::safefs::{self, Create, Root};
 use crate::sys::mount;
+use crate::user_namespace::Mappings;
 use options::{Bind, Options};
 
 /// A planned mount.
@@ -32,11 +34,52 @@ pub(crate) struct MountPlan {
     /// An absolute path of the host for binds, otherwise the source of the file system.
     pub(crate) source: PathBuf,
     pub(crate) options: Options,
+    /// For an overlay, this applies to its layers.
+    pub(crate) id_map: Option<IdMap>,
+}
+
+/// How a mount maps the owners of its files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct IdMap {
+    pub(crate) mappings: Mappings,
+    /// Also in all mounts below it.
+    pub(crate) recursive: bool,
+}
+
+impl IdMap {
+    /// Uses the mount's own mappings. With the option `idmap` or `ridmap`, those of the container are the default.
+    fn new(
+        spec: &oci_spec::runtime::Mount,
+        options: &Options,
+        container: Option<&Mappings>,
+    ) -> Result<Option<IdMap>> {
+        let own = Mappings::new(
+            spec.uid_mappings().as_deref().unwrap_or_default(),
+            spec.gid_mappings().as_deref().unwrap_or_default(),
+        );
+        if own.is_none() && options.id_map.is_none() {
+            return Ok(None);
+        }
+        let mappings = own.or_else(|| container.cloned()).ok_or_else(|| {
+            Error::invalid(format!(
+                "the idmapped mount at {} needs uidMappings and gidMappings, its own or those of the container",
+                spec.destination().display()
+            ))
+        })?;
+        Ok(Some(IdMap {
+            mappings,
+            recursive: options.id_map == Some(Bind::Tree),
+        }))
+    }
 }
 
 impl MountPlan {
-    /// Plans a mount of the specification. Relative sources start from `bundle`.
-    pub(crate) fn new(spec: &oci_spec::runtime::Mount, bundle: &Path) -> Result<MountPlan> {
+    /// Plans a mount of the specification. Relative sources start from `bundle`. `container` has the ID mappings of the container.
+    pub(crate) fn new(
+        spec: &oci_spec::runtime::Mount,
+        bundle: &Path,
+        container: Option<&Mappings>,
+    ) -> Result<MountPlan> {
         let destination = spec.destination().clone();
         let words = spec.options().iter().flatten().map(String::as_str);
         let mut options = options::parse(words);
@@ -64,14 +107,13 @@ impl MountPlan {
                 destination.display()
             )));
         }
-        if options.id_map.is_some()
-            || spec.uid_mappings().is_some()
-            || spec.gid_mappings().is_some()
-        {
+        let id_map = IdMap::new(spec, &options, container)?;
+        let is_root_overlay = kind == "overlay" && destination == Path::new("/");
+        if id_map.is_some() && kind != "bind" && !is_root_overlay {
             return Err(Error::new(
                 ErrorKind::Unsupported,
                 format!(
-                    "the mount at {} has ID mappings, which are not supported yet",
+                    "the {kind} mount at {} has ID mappings, which only bind mounts can have",
                     destination.display()
                 ),
             ));
@@ -82,11 +124,12 @@ impl MountPlan {
             kind,
             source,
             options,
+            id_map,
         })
     }
 }
 
-/// Creates a mount in `root`. For a bind, [`open_source`] must have opened the source before.
+/// Creates a mount in `root`. The `source` of a bind is from [`open_source`], or from [`idmap`] if it has ID mappings.
 pub(crate) fn make(
     root: &Root,
     planned: &MountPlan,
@@ -118,7 +161,7 @@ pub fn mount_detached(kind: &str, source: &Path, options: &[String]) -> Result<O
     spec.set_typ(Some(kind.to_owned()));
     spec.set_source(Some(source.to_owned()));
     spec.set_options(Some(options.to_vec()));
-    let planned = MountPlan::new(&spec, Path::new("/"))?;
+    let planned = MountPlan::new(&spec, Path::new("/"), None)?;
     let Some(source) = open_source(&planned)? else {
         return filesystem::make(&planned, &open_path(Path::new("/"))?);
     };
@@ -168,6 +211,13 @@ fn bind(root: &Root, planned: &MountPlan, source: &OwnedFd) -> Result<()> {
         true => Create::Directory,
         false => Create::File,
     };
+    if planned.id_map.is_some() {
+        return place(
+            source,
+            &root.find_or_create(&planned.destination, make)?,
+            planned,
+        );
+    }
     let recursive = planned.options.bind == Some(Bind::Tree);
     let tree = match mount::clone_tree(source.as_fd(), recursive) {
         Ok(tree) => tree,
@@ -285,7 +335,7 @@ mod tests {
     fn mounts_are_planned() {
         let check = |json: &str, expected: Result<(&str, &str, &str), &str>| {
             let spec: oci_spec::runtime::Mount = serde_json::from_str(json).unwrap();
-            let planned = MountPlan::new(&spec, Path::new("/bundle"));
+            let planned = MountPlan::new(&spec, Path::new("/bundle"), None);
             match (planned, expected) {
                 (Ok(planned), Ok((destination, kind, source))) => {
                     assert_eq!(
@@ -326,5 +376,13 @@ mod tests {
         );
         check(r#"{"destination": "/a", "type": "bind"}"#, Err("no source"));
         check(r#"{"destination": "/a"}"#, Err("neither type"));
+        check(
+            r#"{"destination": "/a", "source": "/b", "options": ["bind", "idmap"]}"#,
+            Err("needs uidMappings"),
+        );
+        check(
+            r#"{"destination": "/a", "type": "tmpfs", "uidMappings": [{"containerID": 0, "hostID": 9, "size": 1}]}"#,
+            Err("only bind mounts"),
+        );
     }
 }

@@ -89,7 +89,7 @@ pub(crate) fn known() -> impl Iterator<Item = String> {
     let attributes = ATTRIBUTES
         .iter()
         .flat_map(|(name, ..)| [(*name).to_owned(), format!("r{name}")]);
-    let others = ["bind", "rbind", "tmpcopyup", "defaults"]
+    let others = ["bind", "rbind", "tmpcopyup", "idmap", "ridmap", "defaults"]
         .iter()
         .chain(&SUPERBLOCK);
     attributes

@@ -88,7 +88,7 @@ fn version(release: &str) -> Option<(u32, u32)> {
 }
 
 /// Splits the value of `lowerdir` at its colons. A backslash escapes a colon.
-fn split(value: &str) -> Vec<String> {
+pub(super) fn split(value: &str) -> Vec<String> {
     let mut layers = vec![String::new()];
     let mut escaped = false;
     for letter in value.chars() {

@@ -28,6 +28,7 @@ use crate::spec::process::{ProcessPlan, apparmor_profile};
 use crate::state::Init;
 use crate::sys::clone::{self, Cloned};
 use crate::sys::{pidfd, process};
+use crate::user_namespace;
 
 /// A process in a container, after its program was executed.
 #[derive(Debug)]
@@ -77,7 +78,10 @@ pub(crate) struct StartedProcess {
     /// A child of the caller.
     pub(crate) pid: i32,
     pub(crate) pidfd: OwnedFd,
-    pub(crate) channel: Channel,
+    /// `None` if another runtime has created the process: it has executed its program then.
+    pub(crate) channel: Option<Channel>,
+    /// The master of its terminal, if it has one and no channel.
+    pub(crate) terminal: Option<OwnedFd>,
 }
 
 fn run(
@@ -94,8 +98,10 @@ fn run(
         pid,
         pidfd,
         channel,
+        terminal,
     } = spawn(runtime, id, &container, spec, options)?;
-    let terminal = match wait_for_exec(&channel, &pidfd) {
+    let executed = channel.map_or(Ok(terminal), |channel| wait_for_exec(&channel, &pidfd));
+    let terminal = match executed {
         Ok(terminal) => terminal,
         Err(error) => {
             let _ = pidfd::signal(pidfd.as_fd(), libc::SIGKILL);
@@ -132,6 +138,15 @@ pub(crate) fn spawn(
             format!("container {id} is paused; resume it first"),
         ));
     }
+    if let Some(external) = record.external_runtime(&runtime.root().join(id.as_str())) {
+        let process = external.exec(spec, options.stdio, options.reset_inherited)?;
+        return Ok(StartedProcess {
+            pid: process.pid,
+            pidfd: process.pidfd,
+            channel: None,
+            terminal: process.terminal,
+        });
+    }
     let filter = container
         .linux()
         .as_ref()
@@ -151,6 +166,9 @@ pub(crate) fn spawn(
         ));
     }
     let namespaces = namespaces_to_join(init)?;
+    if let (true, Stdio::Given(streams)) = (namespaces.contains(&Kind::User), &options.stdio) {
+        user_namespace::chown_pipes(init.pid, streams)?;
+    }
     let entry = match &options.cgroup {
         Some(path) => cgroups.below(path)?.entry()?,
         None => cgroups.entry()?,
@@ -190,7 +208,8 @@ pub(crate) fn spawn(
         Cloned::Parent(pid, pidfd) => Ok(StartedProcess {
             pid: pid.as_raw(),
             pidfd,
-            channel,
+            channel: Some(channel),
+            terminal: None,
         }),
     }
 }
@@ -304,6 +323,9 @@ fn enter_and_exec(setup: Setup) -> Result<std::convert::Infallible> {
     enter::join_cgroups(entry, join_unified)?;
     program::write_settings(&plan, &proc)?;
     program::set_priorities(&plan)?;
+    if namespaces.contains(&Kind::User) {
+        program::raise_hard_limits(&plan, 0);
+    }
     // No descriptors of the host may stay open inside.
     drop(proc);
     let flags = namespaces

@@ -16,8 +16,9 @@ use crate::console;
 use crate::error::{Error, ErrorKind, Result};
 use crate::hooks;
 use crate::id::ContainerId;
-use crate::mounts::{self, Context, devices};
-use crate::rootfs;
+use crate::mounts::idmap::MappedMounts;
+use crate::mounts::{Context, devices};
+use crate::rootfs::{self, Sources};
 use crate::safefs::{Proc, Root};
 use crate::spec::namespaces::Kind;
 use crate::spec::plan::Plan;
@@ -47,9 +48,9 @@ pub(crate) struct Setup {
 }
 
 /// Runs in the new process. Executes the program, or reports the error and exits.
-pub(crate) fn run(setup: Setup) -> ! {
+pub(crate) fn run(setup: Setup, mapped: MappedMounts) -> ! {
     let channel = setup.channel.as_fd().try_clone_to_owned().map(Channel::new);
-    let error = match carry_out(setup) {
+    let error = match carry_out(setup, mapped) {
         Err(error) => error,
         Ok(never) => match never {},
     };
@@ -61,7 +62,7 @@ pub(crate) fn run(setup: Setup) -> ! {
     process::exit_now(1)
 }
 
-fn carry_out(setup: Setup) -> Result<std::convert::Infallible> {
+fn carry_out(setup: Setup, mapped: MappedMounts) -> Result<std::convert::Infallible> {
     let plan = &setup.plan;
     process::die_with_parent(true)
         .map_err(Error::sys("ask for", "a signal at the parent's end"))?;
@@ -74,8 +75,10 @@ fn carry_out(setup: Setup) -> Result<std::convert::Infallible> {
         program::place_streams(streams)?;
     }
     enter_namespaces(&setup)?;
+    let sources = Sources::open(&plan.root, mapped)?;
+    set_up_namespaces(plan)?;
     umask(Mode::empty());
-    let terminal = set_up_root(&setup)?;
+    let terminal = set_up_root(&setup, sources)?;
     program::write_settings(&plan.process, &setup.proc)?;
     program::set_priorities(&plan.process)?;
     if let Some(domain) = plan.personality {
@@ -162,13 +165,19 @@ fn enter_namespaces(setup: &Setup) -> Result<()> {
             .map_err(Error::sys("copy", "a descriptor"))?,
     };
     enter::join_cgroups(entry, setup.join_unified)?;
-    if plan.mappings.is_some() {
+    if plan.namespaces.has(Kind::User) {
         setup.channel.report(&Report::Unmapped)?;
         if !setup.channel.wait()? {
             exit_unstarted();
         }
     }
-    enter::join_namespaces(&plan.joined)?;
+    if !plan.joins_before_fork() {
+        enter::join_namespaces(&plan.joined)?;
+    }
+    Ok(())
+}
+
+fn set_up_namespaces(plan: &Plan) -> Result<()> {
     if plan.namespaces.has(Kind::User) {
         process::set_user(0, 0, &[], true)
             .map_err(Error::sys("become", "root of the user namespace"))?;
@@ -213,7 +222,7 @@ fn duplicate(descriptors: &[OwnedFd]) -> Result<Vec<OwnedFd>> {
 }
 
 /// Changes from the host's root to that of the container. Returns the terminal, if it has one.
-fn set_up_root(setup: &Setup) -> Result<Option<OwnedFd>> {
+fn set_up_root(setup: &Setup, sources: Sources) -> Result<Option<OwnedFd>> {
     let plan = &setup.plan;
     let hooks = &plan.hooks;
     if !plan.namespaces.has(Kind::Mount) {
@@ -232,13 +241,7 @@ fn set_up_root(setup: &Setup) -> Result<Option<OwnedFd>> {
         rootfs::change_root(&plan.root.path)?;
         return Ok(None);
     }
-    let sources = plan
-        .root
-        .mounts
-        .iter()
-        .map(mounts::open_source)
-        .collect::<Result<Vec<_>>>()?;
-    let root = rootfs::build(&plan.root, &sources, &setup.context)?;
+    let root = rootfs::build(&plan.root, sources, &setup.context)?;
     let terminal = open_terminal(setup, &root)?;
     run_runtime_hooks(setup)?;
     hooks::run(

@@ -21,15 +21,7 @@ use crate::sys::{descriptors, process};
 /// Writes settings to the host's `/proc`, while it is still accessible.
 pub(crate) fn write_settings(plan: &ProcessPlan, proc: &Proc) -> Result<()> {
     if let Some(value) = plan.oom_score_adj {
-        proc.write("self/oom_score_adj", value.to_string().as_bytes())
-            .map_err(|errno| {
-                let kind = if errno == Errno::EACCES {
-                    ErrorKind::Limit
-                } else {
-                    ErrorKind::Io
-                };
-                Error::sys("set oom_score_adj to", value)(errno).with_kind(kind)
-            })?;
+        set_oom_score(proc, "self", value)?;
     }
     if let Some(profile) = &plan.apparmor_profile {
         let value = format!("exec {profile}");
@@ -51,6 +43,28 @@ pub(crate) fn write_settings(plan: &ProcessPlan, proc: &Proc) -> Result<()> {
             .map_err(Error::sys("set SELinux label", label))?;
     }
     Ok(())
+}
+
+/// Sets the OOM score adjustment of a process: `self`, or its ID.
+pub(crate) fn set_oom_score(proc: &Proc, process: &str, value: i32) -> Result<()> {
+    let path = format!("{process}/oom_score_adj");
+    proc.write(&path, value.to_string().as_bytes())
+        .map_err(|errno| {
+            let kind = if errno == Errno::EACCES {
+                ErrorKind::Limit
+            } else {
+                ErrorKind::Io
+            };
+            Error::sys("set oom_score_adj to", value)(errno).with_kind(kind)
+        })
+}
+
+/// Raises the hard limits of process `pid` (0 for this one) as far as the plan needs it. In a user namespace, it could not do that itself.
+pub(crate) fn raise_hard_limits(plan: &ProcessPlan, pid: i32) {
+    for limit in &plan.rlimits {
+        // If this fails, setting the limit fails later, with an explanation.
+        let _ = process::raise_hard_limit(pid, limit.resource, limit.hard);
+    }
 }
 
 /// Sets scheduling and I/O priority, which needs privileges.

@@ -10,22 +10,26 @@ use oci_spec::runtime::Hooks;
 use super::enter;
 use super::gate;
 use super::init::{self, Setup};
+use super::program;
 use super::sync::{Channel, Report};
-use crate::cgroup::{Cgroups, Scope};
+use crate::cgroup::{Cgroups, Entry, Scope};
 use crate::console;
 use crate::error::{Error, ErrorKind, Result};
+use crate::external::{self, External};
 use crate::hooks;
 use crate::id::ContainerId;
 use crate::mounts::Context;
+use crate::mounts::idmap::MappedMounts;
 use crate::options::{CgroupDriver, CreateOptions, StartGate, Stdio, Terminal};
 use crate::runtime::Runtime;
 use crate::safefs::Proc;
 use crate::spec::namespaces::Kind;
-use crate::spec::plan::{Mappings, Plan};
+use crate::spec::plan::Plan;
 use crate::spec::{self, Bundle};
 use crate::state::{self, Init, OCI_VERSION, Record, StateDir, timestamp};
 use crate::sys::clone::Cloned;
 use crate::sys::pidfd;
+use crate::user_namespace;
 
 /// A created container, whose init waits for the start.
 #[derive(Debug)]
@@ -38,9 +42,19 @@ pub struct Created {
     pub terminal: Option<OwnedFd>,
     /// What the specification asks for and this host can't provide.
     pub warnings: Vec<String>,
-    channel: Option<Channel>,
+    /// `None` after the start, or if any process can start it.
+    starter: Option<Starter>,
     hooks: Hooks,
     state: HookState,
+}
+
+/// How the program of a created container is started.
+#[derive(Debug)]
+enum Starter {
+    /// Our init waits on this channel.
+    Init(Channel),
+    /// Another runtime has created the container, and runs its hooks too.
+    External(External),
 }
 
 impl Created {
@@ -49,11 +63,15 @@ impl Created {
     /// # Errors
     /// If the program can't be executed or a hook fails, the container has ended. Also fails if it was started before.
     pub fn start(&mut self) -> Result<()> {
-        let Some(channel) = self.channel.take() else {
+        let Some(starter) = self.starter.take() else {
             return Err(Error::new(
                 ErrorKind::WrongStatus,
                 format!("container {} has already been started", self.state.id),
             ));
+        };
+        let channel = match starter {
+            Starter::Init(channel) => channel,
+            Starter::External(runtime) => return runtime.start(),
         };
         channel.resume()?;
         await_program(&channel, Some(self.pidfd.as_fd()))?;
@@ -152,6 +170,7 @@ pub(crate) fn create(
         directory: Some(directory),
         cgroups: None,
         init: None,
+        external: None,
     };
     let created = make(id, &bundle, plan, options, &mut partial).map_err(failed);
     if created.is_err() {
@@ -165,6 +184,7 @@ struct PartialContainer {
     directory: Option<StateDir>,
     cgroups: Option<Cgroups>,
     init: Option<OwnedFd>,
+    external: Option<External>,
 }
 
 impl PartialContainer {
@@ -173,6 +193,9 @@ impl PartialContainer {
         if let Some(init) = &self.init {
             let _ = pidfd::signal(init.as_fd(), libc::SIGKILL);
             let _ = pidfd::reap(init.as_fd());
+        }
+        if let Some(runtime) = &self.external {
+            runtime.delete();
         }
         let removed = self
             .cgroups
@@ -211,7 +234,7 @@ fn choose_cgroup(
 fn make(
     id: &ContainerId,
     bundle: &Bundle,
-    plan: Plan,
+    mut plan: Plan,
     options: CreateOptions,
     partial: &mut PartialContainer,
 ) -> Result<Created> {
@@ -228,12 +251,21 @@ fn make(
         annotations: plan.annotations.clone(),
         cgroups: cgroups.paths(),
         init: None,
-        hooks: hooks::any_later(&plan.hooks),
+        hooks: hooks::any_later(&plan.hooks) && options.external.is_none(),
         no_new_keyring: options.no_new_keyring,
+        external: options.external.clone(),
     };
     // First, so that everything after it can be found and removed.
     let directory = partial.directory()?;
     directory.save(&record)?;
+    if let Some(runtime) = record.external_runtime(directory.path()) {
+        directory.write(
+            "config.json",
+            &external::standard_config(&bundle.text, &plan.root)?,
+        )?;
+        partial.cgroups = Some(cgroups);
+        return make_external(runtime, record, &plan, options.stdio, partial);
+    }
     directory.write("config.json", &bundle.text)?;
     let gate = match options.start_gate {
         StartGate::Open => Some(gate::open(directory)?),
@@ -255,23 +287,22 @@ fn make(
         bundle: bundle.directory.clone(),
         annotations: plan.annotations.clone(),
     };
-    let (hooks, mappings) = (plan.hooks.clone(), plan.mappings.clone());
+    let hooks = plan.hooks.clone();
     let warnings = plan.process.warnings.clone();
-    let flags = plan.namespaces.new_flags() & !libc::CLONE_NEWCGROUP;
     let proc = Proc::open()?;
-    let pid_namespace = plan
-        .joined
-        .iter()
-        .find(|(kind, _)| *kind == Kind::Pid)
-        .map(|(_, namespace)| namespace.as_fd());
-    let (cloned, join_unified) = enter::clone_into(flags, &entry, pid_namespace)?;
+    let mapped = MappedMounts::create(plan.root.overlay.as_ref(), &plan.root.mounts)?;
+    let (cloned, join_unified) = fork_init(&plan, &entry)?;
     let (pid, pidfd) = match cloned {
         Cloned::Child => {
             drop(channel);
             if let Some(directory) = partial.directory.take() {
                 directory.close_in_child();
             }
-            init::run(Setup {
+            if plan.namespaces.has(Kind::User) {
+                // The parent sets it.
+                plan.process.oom_score_adj = None;
+            }
+            let setup = Setup {
                 context: Context {
                     cgroups: record.cgroups,
                     own_cgroup_namespace: plan.namespaces.is_new(Kind::Cgroup),
@@ -292,11 +323,12 @@ fn make(
                 proc,
                 console,
                 state,
-            })
+            };
+            init::run(setup, mapped)
         }
         Cloned::Parent(pid, pidfd) => (pid.as_raw(), pidfd),
     };
-    drop((theirs, gate, entry, console, plan));
+    drop((theirs, gate, entry, console, mapped));
     let pidfd = &*partial.init.insert(pidfd);
     let kept = pidfd
         .try_clone()
@@ -309,7 +341,7 @@ fn make(
     loop {
         match channel.next()? {
             Some(Report::Unmapped) => {
-                write_id_mappings(pid, mappings.as_ref())?;
+                prepare_user_namespace(pid, &plan, &options.stdio, &proc)?;
                 channel.resume()?;
             }
             Some(Report::Terminal(master)) => terminal = Some(master),
@@ -343,15 +375,49 @@ fn make(
     if let Some(path) = &options.pid_file {
         write_pid(path, pid)?;
     }
-    let channel = (options.start_gate == StartGate::Held).then_some(channel);
+    let starter = (options.start_gate == StartGate::Held).then_some(Starter::Init(channel));
     Ok(Created {
         pid,
         pidfd: kept,
         terminal,
         warnings,
-        channel,
+        starter,
         hooks,
         state,
+    })
+}
+
+/// Forks init in its new namespaces, and in a PID namespace that it joins. Returns what [`enter::clone_into`] does.
+fn fork_init(plan: &Plan, entry: &Entry) -> Result<(Cloned, bool)> {
+    let flags = plan.namespaces.new_flags() & !libc::CLONE_NEWCGROUP;
+    if plan.joins_before_fork() {
+        return enter::join_and_clone_into(flags, entry, &plan.joined);
+    }
+    let pid_namespace = plan.joined.iter().find(|(kind, _)| *kind == Kind::Pid);
+    enter::clone_into(flags, entry, pid_namespace.map(|(_, fd)| fd.as_fd()))
+}
+
+/// Lets another runtime create the cgroups and the init of a container whose record is saved.
+fn make_external(
+    runtime: External,
+    mut record: Record,
+    plan: &Plan,
+    stdio: Stdio,
+    partial: &mut PartialContainer,
+) -> Result<Created> {
+    partial.external = Some(runtime.clone());
+    let init = runtime.create(&plan.root, stdio, plan.process.terminal.is_some())?;
+    partial.init = init.pidfd.try_clone().ok();
+    record.init = Some(Init::of(init.pid)?);
+    partial.directory()?.save(&record)?;
+    Ok(Created {
+        pid: init.pid,
+        pidfd: init.pidfd,
+        terminal: init.terminal,
+        warnings: Vec::new(),
+        starter: Some(Starter::External(runtime)),
+        hooks: Hooks::default(),
+        state: hook_state(&record),
     })
 }
 
@@ -365,15 +431,19 @@ fn add_oom_cause(error: Error, partial: &PartialContainer) -> Error {
     }
 }
 
-fn write_id_mappings(pid: i32, mappings: Option<&Mappings>) -> Result<()> {
-    let Some(mappings) = mappings else {
-        return Ok(());
-    };
-    for (file, lines) in [("gid_map", &mappings.gid), ("uid_map", &mappings.uid)] {
-        let path = format!("/proc/{pid}/{file}");
-        std::fs::write(&path, lines).map_err(Error::sys("write the mappings to", &path))?;
+/// Does for an init in a user namespace what only a process outside of it may do.
+fn prepare_user_namespace(pid: i32, plan: &Plan, stdio: &Stdio, proc: &Proc) -> Result<()> {
+    if let Some(mappings) = &plan.mappings {
+        mappings.write(pid)?;
     }
-    Ok(())
+    if let Some(value) = plan.process.oom_score_adj {
+        program::set_oom_score(proc, &pid.to_string(), value)?;
+    }
+    program::raise_hard_limits(&plan.process, pid);
+    match stdio {
+        Stdio::Given(streams) => user_namespace::chown_pipes(pid, streams),
+        Stdio::Inherit => Ok(()),
+    }
 }
 
 /// Writes a process ID atomically.

@@ -146,7 +146,8 @@ impl Channel {
         }
     }
 
-    fn receive(&self, packet: &mut [u8]) -> Result<(usize, Option<OwnedFd>)> {
+    /// Waits for a packet. Returns its length, and the descriptor that came with it.
+    pub(crate) fn receive(&self, packet: &mut [u8]) -> Result<(usize, Option<OwnedFd>)> {
         let mut control = cmsg_space!([i32; 1]);
         let mut buffers = [IoSliceMut::new(packet)];
         loop {

@@ -5,7 +5,7 @@ use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
 use nix::mount::MsFlags;
-use oci_spec::runtime::{Hooks, LinuxIdMapping, LinuxResources, Spec};
+use oci_spec::runtime::{Hooks, LinuxResources, Spec};
 
 use super::Bundle;
 use super::namespaces::{Kind, Namespaces};
@@ -14,6 +14,7 @@ use super::sysctl::{self, Setting};
 use crate::error::{Error, ErrorKind, Result};
 use crate::mounts::{MountPlan, devices, options};
 use crate::rootfs::RootPlan;
+use crate::user_namespace::Mappings;
 
 /// Everything that init has to do.
 #[derive(Debug)]
@@ -23,6 +24,7 @@ pub(crate) struct Plan {
     pub(crate) namespaces: Namespaces,
     /// Existing namespaces to join.
     pub(crate) joined: Vec<(Kind, OwnedFd)>,
+    /// Those of a new user namespace.
     pub(crate) mappings: Option<Mappings>,
     pub(crate) hostname: Option<String>,
     pub(crate) domainname: Option<String>,
@@ -37,13 +39,6 @@ pub(crate) struct Plan {
 
 /// The annotation for programs that start with all signals blocked, so that they miss none.
 const SIGNALS_WAIT: &str = "mini.signals-wait";
-
-/// The content of `/proc/PID/uid_map` and `gid_map`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Mappings {
-    pub(crate) uid: String,
-    pub(crate) gid: String,
-}
 
 impl Plan {
     /// Plans the container of a bundle.
@@ -61,7 +56,14 @@ impl Plan {
         let process = ProcessPlan::new(process, linux.seccomp().as_ref())?;
         refuse_unsupported(&linux, &namespaces)?;
         let mappings = mappings(&linux, &namespaces)?;
-        let root = root(directory, spec, &linux, &process, mappings.is_some())?;
+        let root = root(
+            directory,
+            spec,
+            &linux,
+            &process,
+            &namespaces,
+            mappings.as_ref(),
+        )?;
         if !namespaces.has(Kind::Mount) && (!root.mounts.is_empty() || root.overlay.is_some()) {
             return Err(Error::invalid(
                 "there are mounts but no mount namespace: they would be made on the host; add {\"type\": \"mount\"} to linux.namespaces",
@@ -84,8 +86,8 @@ impl Plan {
             process,
             root,
             joined: namespaces.open()?,
+            mappings: mappings.filter(|_| namespaces.is_new(Kind::User)),
             namespaces,
-            mappings,
             hostname: spec.hostname().clone().filter(|name| !name.is_empty()),
             domainname: spec.domainname().clone().filter(|name| !name.is_empty()),
             sysctl,
@@ -105,6 +107,12 @@ impl Plan {
                 .into_iter()
                 .collect(),
         })
+    }
+
+    /// Whether the existing namespaces are joined before init is forked. A user namespace owns only namespaces that are created in it, and
+    /// a process in it can't join those of the host.
+    pub(crate) fn joins_before_fork(&self) -> bool {
+        self.namespaces.has(Kind::User) && !self.joined.is_empty()
     }
 
     /// Whether the program starts with all signals blocked, as `minirun init` needs it.
@@ -158,7 +166,8 @@ fn root(
     spec: &Spec,
     linux: &oci_spec::runtime::Linux,
     process: &ProcessPlan,
-    mapped: bool,
+    namespaces: &Namespaces,
+    mappings: Option<&Mappings>,
 ) -> Result<RootPlan> {
     let root = spec
         .root()
@@ -177,7 +186,7 @@ fn root(
     let mut mounts = Vec::new();
     let mut overlay = None;
     for (index, mount) in spec.mounts().iter().flatten().enumerate() {
-        let planned = MountPlan::new(mount, bundle)?;
+        let planned = MountPlan::new(mount, bundle, mappings)?;
         if planned.destination != Path::new("/") {
             mounts.push(planned);
         } else if index == 0 && planned.kind != "bind" {
@@ -204,41 +213,27 @@ fn root(
         propagation,
         mounts,
         devices: devices::plan(linux.devices().as_deref().unwrap_or_default())?,
-        bind_devices: mapped,
+        bind_devices: namespaces.has(Kind::User),
         masked: paths(linux.masked_paths()),
         read_only_paths: paths(linux.readonly_paths()),
         working_directory: process.cwd.clone(),
     })
 }
 
+/// The ID mappings of the container. Those of a joined user namespace are optional, and only used for idmapped mounts.
 fn mappings(linux: &oci_spec::runtime::Linux, namespaces: &Namespaces) -> Result<Option<Mappings>> {
-    let lines = |mappings: &Option<Vec<LinuxIdMapping>>| {
-        let line = |mapping: &LinuxIdMapping| {
-            format!(
-                "{} {} {}\n",
-                mapping.container_id(),
-                mapping.host_id(),
-                mapping.size()
-            )
-        };
-        mappings.iter().flatten().map(line).collect::<String>()
-    };
-    let mappings = Mappings {
-        uid: lines(linux.uid_mappings()),
-        gid: lines(linux.gid_mappings()),
-    };
-    let given = !mappings.uid.is_empty() || !mappings.gid.is_empty();
-    match (namespaces.is_new(Kind::User), given) {
-        (false, false) => Ok(None),
-        (true, true) => Ok(Some(mappings)),
-        (true, false) => Err(Error::invalid(
+    let mappings = Mappings::new(
+        linux.uid_mappings().as_deref().unwrap_or_default(),
+        linux.gid_mappings().as_deref().unwrap_or_default(),
+    );
+    match mappings {
+        None if namespaces.is_new(Kind::User) => Err(Error::invalid(
             "a new user namespace needs linux.uidMappings and linux.gidMappings",
         )),
-        // A joined user namespace has its own mappings.
-        (false, true) if namespaces.has(Kind::User) => Ok(None),
-        (false, true) => Err(Error::invalid(
+        Some(_) if !namespaces.has(Kind::User) => Err(Error::invalid(
             "linux.uidMappings and linux.gidMappings need a user namespace",
         )),
+        _ => Ok(mappings),
     }
 }
 

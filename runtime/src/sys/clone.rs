@@ -1,9 +1,11 @@
 //! clone3(2) and setns(2).
 
-use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 
 use nix::errno::Errno;
 use nix::unistd::Pid;
+
+use super::pidfd;
 
 /// linux/sched.h; it needs more than 32 bits.
 const CLONE_INTO_CGROUP: u64 = 0x2_0000_0000;
@@ -51,6 +53,42 @@ pub(crate) fn clone(flags: u64, cgroup: Option<BorrowedFd<'_>>) -> Result<Cloned
             let pidfd = unsafe { OwnedFd::from_raw_fd(pidfd) };
             Ok(Cloned::Parent(Pid::from_raw(pid as i32), pidfd))
         }
+    }
+}
+
+/// A child that does nothing but keep new namespaces alive until their files in `/proc` are opened. It is killed when this is dropped.
+#[derive(Debug)]
+pub(crate) struct IdleChild(Pid, OwnedFd);
+
+impl IdleChild {
+    /// Forks it in new namespaces `flags`. The caller may have several threads, because the child only makes system calls.
+    pub(crate) fn fork(flags: i32) -> Result<IdleChild, Errno> {
+        let parent = nix::unistd::getpid();
+        // It shares our table of descriptors, so that it keeps no file open that we close.
+        match clone(u64::from((flags | libc::CLONE_FILES).cast_unsigned()), None)? {
+            Cloned::Parent(pid, pidfd) => Ok(IdleChild(pid, pidfd)),
+            // SAFETY: these calls touch no memory and take no lock. With all signals blocked, no handler of the parent runs here.
+            Cloned::Child => unsafe {
+                let _ = nix::sys::signal::SigSet::all().thread_block();
+                libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL, 0, 0, 0);
+                while libc::getppid() == parent.as_raw() {
+                    libc::pause();
+                }
+                libc::_exit(0)
+            },
+        }
+    }
+
+    pub(crate) fn pid(&self) -> i32 {
+        self.0.as_raw()
+    }
+}
+
+impl Drop for IdleChild {
+    fn drop(&mut self) {
+        // These fail only if it is gone.
+        let _ = pidfd::signal(self.1.as_fd(), libc::SIGKILL);
+        let _ = pidfd::reap(self.1.as_fd());
     }
 }
 

@@ -22,6 +22,7 @@ pub(crate) mod attr {
     pub(crate) const STRICTATIME: u64 = 0x20;
     pub(crate) const NODIRATIME: u64 = 0x80;
     pub(crate) const NOSYMFOLLOW: u64 = 0x20_0000;
+    pub(super) const IDMAP: u64 = 0x10_0000;
 }
 
 const OPEN_TREE_CLONE: libc::c_uint = 1;
@@ -197,6 +198,21 @@ fn set(fd: BorrowedFd<'_>, change: Change) -> Result<(), Errno> {
         userns_fd: 0,
     };
     set_attributes(fd, change.recursive, &attributes)
+}
+
+/// Makes a detached mount show the owners of files as the mappings of a user namespace translate them.
+pub(crate) fn map_ids(
+    mount: BorrowedFd<'_>,
+    user_namespace: BorrowedFd<'_>,
+    recursive: bool,
+) -> Result<(), Errno> {
+    let attributes = MountAttr {
+        set: attr::IDMAP,
+        clear: 0,
+        propagation: 0,
+        userns_fd: u64::try_from(user_namespace.as_raw_fd()).map_err(|_| Errno::EBADF)?,
+    };
+    set_attributes(mount, recursive, &attributes)
 }
 
 /// Sets the propagation of the mount at `fd`.

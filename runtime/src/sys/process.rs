@@ -169,6 +169,28 @@ pub(crate) fn set_limit(resource: u32, soft: u64, hard: u64) -> Result<(), Errno
     Errno::result(result).map(drop)
 }
 
+/// Raises a hard limit of process `pid` (0 for this one) if it is lower than `hard`.
+pub(crate) fn raise_hard_limit(pid: i32, resource: u32, hard: u64) -> Result<(), Errno> {
+    let mut limit = libc::rlimit64 {
+        rlim_cur: 0,
+        rlim_max: 0,
+    };
+    let none = std::ptr::null_mut::<libc::rlimit64>();
+    // SAFETY: the kernel writes one limit, which outlives the call; no new one is given.
+    Errno::result(unsafe {
+        libc::syscall(libc::SYS_prlimit64, pid, resource, none, &raw mut limit)
+    })?;
+    if limit.rlim_max >= hard {
+        return Ok(());
+    }
+    limit.rlim_max = hard;
+    // SAFETY: the limit is read, and outlives the call; no old value is asked for.
+    Errno::result(unsafe {
+        libc::syscall(libc::SYS_prlimit64, pid, resource, &raw const limit, none)
+    })
+    .map(drop)
+}
+
 /// Installs a filter program with SECCOMP_FILTER_FLAG_*.
 pub(crate) fn set_seccomp(program: &[libc::sock_filter], flags: u32) -> Result<(), Errno> {
     let length = u16::try_from(program.len()).map_err(|_| Errno::E2BIG)?;

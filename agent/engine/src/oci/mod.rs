@@ -5,20 +5,20 @@ pub(crate) mod devices;
 pub(crate) mod mounts;
 pub(crate) mod resources;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 
 use oci_spec::runtime::{
-    Box as ConsoleSize, BoxBuilder, Capability, Linux, LinuxCapabilities, LinuxNamespace,
-    LinuxNamespaceType, LinuxSeccomp, PosixRlimit, PosixRlimitBuilder, PosixRlimitType, Process,
-    Root, Spec, User,
+    Box as ConsoleSize, BoxBuilder, Capability, Linux, LinuxCapabilities, LinuxIdMapping,
+    LinuxIdMappingBuilder, LinuxNamespace, LinuxNamespaceType, LinuxSeccomp, PosixRlimit,
+    PosixRlimitBuilder, PosixRlimitType, Process, Root, Spec, User,
 };
 use runtime::system_paths;
 use spec::environment;
 use spec::mode::Sharing;
 use spec::security::SecurityOption;
 
-use crate::container::{ProcessConfig, Record};
+use crate::container::{IdRange, ProcessConfig, Record};
 use crate::error::{Error, Result};
 use crate::host::Host;
 use crate::request::RunSpec;
@@ -72,6 +72,19 @@ pub(crate) struct Namespaces {
     pub(crate) network: Option<PathBuf>,
     /// That of another container.
     pub(crate) pid: Option<PathBuf>,
+    pub(crate) ipc: Option<SharedIpc>,
+    /// `None` is the host's.
+    pub(crate) user: Option<PathBuf>,
+    /// With a user namespace: the option that maps the IDs of each requested mount, by its target.
+    pub(crate) idmapped: BTreeMap<PathBuf, &'static str>,
+}
+
+/// What is shared with another container for `--ipc container:NAME`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct SharedIpc {
+    pub(crate) namespace: PathBuf,
+    /// A mount of its `/dev/shm`.
+    pub(crate) shm: PathBuf,
 }
 
 /// Tells the runtime that the program (`minirun init`) handles signals itself. An extension: all signals are blocked when it starts.
@@ -225,6 +238,10 @@ fn linux(input: &Input<'_>) -> Result<Linux> {
     let spec = &record.spec;
     let mut linux = Linux::default();
     linux.set_namespaces(Some(namespaces(input)));
+    if let Some(range) = record.id_range {
+        linux.set_uid_mappings(Some(id_mapping(range.uid)?));
+        linux.set_gid_mappings(Some(id_mapping(range.gid)?));
+    }
     linux.set_cgroups_path(Some(record.cgroup_path().into()));
     linux.set_resources(Some(resources::resources(
         spec,
@@ -254,6 +271,15 @@ fn linux(input: &Input<'_>) -> Result<Linux> {
     linux.set_masked_paths(Some(masked));
     linux.set_readonly_paths(Some(read_only));
     Ok(linux)
+}
+
+/// The mapping of a container's IDs from 0 on to those of the host from `first` on.
+pub(crate) fn id_mapping(first: u32) -> Result<Vec<LinuxIdMapping>> {
+    let mapping = LinuxIdMappingBuilder::default()
+        .container_id(0_u32)
+        .host_id(first)
+        .size(IdRange::SIZE);
+    Ok(vec![mapping.build()?])
 }
 
 /// A bind mount with shared or slave propagation needs the same of the root that it is mounted in.
@@ -304,13 +330,17 @@ fn namespaces(input: &Input<'_>) -> Vec<LinuxNamespace> {
     if let Some(path) = &input.namespaces.network {
         result.push(namespace(LinuxNamespaceType::Network, Some(path)));
     }
-    for (mode, kind) in [
-        (&spec.uts.0, LinuxNamespaceType::Uts),
-        (&spec.container.ipc.0, LinuxNamespaceType::Ipc),
-        (&spec.cgroupns.0, LinuxNamespaceType::Cgroup),
+    if let Some(path) = &input.namespaces.user {
+        result.push(namespace(LinuxNamespaceType::User, Some(path)));
+    }
+    let shared_ipc = input.namespaces.ipc.as_ref().map(|ipc| &ipc.namespace);
+    for (mode, kind, path) in [
+        (&spec.uts.0, LinuxNamespaceType::Uts, None),
+        (&spec.container.ipc.0, LinuxNamespaceType::Ipc, shared_ipc),
+        (&spec.cgroupns.0, LinuxNamespaceType::Cgroup, None),
     ] {
         if *mode != Sharing::Host {
-            result.push(namespace(kind, None));
+            result.push(namespace(kind, path));
         }
     }
     result
@@ -337,6 +367,7 @@ pub(crate) fn test_record() -> Record {
         health: None,
         spec: crate::request::RunSpec::new("busybox"),
         cgroup_parent: "mini".to_owned(),
+        id_range: None,
     }
 }
 

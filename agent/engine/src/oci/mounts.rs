@@ -61,7 +61,13 @@ fn root(input: &Input<'_>) -> OciMount {
     ];
     options.extend(images::Snapshot::OPTIONS.map(|(key, value)| format!("{key}={value}")));
     options.extend(input.host.in_user_namespace.then(|| "userxattr".to_owned()));
+    options.extend(idmap(input));
     mount("/", "overlay", "overlay", options)
+}
+
+/// The option that lets a container with a user namespace see our files with the owners that they have on the disk.
+fn idmap(input: &Input<'_>) -> Option<String> {
+    input.record.id_range.map(|_| "idmap".to_owned())
 }
 
 fn default_mounts(input: &Input<'_>) -> Vec<OciMount> {
@@ -125,13 +131,15 @@ fn default_mounts(input: &Input<'_>) -> Vec<OciMount> {
         list(&["nosuid", "noexec", "nodev"]),
     );
     match spec.container.ipc.0 {
-        Sharing::Host => {
-            // A new mount of mqueue shows the messages of the IPC namespace it is made in: the host's. The host itself may have none.
+        Sharing::Host | Sharing::Container(_) => {
+            // A new mount of mqueue shows the messages of the IPC namespace it is made in. The host itself may have no such mount.
             result.push(mqueue);
+            let shared = input.namespaces.ipc.as_ref();
+            let source = shared.map_or("/dev/shm".to_owned(), |ipc| ipc.shm.display().to_string());
             result.push(mount(
                 "/dev/shm",
                 "bind",
-                "/dev/shm",
+                &source,
                 list(&["rbind", "rprivate"]),
             ));
         }
@@ -153,12 +161,9 @@ fn files(input: &Input<'_>) -> Vec<OciMount> {
         .map(|name| {
             let target = format!("/etc/{name}");
             let source = input.files.join(name).display().to_string();
-            mount(
-                &target,
-                "bind",
-                &source,
-                vec!["rbind".to_owned(), "rprivate".to_owned()],
-            )
+            let mut options = vec!["rbind".to_owned(), "rprivate".to_owned()];
+            options.extend(idmap(input));
+            mount(&target, "bind", &source, options)
         })
         .collect()
 }
@@ -172,15 +177,16 @@ fn requested_mount(requested: &Mount, input: &Input<'_>) -> OciMount {
     let access = if read_only { "ro" } else { "rw" }.to_owned();
     let bind = |source: PathBuf, recursive: bool| {
         let kind = if recursive { "rbind" } else { "bind" }.to_owned();
-        let access = match read_only && recursive && input.host.read_only_trees {
+        // Not all other runtimes know the option.
+        let knows_rro = input.host.read_only_trees && input.record.spec.runtime.is_none();
+        let access = match read_only && recursive && knows_rro {
             true => "rro".to_owned(),
             false => access.clone(),
         };
-        (
-            Some(source),
-            "bind",
-            vec![kind, requested.propagation.clone(), access],
-        )
+        let mut options = vec![kind, requested.propagation.clone(), access];
+        let idmap = input.namespaces.idmapped.get(&requested.target);
+        options.extend(idmap.map(|option| (*option).to_owned()));
+        (Some(source), "bind", options)
     };
     let (source, kind, options) = match &requested.kind {
         MountKind::Bind { source, recursive } => bind(source.clone(), *recursive),

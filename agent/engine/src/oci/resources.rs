@@ -2,7 +2,7 @@
 
 use oci_spec::runtime::{
     LinuxBlockIo, LinuxBlockIoBuilder, LinuxCpu, LinuxMemory, LinuxPids, LinuxResources,
-    LinuxThrottleDevice, LinuxThrottleDeviceBuilder,
+    LinuxThrottleDevice, LinuxThrottleDeviceBuilder, LinuxWeightDeviceBuilder,
 };
 use spec::resources::Resources;
 use spec::size::{ByteSize, SwapLimit};
@@ -14,13 +14,14 @@ use crate::request::RunSpec;
 /// Rates with the numbers of their devices.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct BlockDevices {
+    pub(crate) weights: Vec<Rate>,
     pub(crate) read_bps: Vec<Rate>,
     pub(crate) write_bps: Vec<Rate>,
     pub(crate) read_iops: Vec<Rate>,
     pub(crate) write_iops: Vec<Rate>,
 }
 
-/// A rate of one block device.
+/// A rate or the weight of one block device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Rate {
     pub(crate) major: u32,
@@ -101,6 +102,8 @@ fn cpu(requested: &Resources, host_cpus: u32) -> Result<Option<LinuxCpu>> {
         cpu.set_period(requested.cpu_period);
         cpu.set_quota(requested.cpu_quota);
     }
+    cpu.set_realtime_period(requested.cpu_rt_period);
+    cpu.set_realtime_runtime(requested.cpu_rt_runtime);
     cpu.set_shares(
         requested
             .cpu_shares
@@ -130,7 +133,16 @@ fn block_io(requested: &Resources, block: &BlockDevices) -> Result<Option<LinuxB
             })
             .collect()
     };
+    let weight_of = |weight: &Rate| {
+        LinuxWeightDeviceBuilder::default()
+            .major(weight.major)
+            .minor(weight.minor)
+            .weight(u16::try_from(weight.rate).unwrap_or(u16::MAX))
+            .build()
+    };
+    let weights: Result<Vec<_>, _> = block.weights.iter().map(weight_of).collect();
     let mut io = LinuxBlockIoBuilder::default()
+        .weight_device(weights?)
         .throttle_read_bps_device(throttle(&block.read_bps)?)
         .throttle_write_bps_device(throttle(&block.write_bps)?)
         .throttle_read_iops_device(throttle(&block.read_iops)?)

@@ -65,7 +65,7 @@ fn options(spec: &Spec, target: &str) -> String {
 fn a_plain_container() {
     let namespaces = Namespaces {
         network: Some("/proc/self/fd/9".into()),
-        pid: None,
+        ..Namespaces::default()
     };
     let spec = generate_with(&test_record(), &namespaces);
     let mounts = spec.mounts().as_ref().unwrap();

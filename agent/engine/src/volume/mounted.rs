@@ -63,6 +63,9 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
             volumes_with_options.insert(name, volume);
         }
     }
+    if let Some(name) = volumes_with_options.keys().next() {
+        check_shareable(record, name)?;
+    }
     let mut mounted = PreparedVolumes {
         sources: MountedVolumes::new(),
         descriptors: Vec::new(),
@@ -81,6 +84,36 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
         mounted.sources.insert(name.clone(), source);
     }
     Ok(mounted)
+}
+
+/// Containers share the mount of a volume with options by its descriptor. That can't be mapped to the IDs of one of them, nor be given to
+/// another runtime.
+fn check_shareable(record: &Record, volume: &str) -> Result<()> {
+    let option = match (record.id_range, &record.spec.runtime) {
+        (Some(_), _) => "--userns auto",
+        (_, Some(_)) => "--runtime",
+        (None, None) => return Ok(()),
+    };
+    Err(Error::Invalid(format!(
+        "volume {volume} has mount options, so it can't be combined with {option}; mount it on the host and use -v /HOST/DIR:/DIR, or use --tmpfs"
+    )))
+}
+
+/// Clones what a running container has mounted at `path`, detached. `namespace` is its mount namespace.
+pub(crate) fn clone_from(namespace: &OwnedFd, path: &str) -> Result<OwnedFd> {
+    on_own_thread(|| {
+        // This also changes the root, so that no link leads out of the container.
+        setns(namespace, CloneFlags::CLONE_NEWNS)
+            .map_err(Error::errno("join", "a mount namespace"))?;
+        let mount = File::options()
+            .read(true)
+            .custom_flags((OFlag::O_PATH | OFlag::O_DIRECTORY).bits())
+            .open(path)
+            .map_err(Error::io("open the other container's", path))?;
+        runtime::clone_mount(&mount.into()).map_err(|error| {
+            Error::io("share the other container's", path)(io::Error::other(error))
+        })
+    })
 }
 
 /// Mounts a volume, detached; `None` for a local directory. The caller holds the lock on the volume.

@@ -55,6 +55,7 @@ pub(super) fn spec<'a>(
         aliases: vec![],
         dns: vec![],
         ip: None,
+        mac: None,
         ports: ports.to_vec(),
         of_cluster: false,
     }

@@ -178,6 +178,16 @@ impl Route {
             .map_err(Error::system("set hairpin mode of", port))
     }
 
+    /// Sets the Ethernet address of a link.
+    pub(crate) fn set_mac(&mut self, name: &str, mac: MacAddr) -> Result<()> {
+        let mut message = by_name(name);
+        message
+            .attributes
+            .push(LinkAttribute::Address(mac.0.to_vec()));
+        self.apply(RouteNetlinkMessage::NewLink(message), 0)
+            .map_err(Error::system("set the Ethernet address of", name))
+    }
+
     /// Brings a link up.
     pub(crate) fn set_up(&mut self, name: &str) -> Result<()> {
         let mut message = by_name(name);

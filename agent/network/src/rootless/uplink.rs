@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
@@ -189,7 +189,7 @@ fn targets(endpoints: &[Endpoint]) -> BTreeMap<HostPort, (&str, SocketAddr)> {
     for endpoint in endpoints {
         for mapping in &endpoint.ports {
             let port = HostPort {
-                address: mapping.host().map(IpAddr::from),
+                address: mapping.host_ip,
                 port: mapping.host_port,
                 protocol: mapping.protocol,
             };

@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 
 use api::v1::Problem;
 use fabric::PublishedPort;
-use network::{Error, Holder, Networks, PortMapping, Protocol};
+use network::{Error, Holder, Networks, Protocol};
 
 /// A port of this node.
 pub(super) type Port = (Protocol, u16);
@@ -98,14 +98,7 @@ pub(super) fn kept_from_proxy(networks: &Networks, ports: &BTreeSet<u16>) -> BTr
 const PROXY: &str = "mini-ingress";
 
 fn reserve(networks: &Networks, (protocol, port): Port) -> Result<Vec<OwnedFd>, Error> {
-    let mapping = PortMapping {
-        host_ip: None,
-        host_port: port,
-        container_port: port,
-        protocol,
-    };
-    let (sockets, _) = networks.reserve_ports(&[mapping])?;
-    Ok(sockets)
+    networks.hold_port(protocol, port)
 }
 
 #[cfg(test)]

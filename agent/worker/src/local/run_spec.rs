@@ -121,6 +121,7 @@ fn networks(assigned: &AssignedTask) -> Result<Vec<NetworkAttach>, Failure> {
                     network: network.spec.name.clone(),
                     aliases: aliases(assigned, attachment),
                     ip: None,
+                    mac: None,
                 }))
             }
         })
@@ -157,7 +158,7 @@ fn ports(assigned: &AssignedTask) -> Result<Vec<PortSpec>, Failure> {
                 "" => None,
                 text => Some(text.parse().map_err(|_| {
                     Failure::Invalid(format!(
-                        "port {target} can't be published on {text}: it is not an IPv4 address"
+                        "port {target} can't be published on {text}: it is not an IP address"
                     ))
                 })?),
             };

@@ -180,7 +180,7 @@ impl RunningProbe {
         RunningProbe {
             pid: started.pid,
             pidfd: started.pidfd,
-            channel: Some(started.channel),
+            channel: started.channel,
             executing: false,
             output: Some(output),
             captured: Vec::with_capacity(MAX_OUTPUT),

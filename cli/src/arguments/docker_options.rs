@@ -1,0 +1,93 @@
+//! Options of Docker's `run`, `create` and `exec` that `minictl` doesn't have: why, and what to do instead. Pure.
+
+/// What an option is to us.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Missing {
+    /// It would mean something here.
+    Refused,
+    /// It means nothing on Linux, or without Docker's daemon.
+    NotApplicable,
+}
+
+const CREATING: &[&str] = &["run", "create"];
+
+/// The verbs, the options, and the explanation.
+const MISSING: &[(&[&str], &[&str], Missing, &str)] = &[
+    (
+        &["create"],
+        &["-a", "--attach"],
+        Missing::NotApplicable,
+        "streams are attached at the start; use `minictl start -a CONTAINER`",
+    ),
+    (
+        CREATING,
+        &["--cpu-count", "--cpu-percent"],
+        Missing::NotApplicable,
+        "it is for Windows containers; use --cpus",
+    ),
+    (
+        CREATING,
+        &["--io-maxbandwidth", "--io-maxiops"],
+        Missing::NotApplicable,
+        "it is for Windows containers; use --device-read-bps, --device-write-bps, --device-read-iops or --device-write-iops",
+    ),
+    (
+        CREATING,
+        &["--isolation"],
+        Missing::NotApplicable,
+        "it is for Windows containers; use --userns auto or --runtime for stronger isolation",
+    ),
+    (
+        CREATING,
+        &["--ip6"],
+        Missing::Refused,
+        "IPv6 addresses can't be chosen: they follow from --ip on overlay networks, and bridge networks have none; ports published with -p answer on IPv6 anyway",
+    ),
+    (
+        CREATING,
+        &["--kernel-memory"],
+        Missing::NotApplicable,
+        "Linux no longer limits kernel memory separately; use --memory, which includes it",
+    ),
+    (
+        CREATING,
+        &["--link"],
+        Missing::Refused,
+        "links are a legacy feature of Docker; use `minictl network create NAME` and --network NAME, where containers find each other by name and by --network-alias",
+    ),
+    (
+        CREATING,
+        &["--link-local-ip"],
+        Missing::Refused,
+        "an interface gets only its address on the network; use --cap-add NET_ADMIN and add more with `ip address add` in the container",
+    ),
+    (
+        CREATING,
+        &["--storage-opt"],
+        Missing::Refused,
+        "the writable layer has no size limit; use --read-only with --tmpfs /DIR:size=1g, or with a volume on a file system of its own",
+    ),
+    (
+        CREATING,
+        &["--use-api-socket"],
+        Missing::NotApplicable,
+        "there is no daemon with Docker's API; run minictl on the host instead",
+    ),
+    (
+        &["exec"],
+        &["--detach-keys"],
+        Missing::Refused,
+        "all keys go to the command, and its terminal ends with `minictl exec`; use --detach, or tmux in the container, for a command that should stay",
+    ),
+];
+
+/// Why a verb doesn't have an option. `path` is the command without `minictl`.
+pub(super) fn missing(path: &str, option: &str) -> Option<(Missing, &'static str)> {
+    let verb = path.strip_prefix("container ").unwrap_or(path);
+    let mut rows = MISSING.iter();
+    let row = rows.find(|(verbs, options, ..)| verbs.contains(&verb) && options.contains(&option));
+    row.map(|(_, _, missing, explanation)| (*missing, *explanation))
+}
+
+#[cfg(test)]
+mod tests;
