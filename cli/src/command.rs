@@ -16,6 +16,7 @@ use crate::internal::{self, InternalCommand};
 use crate::lab::{self, LabCommand};
 use crate::login;
 use crate::logout;
+use crate::manifest::{self, ManifestCommand};
 use crate::network::{self, NetworkCommand};
 use crate::node::{self, NodeCommand};
 use crate::secret::{self, SecretCommand};
@@ -59,7 +60,13 @@ Containers:
 
 Images:
   pull        Pull an image from a registry
+  push        Push images to a registry
   images      List images
+  tag         Give an image another name
+  history     Show the history of an image
+  save        Save images to a tar archive
+  load        Load images from a tar archive
+  search      Search a registry for images
   rmi         Remove images
   import      Create an image from a tar archive of files
   login       Log in to a registry
@@ -78,7 +85,7 @@ Cluster:
   lab         Manage a cluster of several hosts on this machine, for tests
 
 Management commands (see minictl network --help):
-  container   image   network   volume   system
+  container   image   manifest   network   volume   system
 
 Installation:
   info        Show information about this host
@@ -150,6 +157,12 @@ pub(crate) enum Command {
     Commit(container::commit::Args),
     Import(image::import::Args),
     Pull(image::pull::Args),
+    Push(image::push::Args),
+    Tag(image::tag::Args),
+    History(image::history::Args),
+    Save(image::save::Args),
+    Load(image::load::Args),
+    Search(image::search::Args),
     Login(login::Args),
     Logout(logout::Args),
     Images(image::ls::Args),
@@ -160,6 +173,9 @@ pub(crate) enum Command {
     /// Manage images
     #[command(subcommand)]
     Image(ImageCommand),
+    /// Manage manifest lists, which give images for several platforms one name
+    #[command(subcommand)]
+    Manifest(ManifestCommand),
     /// Manage networks
     #[command(subcommand)]
     Network(NetworkCommand),
@@ -235,6 +251,13 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Import(args) => return image::import::import(args, context),
         Command::Inspect(args) => return inspect::inspect(args, context),
         Command::Pull(args) => return image::pull::pull(args, context),
+        Command::Push(args) => return image::push::push(&args, context),
+        Command::Tag(args) => return image::tag::tag(&args, context),
+        Command::History(args) => return image::history::history(&args, context),
+        Command::Save(args) => return image::save::save(&args, context),
+        Command::Load(args) => return image::load::load(&args, context),
+        Command::Search(args) => return image::search::search(&args, context),
+        Command::Manifest(command) => return manifest::perform(command, context),
         Command::Login(args) => return login::login(&args, context),
         Command::Logout(args) => return logout::logout(&args, context),
         Command::Images(args) => return image::ls::list(args, context),

@@ -20,6 +20,7 @@ mod internal;
 mod lab;
 mod login;
 mod logout;
+mod manifest;
 mod network;
 mod node;
 mod output;

@@ -56,7 +56,7 @@ pub(crate) fn login(args: &Args, context: &Context) -> Outcome {
         None if args.password_stdin => {
             let mut text = String::new();
             stdin().lock().read_to_string(&mut text)?;
-            text.trim_end_matches(['\r', '\n']).to_owned()
+            without_line_end(&text).to_owned()
         }
         None => {
             require_terminal()?;
@@ -99,11 +99,34 @@ fn is_known(registry: &str, options: &PullOptions) -> Result<bool, Failure> {
     }
 }
 
+/// Removes one line end. Everything else, even spaces, is a part of the password.
+fn without_line_end(text: &str) -> &str {
+    let line = text.strip_suffix('\n').unwrap_or(text);
+    line.strip_suffix('\r').unwrap_or(line)
+}
+
 fn require_terminal() -> Result<(), Failure> {
     match stdin().is_terminal() {
         true => Ok(()),
         false => Err(Failure::new(
             "can't ask for a user name and a password without a terminal; use --username and --password-stdin",
         )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_loses_only_one_line_end() {
+        for (given, expected) in [
+            ("a", "a"),
+            ("a\r\n", "a"),
+            (" a\t\n", " a\t"),
+            ("a\nb\n\n", "a\nb\n"),
+        ] {
+            assert_eq!(without_line_end(given), expected);
+        }
     }
 }

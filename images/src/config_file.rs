@@ -16,6 +16,7 @@ use sys::files::{Draft, Durable};
 
 use crate::auth::Credentials;
 use crate::error::{Error, Result};
+use crate::options::CredentialSource;
 use crate::reference::DEFAULT_REGISTRY;
 
 /// Docker's key for `docker.io`.
@@ -74,6 +75,17 @@ pub enum CredentialLocation {
     File(PathBuf),
     /// With the credential helper `docker-credential-NAME`.
     Helper(String),
+}
+
+/// The credentials for `registry` from a source.
+pub(crate) fn find(registry: &str, source: &CredentialSource) -> Result<Credentials> {
+    let path = match source {
+        CredentialSource::Anonymous => return Ok(Credentials::Anonymous),
+        CredentialSource::Given(credentials) => return Ok(credentials.clone()),
+        CredentialSource::DockerConfig => default_path(),
+        CredentialSource::File(path) => Some(path.clone()),
+    };
+    path.map_or(Ok(Credentials::Anonymous), |path| load(&path, registry))
 }
 
 /// Loads the credentials for `registry` (as in a reference: `docker.io`, `localhost:5000`) from the file at `path` or its helper.

@@ -1,5 +1,7 @@
 //! Errors of this crate, and their kinds.
 
+use std::path::Path;
+
 use crate::digest::{Digest, DigestError};
 use crate::platform::{Platform, PlatformError};
 use crate::reference::ReferenceError;
@@ -20,7 +22,7 @@ pub enum Error {
     /// An error of the store, or of unpacking a layer.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// A layer that came from a registry can't be unpacked.
+    /// A layer that came from a registry or an archive can't be unpacked.
     #[error("unpack layer {digest}")]
     Layer {
         /// The digest of the compressed layer.
@@ -30,11 +32,11 @@ pub enum Error {
     },
     /// The store's file system is full.
     #[error(
-        "pull {reference}: the file system of {store} is full; make room there, or remove unused images"
+        "{operation}: the file system of {store} is full; make room there, or remove unused images"
     )]
     NoSpace {
-        /// The image.
-        reference: String,
+        /// `pull redis:7`.
+        operation: String,
         /// The store's directory.
         store: String,
         /// The operation that failed.
@@ -45,6 +47,16 @@ pub enum Error {
     NotPulled {
         /// The image.
         reference: String,
+    },
+    /// The image can run, but it can't be pushed or saved.
+    #[error(
+        "image {image}: the compressed copy of layer {layer} is missing on this host; pull, load or build the image again"
+    )]
+    LayerBlobMissing {
+        /// The image.
+        image: String,
+        /// The digest of the compressed layer.
+        layer: Digest,
     },
     /// The registry does not have the image.
     #[error(
@@ -91,10 +103,12 @@ pub enum Error {
         advice: String,
     },
     /// The registry can't be reached, or the connection broke too often.
-    #[error("{operation} from {registry}: {detail}; {advice}")]
+    #[error("{operation} {preposition} {registry}: {detail}; {advice}")]
     Unreachable {
         /// `get manifest of localhost:5000/web:9`.
         operation: String,
+        /// `from`, `to` or `at`.
+        preposition: &'static str,
         /// The host.
         registry: String,
         /// The innermost cause.
@@ -185,13 +199,27 @@ pub enum ErrorKind {
 }
 
 impl Error {
+    /// Adds advice if the cause is that the file system of `store` is full. `operation` is such as `pull redis:7`.
+    pub(crate) fn explain_no_space(self, operation: &str, store: &Path) -> Error {
+        match self.kind() {
+            ErrorKind::NoSpace => Error::NoSpace {
+                operation: operation.to_owned(),
+                store: store.display().to_string(),
+                source: Box::new(self),
+            },
+            _ => self,
+        }
+    }
+
     /// The kind of the error.
     pub fn kind(&self) -> ErrorKind {
         match self {
             Error::Reference(_) | Error::Platform(_) | Error::Digest(_) => ErrorKind::Invalid,
             Error::Store(error) | Error::Layer { source: error, .. } => store_kind(error),
             Error::NoSpace { .. } => ErrorKind::NoSpace,
-            Error::NotPulled { .. } | Error::NotFound { .. } => ErrorKind::NotFound,
+            Error::NotPulled { .. } | Error::LayerBlobMissing { .. } | Error::NotFound { .. } => {
+                ErrorKind::NotFound
+            }
             Error::Unauthorized { .. } | Error::Login { .. } => ErrorKind::Unauthorized,
             Error::RateLimited { .. } => ErrorKind::RateLimited,
             Error::Unreachable { .. } => ErrorKind::Unreachable,

@@ -8,8 +8,11 @@ use std::time::{Duration, SystemTime};
 
 use crate::digest::Digest;
 use crate::store::{
-    RefRecord, Store, StoreLock, StoreResult, disk_size, is_locked, names_in, parse_digest,
+    Image, RefRecord, Store, StoreLock, StoreResult, disk_size, is_locked, names_in, parse_digest,
 };
+
+/// Returns a reason if an image is to be kept.
+pub type KeepImage<'a> = &'a dyn Fn(&Image) -> Option<String>;
 
 /// What to collect besides unreachable objects.
 #[derive(Default)]
@@ -20,6 +23,8 @@ pub struct GcOptions<'a> {
     pub untagged: bool,
     /// Also remove tagged images that no container uses.
     pub unused: bool,
+    /// Asked about each image that would be removed. It is called under the store's lock.
+    pub keep: Option<KeepImage<'a>>,
     /// Also remove partial downloads that were not written to for this long.
     pub downloads_older_than: Option<Duration>,
     /// Also remove snapshots of containers for which this returns false. It is called under the store's lock, which is needed to create a
@@ -147,6 +152,19 @@ impl Store {
         self.reachable_from(locked, &records, &|_| true)
     }
 
+    /// What each name or untagged image keeps, and what is kept apart from them.
+    pub(crate) fn holders(&self) -> StoreResult<(Vec<Reachable>, Reachable)> {
+        let locked = self.lock()?;
+        let mut images = Vec::new();
+        for (_, record) in self.ref_records()? {
+            let mut reachable = Reachable::default();
+            self.mark_image(&mut reachable, &record, "image")?;
+            self.mark_blobs_of_layers(&mut reachable);
+            images.push(reachable);
+        }
+        Ok((images, self.reachable_from(&locked, &[], &|_| true)?))
+    }
+
     fn reachable_from(
         &self,
         locked: &StoreLock,
@@ -191,7 +209,22 @@ impl Store {
             mark(&mut reachable.blobs, digest.clone(), &purpose);
             mark(&mut reachable.layers, digest, &purpose);
         }
+        self.mark_blobs_of_layers(&mut reachable);
         Ok(reachable)
+    }
+
+    /// Marks the blobs that the layers were unpacked from. An image that shares a layer may list it with another compression, and is
+    /// then pushed and saved with this blob.
+    fn mark_blobs_of_layers(&self, reachable: &mut Reachable) {
+        for (chain, reasons) in &reachable.layers {
+            let meta = self.layer_meta(chain).ok().flatten();
+            let Some(blob) = meta.and_then(|meta| meta.blob.parse::<Digest>().ok()) else {
+                continue;
+            };
+            for reason in reasons {
+                mark(&mut reachable.blobs, blob.clone(), reason);
+            }
+        }
     }
 
     /// Marks an image and all its content. If its manifest is missing or damaged, only the digests in the record are marked.
@@ -243,8 +276,12 @@ impl Store {
             });
             let outcome = match (&user, &record.reference) {
                 (Some(container), _) => GcOutcome::Kept(vec![format!("container {container}")]),
-                (None, Some(_)) if options.unused => GcOutcome::Removed,
-                (None, None) if options.untagged || options.unused => GcOutcome::Removed,
+                (None, name) if options.unused || (name.is_none() && options.untagged) => {
+                    let reason = options
+                        .keep
+                        .and_then(|keep| keep(&self.image(&record).ok()?));
+                    reason.map_or(GcOutcome::Removed, |reason| GcOutcome::Kept(vec![reason]))
+                }
                 (None, Some(_)) => GcOutcome::Kept(vec!["it has a name".to_owned()]),
                 (None, None) => GcOutcome::Kept(vec![
                     "only a collection of untagged images takes it".to_owned(),

@@ -3,42 +3,53 @@
 //!
 //! [`pull`] downloads an image into a [`Store`]. [`Store::prepare`] creates the directories for a container's root file system, which the
 //! runtime mounts with overlayfs inside the container's mount namespace. [`Store::draft_layer`] and [`Store::create_image`] make new images.
+//! [`push`] uploads an image; [`save`] and [`load`] write and read archives of images.
 //!
 //! Registries are not trusted: sizes are limited, content is used only after its digest was checked, and no archive can write outside the
 //! directory that it is unpacked in. Mounts are never visible to other processes. This crate knows containers only as names of snapshots.
 
+mod archive;
 mod auth;
 mod config_file;
 mod digest;
+mod disk_usage;
 mod error;
 mod gc;
 pub mod layer;
 mod local;
 mod login;
+mod manifest;
+mod manifest_list;
 mod media_type;
 mod options;
 mod platform;
 mod progress;
 mod pull;
+mod push;
 mod reference;
 mod registry;
 mod snapshot;
 pub mod store;
 mod verify;
 
+pub use archive::{LoadOptions, Loaded, load, save};
 pub use auth::Credentials;
 pub use config_file::CredentialLocation;
 pub use digest::{Digest, DigestError};
+pub use disk_usage::{DiskUsage, StoredObject};
 pub use error::{Error, ErrorKind, Result};
-pub use gc::{GcItem, GcKind, GcOptions, GcOutcome, GcReport};
+pub use gc::{GcItem, GcKind, GcOptions, GcOutcome, GcReport, KeepImage};
 pub use layer::{Change, ChangeKind, LayerOptions};
 pub use local::{Layer, LayerDraft};
 pub use login::{log_in, log_out, registry_of};
+pub use manifest_list::{ListEntry, ListPlatform, ManifestList, RemoteManifest, remote_manifest};
 pub use options::{CredentialSource, Policy, PullOptions};
 pub use platform::{Platform, PlatformError};
-pub use progress::{LayerState, NoProgress, Progress, PullEvent};
+pub use progress::{LayerState, NoProgress, Progress, PullEvent, PushEvent, UploadState};
 pub use pull::{RemoteImage, credentials, look_up, pull};
+pub use push::{Pushed, push, push_list};
 pub use reference::{DEFAULT_REGISTRY, Reference, ReferenceError};
+pub use registry::{Repository, search};
 pub use snapshot::Snapshot;
 pub use store::{Image, ImageSummary, Lease, Removed, Store, StoreError};
 pub use verify::{Damage, Remedy, VerifyOptions};

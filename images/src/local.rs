@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use crate::digest::Digest;
 use crate::layer::{self, Afterwards, GzipWriter, LayerOptions, Limits, Lower, Upper};
+use crate::manifest::{Blob, write_oci};
 use crate::media_type;
 use crate::reference::Reference;
 use crate::snapshot::Snapshot;
@@ -56,24 +57,20 @@ impl Store {
         let mut layers = Vec::new();
         for (id, descriptor) in image.layers.iter().zip(descriptors) {
             let meta = self.layer_meta(id)?.ok_or_else(|| missing_layer(id))?;
-            let mut layer = Layer {
+            let listed = Blob {
+                digest: parse_digest("manifest", &descriptor.digest)?,
+                size: descriptor.size,
+                media_type: descriptor.media_type,
+            };
+            let blob = self.blob_of_layer(id, Some(&listed))?.unwrap_or(listed);
+            layers.push(Layer {
                 chain_id: id.clone(),
                 diff_id: parse_digest("layer record", &meta.diff_id)?,
-                blob: parse_digest("manifest", &descriptor.digest)?,
-                blob_size: descriptor.size,
-                media_type: descriptor.media_type,
+                blob: blob.digest,
+                blob_size: blob.size,
+                media_type: blob.media_type,
                 size: meta.size,
-            };
-            // A pull skips layers that are unpacked already, even if they came from a blob with another compression.
-            let unpacked_from = parse_digest("layer record", &meta.blob)?;
-            if self.blob_size(&layer.blob)?.is_none()
-                && let Some(size) = self.blob_size(&unpacked_from)?
-            {
-                layer.blob = unpacked_from;
-                layer.blob_size = size;
-                layer.media_type = meta.media_type;
-            }
-            layers.push(layer);
+            });
         }
         Ok(layers)
     }
@@ -180,7 +177,7 @@ impl Store {
         let rootfs = json!({"type": "layers", "diff_ids": diff_ids});
         fields.insert("rootfs".to_owned(), rootfs);
         let config = config.to_string().into_bytes();
-        let manifest = manifest(&config, layers).to_string().into_bytes();
+        let manifest = manifest(&config, layers);
 
         let lease = self.lease("new image")?;
         lease.keep(layers)?;
@@ -226,6 +223,16 @@ impl Store {
         lease.add([&layer.chain_id, &layer.blob])?;
         let blob = staging.path().join(BLOB);
         self.commit_layer(staging, &layer.chain_id, &blob, &layer.blob)
+    }
+}
+
+impl Layer {
+    fn descriptor(&self) -> Blob {
+        Blob {
+            digest: self.blob.clone(),
+            size: self.blob_size,
+            media_type: self.media_type.clone(),
+        }
     }
 }
 
@@ -318,24 +325,9 @@ fn unpack(archive: impl Read + Send, staging: &StagingDir, lower: &Lower) -> Sto
     layer::finalise(staging.root(), &mut unpacked.pending, lower).map(drop)
 }
 
-fn manifest(config: &[u8], layers: &[Layer]) -> Value {
-    let layers = layers.iter().map(|layer| {
-        json!({
-            "mediaType": media_type::oci_layer(&layer.media_type),
-            "digest": layer.blob,
-            "size": layer.blob_size,
-        })
-    });
-    json!({
-        "schemaVersion": 2,
-        "mediaType": media_type::OCI_MANIFEST,
-        "config": {
-            "mediaType": media_type::OCI_CONFIG,
-            "digest": Digest::of(config),
-            "size": config.len(),
-        },
-        "layers": layers.collect::<Vec<_>>(),
-    })
+fn manifest(config: &[u8], layers: &[Layer]) -> Vec<u8> {
+    let blobs: Vec<Blob> = layers.iter().map(Layer::descriptor).collect();
+    write_oci(&Blob::of(media_type::OCI_CONFIG, config), &blobs)
 }
 
 fn rename(from: &Path, to: &Path) -> StoreResult<()> {

@@ -6,9 +6,13 @@ pub(crate) const DOCKER_MANIFEST: &str = "application/vnd.docker.distribution.ma
 /// An index of manifests.
 pub(crate) const OCI_INDEX: &str = "application/vnd.oci.image.index.v1+json";
 pub(crate) const DOCKER_LIST: &str = "application/vnd.docker.distribution.manifest.list.v2+json";
-/// The configuration and the layers of images that are created here.
+
+/// The configuration of an image.
 pub(crate) const OCI_CONFIG: &str = "application/vnd.oci.image.config.v1+json";
+/// Layers, by their compression.
+pub(crate) const OCI_LAYER: &str = "application/vnd.oci.image.layer.v1.tar";
 pub(crate) const OCI_LAYER_GZIP: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
+pub(crate) const OCI_LAYER_ZSTD: &str = "application/vnd.oci.image.layer.v1.tar+zstd";
 
 /// The `Accept` header of requests for manifests.
 pub(crate) const ACCEPT: &str = "application/vnd.oci.image.index.v1+json, \
@@ -55,9 +59,9 @@ pub(crate) fn is_layer(media_type: &str) -> bool {
 /// The media type that a layer has in an OCI manifest.
 pub(crate) fn oci_layer(media_type: &str) -> &str {
     match media_type.strip_prefix("application/vnd.docker.image.rootfs.diff.tar") {
-        Some("") => "application/vnd.oci.image.layer.v1.tar",
+        Some("") => OCI_LAYER,
         Some(".gzip") => OCI_LAYER_GZIP,
-        Some(".zstd" | "+zstd") => "application/vnd.oci.image.layer.v1.tar+zstd",
+        Some(".zstd" | "+zstd") => OCI_LAYER_ZSTD,
         _ => media_type,
     }
 }

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use oci_spec::image::ImageConfiguration;
+
 /// A platform, such as `linux/amd64` or `linux/arm/v7`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Platform {
@@ -48,6 +50,15 @@ impl Platform {
             architecture: architecture.to_owned(),
             variant: (!variant.is_empty()).then(|| variant.to_owned()),
         }
+    }
+
+    /// The platform that an image's configuration names.
+    pub(crate) fn of_config(config: &ImageConfiguration) -> Platform {
+        Platform::new(
+            &config.os().to_string(),
+            &config.architecture().to_string(),
+            config.variant().as_deref(),
+        )
     }
 
     /// The platform of this machine.

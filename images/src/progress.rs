@@ -1,4 +1,4 @@
-//! Progress events of a pull.
+//! Progress events of pulls and pushes.
 
 use std::time::Duration;
 
@@ -95,4 +95,57 @@ pub enum LayerState {
     },
     /// Downloaded, checked and unpacked.
     Done,
+}
+
+/// A step of a push.
+#[derive(Debug, Clone, PartialEq)]
+pub enum PushEvent {
+    /// A layer changed its state.
+    Layer {
+        /// The compressed layer.
+        digest: Digest,
+        /// What it is doing.
+        state: UploadState,
+    },
+    /// A request for a manifest or a configuration is retried.
+    Retrying {
+        /// The number of the next attempt; the first retry is 2.
+        attempt: u32,
+        /// The delay before it.
+        wait: Duration,
+        /// What went wrong.
+        why: String,
+    },
+}
+
+/// The state of a layer that is pushed.
+#[derive(Debug, Clone, PartialEq)]
+pub enum UploadState {
+    /// It waits for other layers.
+    Waiting,
+    /// The repository had it already.
+    Exists,
+    /// The registry took it from another repository, so nothing was uploaded.
+    Mounted {
+        /// That repository.
+        from: String,
+    },
+    /// It is being uploaded.
+    Uploading {
+        /// Compressed bytes so far. It decreases if the upload has to start again.
+        done: u64,
+        /// Total of compressed bytes.
+        total: u64,
+    },
+    /// The upload failed, and is retried.
+    Retrying {
+        /// The number of the next attempt; the first retry is 2.
+        attempt: u32,
+        /// The delay before it.
+        wait: Duration,
+        /// What went wrong.
+        why: String,
+    },
+    /// It was uploaded, and the registry has checked its digest.
+    Pushed,
 }

@@ -35,6 +35,12 @@ pub struct ReferenceError {
 }
 
 impl Reference {
+    /// Parses a name that has neither a tag nor a digest; `None` for any other text.
+    pub fn parse_repository(text: &str) -> Option<Reference> {
+        let (_, rest) = split_registry(text);
+        text.parse().ok().filter(|_| !rest.contains([':', '@']))
+    }
+
     /// The registry, with its port if it has one: `docker.io`, `localhost:5000`.
     pub fn registry(&self) -> &str {
         &self.registry
@@ -53,6 +59,11 @@ impl Reference {
     /// The digest, if the name has one.
     pub fn digest(&self) -> Option<&Digest> {
         self.digest.as_ref()
+    }
+
+    /// Whether both are in the same repository of the same registry.
+    pub fn is_in_repository_of(&self, other: &Reference) -> bool {
+        (&self.registry, &self.repository) == (&other.registry, &other.repository)
     }
 
     /// The name in full: `docker.io/library/redis:7`.
@@ -147,7 +158,7 @@ fn parse(text: &str) -> Result<Reference, String> {
 }
 
 /// The part before the first slash is a registry if it can't be part of a repository's name.
-fn split_registry(name: &str) -> (&str, &str) {
+pub(crate) fn split_registry(name: &str) -> (&str, &str) {
     match name.split_once('/') {
         Some(("index.docker.io", rest)) => (DEFAULT_REGISTRY, rest),
         Some((first, rest))

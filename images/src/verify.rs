@@ -10,6 +10,7 @@ use sys::attributes;
 
 use crate::digest::Digest;
 use crate::layer::{self, Limits};
+use crate::local::Layer;
 use crate::store::{
     LayerMeta, StagingDir, Store, StoreError, StoreResult, hash_file, names_in, parse_digest,
     remove_file,
@@ -261,19 +262,24 @@ impl Store {
         let mut found = Vec::new();
         for (file, record) in self.ref_records()? {
             let object = format!("image {}", record.reference.as_deref().unwrap_or(&file));
-            let finding = match self.image(&record) {
+            let missing = |layer: &Layer| {
+                let has_blob = self.blob_path(&layer.blob).exists();
+                (!has_blob).then(|| {
+                    format!(
+                        "blob {} is missing, so it can't be checked, pushed or saved",
+                        layer.blob
+                    )
+                })
+            };
+            let finding = match self.image(&record).and_then(|image| self.layers_of(&image)) {
                 Err(error) => Some(error.to_string()),
-                Ok(image) => image
-                    .layers
-                    .iter()
-                    .find(|layer| !self.has_layer(layer))
-                    .map(|layer| format!("layer {layer} is missing")),
+                Ok(layers) => layers.iter().find_map(missing),
             };
             if let Some(finding) = finding {
                 found.push(Damage {
                     object,
                     finding,
-                    remedy: Remedy::Refused("pull it again".to_owned()),
+                    remedy: Remedy::Refused("pull, load or build it again".to_owned()),
                 });
             }
         }

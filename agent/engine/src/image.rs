@@ -1,10 +1,6 @@
 //! Images as the engine uses them: found by name or id, pulled, listed, removed.
 
-use std::time::Duration;
-
-use images::{
-    GcKind, GcOptions, GcOutcome, Image, ImageSummary, Progress, PullOptions, Reference, Removed,
-};
+use images::{Image, ImageSummary, Progress, PullOptions, Reference, Removed};
 use oci_spec::image::Config as ImageConfig;
 use spec::mode::PullPolicy;
 
@@ -12,11 +8,7 @@ use crate::conflicts;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::id;
-use crate::prune::PruneReport;
 use crate::request::RunSpec;
-
-/// After this a download that was broken off is not kept for a later pull to resume.
-const STALE_DOWNLOAD: Duration = Duration::from_secs(24 * 3600);
 
 /// The runtime part of an image's config.
 pub(crate) fn config(image: &Image) -> ImageConfig {
@@ -128,7 +120,7 @@ impl Engine {
     }
 }
 
-fn parse(reference: &str) -> Result<Reference> {
+pub(crate) fn parse(reference: &str) -> Result<Reference> {
     Ok(reference
         .parse::<Reference>()
         .map_err(images::Error::from)?)
@@ -143,25 +135,4 @@ pub(crate) fn parse_tag(name: &str) -> Result<Reference> {
             "invalid name {name}: a digest can't be chosen; use REPOSITORY[:TAG]"
         ))),
     }
-}
-
-/// Removes images that no container uses: only untagged ones, or all.
-pub(crate) fn prune(engine: &Engine, all: bool, report: &mut PruneReport) -> Result<()> {
-    let exists = |id: &str| engine.layout.container(id).exists();
-    let collected = engine.store()?.gc(&GcOptions {
-        untagged: true,
-        unused: all,
-        downloads_older_than: Some(STALE_DOWNLOAD),
-        container_exists: Some(&exists),
-        ..GcOptions::default()
-    })?;
-    report.space += collected.freed();
-    report.images.extend(
-        collected
-            .items
-            .into_iter()
-            .filter(|item| item.kind == GcKind::Image && item.outcome == GcOutcome::Removed)
-            .map(|item| item.name),
-    );
-    Ok(())
 }

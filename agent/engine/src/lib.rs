@@ -36,6 +36,8 @@ mod host;
 mod id;
 mod image;
 mod image_config;
+mod image_transfer;
+mod image_upkeep;
 mod in_root;
 mod json;
 mod launch;
@@ -84,11 +86,13 @@ pub use events::{Event, EventKind, EventReader};
 pub use files::{ContainerFiles, CopyOptions};
 pub use heal::HealReport;
 pub use health::{Health, HealthLog, HealthStatus};
-pub use images::{Change, ChangeKind};
+pub use image_upkeep::{ImagePrune, ImagePruneReport};
 pub use images::{
-    CredentialLocation, CredentialSource, Credentials, Image, ImageSummary, LayerState, Platform,
-    Progress, PullEvent, PullOptions, Reference, RemoteImage, Removed, credentials, log_in,
-    log_out, look_up, registry_of,
+    Change, ChangeKind, CredentialLocation, CredentialSource, Credentials, Damage, DiskUsage,
+    GcKind, Image, ImageSummary, LayerState, ListEntry, Loaded, ManifestList, Platform, Progress,
+    PullEvent, PullOptions, PushEvent, Reference, Remedy, RemoteImage, Removed, Repository,
+    StoredObject, UploadState, credentials, log_in, log_out, look_up, registry_of, remote_manifest,
+    search,
 };
 pub use logs::{LogEntry, LogStream};
 pub use network::{Driver, Endpoint, Network, NetworkSpec, OverlaySpec, PortMapping, Protocol};

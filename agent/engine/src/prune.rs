@@ -8,7 +8,7 @@ use crate::container::Status;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::Event;
-use crate::image;
+use crate::image_upkeep::ImagePrune;
 use crate::layout::Layout;
 use crate::records;
 use crate::remove::{self, uses};
@@ -59,7 +59,12 @@ pub(crate) fn prune(engine: &Engine, spec: &PruneSpec) -> Result<PruneReport> {
         volumes(engine, spec.all_volumes, &mut report)?;
     }
     if spec.images || spec.all_images {
-        image::prune(engine, spec.all_images, &mut report)?;
+        let images = engine.prune_images(&ImagePrune {
+            all: spec.all_images,
+            ..ImagePrune::default()
+        })?;
+        report.images = images.removed;
+        report.space += images.space;
     }
     Ok(report)
 }

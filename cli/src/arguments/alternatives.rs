@@ -239,23 +239,8 @@ const VERBS: &[(&str, &[&str], &str)] = &[
     // Images.
     (
         "",
-        &["history"],
-        "use `minictl image inspect IMAGE`, which shows the history of the image too; `minictl stack history STACK` lists deployments",
-    ),
-    (
-        "",
-        &["push", "build", "buildx", "builder", "tag"],
-        "build, tag and push images with another tool, such as docker, then use `minictl pull IMAGE`",
-    ),
-    (
-        "",
-        &["load", "save"],
-        "images come from registries only so far; push the image to one, then `minictl pull IMAGE`",
-    ),
-    (
-        "",
-        &["search"],
-        "registries can't be searched; `minictl pull IMAGE` needs the name",
+        &["build", "buildx", "builder"],
+        "build images with another tool, such as buildah, then use `minictl load`",
     ),
     ("", &["plugin"], "there are no plugins"),
     // Networks, contexts, labs.

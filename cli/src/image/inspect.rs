@@ -1,12 +1,14 @@
 //! `minictl image inspect`: an image, in Docker's shape.
 
+use std::collections::BTreeSet;
+
 use engine::Engine;
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::container::inspect::several;
 use crate::context::Context;
 use crate::failure::Outcome;
-use crate::image::ls::split;
 
 /// Show details of images
 #[derive(Debug, clap::Args)]
@@ -41,12 +43,22 @@ pub(crate) fn object_of(engine: &Engine, name: &str) -> Result<Value, engine::Er
         .flat_map(|summary| &summary.references)
         .map(ToString::to_string)
         .collect();
+    let digests: BTreeSet<String> = summary
+        .iter()
+        .flat_map(|summary| &summary.digests)
+        .map(|(name, digest)| format!("{}@{digest}", name.familiar_name()))
+        .collect();
+    let stored =
+        summary.and_then(|summary| Timestamp::from_second(summary.stored.try_into().ok()?).ok());
     // The image's own config keeps the names of the OCI image specification, which are also Docker's.
     let own = serde_json::to_value(&image.config).unwrap_or_default();
+    let last_step = own["history"].as_array().and_then(|steps| steps.last());
     Ok(json!({
         "Id": id,
         "RepoTags": names.iter().filter(|name| !name.contains('@')).collect::<Vec<_>>(),
-        "RepoDigests": digests(&names, &image.digest.to_string()),
+        "RepoDigests": digests,
+        "Parent": "",
+        "Comment": last_step.and_then(|step| step["comment"].as_str()).unwrap_or_default(),
         "Created": own["created"],
         "Author": own["author"].as_str().unwrap_or_default(),
         "Architecture": own["architecture"],
@@ -56,41 +68,6 @@ pub(crate) fn object_of(engine: &Engine, name: &str) -> Result<Value, engine::Er
         "Config": own["config"],
         "RootFS": { "Type": "layers", "Layers": own["rootfs"]["diff_ids"] },
         "History": own["history"],
+        "Metadata": { "LastTagTime": stored.map(|time| time.to_string()) },
     }))
-}
-
-/// `repository@digest` for each repository that the image has a name in.
-fn digests(names: &[String], digest: &str) -> Vec<String> {
-    let mut digests: Vec<String> = names
-        .iter()
-        .map(|name| match name.split_once('@') {
-            Some(_) => name.clone(),
-            None => {
-                let (repository, _) = split(name);
-                format!("{repository}@{digest}")
-            }
-        })
-        .collect();
-    digests.sort();
-    digests.dedup();
-    digests
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn digests_are_told_once_a_repository() {
-        fn check(names: &[&str], expected: &[&str]) {
-            let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-            assert_eq!(digests(&names, "sha256:aa"), expected);
-        }
-        check(&[], &[]);
-        check(&["redis:7", "redis:latest"], &["redis@sha256:aa"]);
-        check(
-            &["h:5000/a:1", "h:5000/a@sha256:aa"],
-            &["h:5000/a@sha256:aa"],
-        );
-    }
 }

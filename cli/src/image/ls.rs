@@ -97,11 +97,11 @@ const NONE: &str = "<none>";
 
 fn rows(image: &ImageSummary, full: bool, now: Timestamp) -> Vec<Value> {
     let created: Option<Timestamp> = image.created.as_deref().and_then(|text| text.parse().ok());
-    let row = |(repository, tag): (String, String)| {
+    let row = |(repository, tag): (String, String), digest: String| {
         json!({
             "Repository": repository,
             "Tag": tag,
-            "Digest": image.digest.to_string(),
+            "Digest": digest,
             "ID": short_id(&image.id.to_string(), full),
             "CreatedSince": created.map_or_else(|| "N/A".to_owned(), |then| age::ago(then, now)),
             "CreatedAt": created.map_or_else(|| "N/A".to_owned(), moment),
@@ -109,12 +109,15 @@ fn rows(image: &ImageSummary, full: bool, now: Timestamp) -> Vec<Value> {
         })
     };
     if image.references.is_empty() {
-        return vec![row((NONE.to_owned(), NONE.to_owned()))];
+        return vec![row(
+            (NONE.to_owned(), NONE.to_owned()),
+            image.digest.to_string(),
+        )];
     }
     image
-        .references
+        .digests
         .iter()
-        .map(|reference| row(split(&reference.to_string())))
+        .map(|(reference, digest)| row(split(&reference.to_string()), digest.to_string()))
         .collect()
 }
 

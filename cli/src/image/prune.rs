@@ -1,18 +1,41 @@
-//! `minictl image prune`: images that nothing uses.
+//! `minictl image prune`: removes images that nothing uses.
 
-use engine::PruneSpec;
+use std::collections::BTreeMap;
+
+use engine::{Container, Image, ImagePrune, PruneReport};
+use jiff::Timestamp;
+use spec::size::ByteSize;
 
 use crate::context::Context;
-use crate::failure::Outcome;
-use crate::system::prune::carry_out;
+use crate::failure::{Outcome, print};
+use crate::output::size::decimal;
+use crate::output::table::Table;
+use crate::output::{age, filter};
+use crate::system::prune::summary;
+use crate::terminal::confirmed;
 
 /// Remove unused images
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example: minictl image prune -af")]
+#[command(after_help = "\
+Examples:
+  minictl image prune -af --filter until=168h
+  minictl image prune -a --min-free-space 20GB --dry-run")]
 pub(crate) struct Args {
     /// Remove all unused images, not only those without a name
     #[arg(short, long)]
     all: bool,
+    /// Remove only images that match: until=TIME|AGE (created before), label=KEY[=VALUE] or label!=KEY[=VALUE]
+    #[arg(long = "filter", value_name = "FILTER")]
+    filters: Vec<String>,
+    /// Stop when this much disk space is free; images that have been on this host the longest go first
+    #[arg(long, value_name = "SIZE")]
+    min_free_space: Option<ByteSize>,
+    /// Remove nothing; show what would be removed, and why the other images stay
+    #[arg(long)]
+    dry_run: bool,
+    /// Show why each remaining image stays
+    #[arg(short, long)]
+    verbose: bool,
     /// Don't ask for confirmation
     #[arg(short, long)]
     force: bool,
@@ -20,20 +43,163 @@ pub(crate) struct Args {
 
 /// Asks for confirmation, removes the images, and prints what was removed.
 pub(crate) fn prune(args: Args, context: &Context) -> Outcome {
-    let spec = PruneSpec {
-        images: true,
-        all_images: args.all,
-        ..PruneSpec::default()
-    };
+    let conditions = conditions(&args.filters, Timestamp::now())?;
+    if !args.force && !args.dry_run && !confirmed(&warning(&args))? {
+        return Ok(0);
+    }
+    let engine = context.engine()?;
+    let report = engine.prune_images(&ImagePrune {
+        all: args.all,
+        dry_run: args.dry_run,
+        min_free_space: args.min_free_space.map(|size| size.0),
+        keep: Some(&|image| reason_to_keep(&conditions, image)),
+    })?;
+    if (args.verbose || args.dry_run) && !report.kept.is_empty() {
+        print(&format!(
+            "{}\n",
+            kept(&report.kept, &engine.containers(true)?)
+        ))?;
+    }
+    if args.dry_run {
+        let names: String = report
+            .removed
+            .iter()
+            .map(|name| format!("Would delete: {name}\n"))
+            .collect();
+        print(&format!(
+            "{names}Reclaimable space: {}\n",
+            decimal(report.space)
+        ))?;
+        return Ok(0);
+    }
+    print(&summary(&PruneReport {
+        images: report.removed,
+        space: report.space,
+        ..PruneReport::default()
+    }))?;
+    Ok(0)
+}
+
+fn warning(args: &Args) -> String {
     let which = if args.all {
         "images without at least one container"
     } else {
         "dangling images"
     };
-    carry_out(
-        &spec,
-        args.force,
-        &format!("This will remove all {which}."),
-        context,
-    )
+    let matching = if args.filters.is_empty() {
+        ""
+    } else {
+        " that match the filters"
+    };
+    let until = if args.min_free_space.is_some() {
+        ", until enough space is free"
+    } else {
+        ""
+    };
+    format!("This will remove all {which}{matching}{until}.")
+}
+
+/// A table of the images that stay. The store knows containers by their IDs, and people by their names.
+fn kept(images: &[(String, String)], containers: &[Container]) -> Table {
+    let mut table = Table::new(["KEPT IMAGE", "REASON"]);
+    for (image, reason) in images {
+        let user = containers
+            .iter()
+            .find(|container| reason.ends_with(container.id()));
+        let reason = user.map_or_else(
+            || reason.clone(),
+            |user| format!("container {} uses it", user.record.name),
+        );
+        table.row([image.clone(), reason]);
+    }
+    table
+}
+
+/// What an image must be like to be removed.
+#[derive(Debug, PartialEq)]
+enum Condition {
+    CreatedBefore(Timestamp),
+    HasLabel(String),
+    LacksLabel(String),
+}
+
+fn conditions(filters: &[String], now: Timestamp) -> Result<Vec<Condition>, String> {
+    let filters = filter::parse_all(filters, &["until", "label", "label!"])?;
+    let condition = |filter: filter::Filter| match filter.key.as_str() {
+        "until" => age::parse_moment(&filter.value, now).map(Condition::CreatedBefore),
+        "label" => Ok(Condition::HasLabel(filter.value)),
+        _ => Ok(Condition::LacksLabel(filter.value)),
+    };
+    filters.into_iter().map(condition).collect()
+}
+
+fn reason_to_keep(conditions: &[Condition], image: &Image) -> Option<String> {
+    let created = image
+        .config
+        .created()
+        .as_deref()
+        .and_then(|text| text.parse().ok());
+    let labels = image.config.labels_of_config().cloned().unwrap_or_default();
+    let labels = labels.into_iter().collect();
+    conditions
+        .iter()
+        .find_map(|condition| condition.objection(created, &labels))
+}
+
+impl Condition {
+    /// Why an image does not meet the condition.
+    fn objection(
+        &self,
+        created: Option<Timestamp>,
+        labels: &BTreeMap<String, String>,
+    ) -> Option<String> {
+        match (self, created) {
+            (Condition::CreatedBefore(_), None) => Some("its age is unknown".to_owned()),
+            (Condition::CreatedBefore(until), Some(created)) => {
+                (created >= *until).then(|| format!("it was created after {until:.0}"))
+            }
+            (Condition::HasLabel(label), _) => (!filter::has_label(labels, label))
+                .then(|| format!("it does not have the label {label}")),
+            (Condition::LacksLabel(label), _) => {
+                filter::has_label(labels, label).then(|| format!("it has the label {label}"))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_that_a_filter_does_not_match_stays_for_a_reason() {
+        let now: Timestamp = "2026-01-10T00:00:00Z".parse().unwrap();
+        let created = "2026-01-05T00:00:00Z".parse().ok();
+        let labels = BTreeMap::from([("team".to_owned(), "a".to_owned())]);
+        for (filter, created, expected) in [
+            ("until=24h", created, None),
+            (
+                "until=2026-01-02",
+                created,
+                Some("it was created after 2026-01-02T00:00:00Z"),
+            ),
+            ("until=24h", None, Some("its age is unknown")),
+            ("label=team", created, None),
+            (
+                "label=team=b",
+                created,
+                Some("it does not have the label team=b"),
+            ),
+            ("label!=team=b", created, None),
+            ("label!=team", created, Some("it has the label team")),
+        ] {
+            let condition = conditions(&[filter.to_owned()], now).unwrap().remove(0);
+            assert_eq!(
+                condition.objection(created, &labels).as_deref(),
+                expected,
+                "{filter}"
+            );
+        }
+        assert!(conditions(&["until=soon".to_owned()], now).is_err());
+    }
 }

@@ -84,7 +84,7 @@ pub(crate) fn inspection(objects: &[Value], format: Option<&str>) -> Result<Stri
 }
 
 /// JSON indented by four spaces, as Docker indents it.
-fn pretty(value: &Value) -> String {
+pub(crate) fn pretty(value: &Value) -> String {
     let mut out = Vec::new();
     let formatter = serde_json::ser::PrettyFormatter::with_indent(b"    ");
     let mut serializer = serde_json::Serializer::with_formatter(&mut out, formatter);

@@ -28,6 +28,11 @@ pub(crate) fn ellipsis(text: &str, width: usize) -> String {
     cut
 }
 
+/// Text from an image or a registry with spaces in place of control characters, which could change what a terminal shows.
+pub(crate) fn one_line(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}
+
 /// `KEY=VALUE` texts as a map; a text with no `=` is a key with an empty value, a later one wins.
 pub(crate) fn pairs(texts: &[String]) -> BTreeMap<String, String> {
     let pair = |text: &String| {

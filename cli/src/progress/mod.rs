@@ -1,4 +1,4 @@
-//! The progress of a pull: live lines on a terminal, one line a finished layer elsewhere, or nothing.
+//! The progress of a pull or a push: live lines on a terminal, one line a finished layer elsewhere, or nothing.
 
 mod events;
 mod rate;
@@ -47,7 +47,7 @@ enum Style {
     Live,
 }
 
-/// Shows the progress of a pull. Events come from several threads.
+/// Shows the progress of a pull or a push. Events come from several threads.
 #[derive(Debug)]
 pub(crate) struct Reporter {
     target: Target,
@@ -185,7 +185,9 @@ impl Layers {
         let layer = &mut self.known[place];
         let changed = std::mem::discriminant(&layer.view.state) != std::mem::discriminant(&state);
         layer.view.rate = match state {
-            LayerState::Downloading { done, .. } => layer.rate.note(now, done),
+            LayerState::Downloading { done, .. } | LayerState::Uploading { done, .. } => {
+                layer.rate.note(now, done)
+            }
             _ => None,
         };
         layer.view.state = state;

@@ -1,4 +1,4 @@
-//! The lines that show a pull. Pure.
+//! The lines that show a pull or a push. Pure.
 
 use std::time::Duration;
 
@@ -23,6 +23,15 @@ pub(crate) enum LayerState {
         why: String,
     },
     Done,
+    Uploading {
+        done: u64,
+        total: u64,
+    },
+    /// The registry has the layer already.
+    InRegistry,
+    /// The registry took the layer from this repository.
+    Mounted(String),
+    Pushed,
 }
 
 /// The line of a layer: short digest, state and rate.
@@ -37,7 +46,14 @@ pub(crate) struct LayerView {
 impl LayerState {
     /// Whether nothing more will happen to the layer.
     pub(crate) fn is_settled(&self) -> bool {
-        matches!(self, LayerState::Exists | LayerState::Done)
+        matches!(
+            self,
+            LayerState::Exists
+                | LayerState::Done
+                | LayerState::InRegistry
+                | LayerState::Mounted(_)
+                | LayerState::Pushed
+        )
     }
 
     /// The state without numbers, for plain output.
@@ -54,6 +70,10 @@ impl LayerState {
                 )
             }
             LayerState::Done => "Pull complete".to_owned(),
+            LayerState::Uploading { .. } => "Pushing".to_owned(),
+            LayerState::InRegistry => "Layer already exists".to_owned(),
+            LayerState::Mounted(from) => format!("Mounted from {from}"),
+            LayerState::Pushed => "Pushed".to_owned(),
         }
     }
 }
@@ -65,13 +85,7 @@ pub(crate) fn frame(layers: &[LayerView], rows: usize, columns: usize) -> Vec<St
         return layers.iter().map(|layer| line(layer, columns)).collect();
     }
     let mut by_interest: Vec<&LayerView> = layers.iter().collect();
-    by_interest.sort_by_key(|layer| match layer.state {
-        LayerState::Downloading { .. }
-        | LayerState::Extracting { .. }
-        | LayerState::Retrying { .. } => 0,
-        LayerState::Waiting => 1,
-        LayerState::Exists | LayerState::Done => 2,
-    });
+    by_interest.sort_by_key(|layer| (layer.state.is_settled(), layer.state == LayerState::Waiting));
     let mut lines: Vec<String> = by_interest[..rows - 1]
         .iter()
         .map(|layer| line(layer, columns))
@@ -91,9 +105,9 @@ pub(crate) fn frame(layers: &[LayerView], rows: usize, columns: usize) -> Vec<St
 fn line(layer: &LayerView, columns: usize) -> String {
     let words = layer.state.words();
     let (done, total) = match layer.state {
-        LayerState::Downloading { done, total } | LayerState::Extracting { done, total } => {
-            (done, total)
-        }
+        LayerState::Downloading { done, total }
+        | LayerState::Extracting { done, total }
+        | LayerState::Uploading { done, total } => (done, total),
         _ => return cut(&format!("{}: {words}", layer.name), columns),
     };
     let mut figures = if total > 0 {

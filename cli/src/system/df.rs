@@ -1,16 +1,20 @@
 //! `minictl system df`: disk usage, and how much could be freed.
 
+mod details;
+
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use engine::{Container, Engine, MountKind};
+use engine::{Container, DiskUsage, Engine, GcKind, ImageSummary, MountKind, StoredObject};
 use serde_json::{Value, json};
 
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
 use crate::output::format::{Columns, listing};
 use crate::output::size::decimal;
+use crate::output::table::Table;
 
 /// Show disk usage
 #[derive(Debug, clap::Args)]
@@ -19,6 +23,9 @@ pub(crate) struct Args {
     /// Format the output: table, json, or a template such as '{{.Type}} {{.Size}}'
     #[arg(long, value_name = "FORMAT")]
     format: Option<String>,
+    /// Show each image, container and volume, and what every byte of the image store is kept for
+    #[arg(short, long, conflicts_with = "format")]
+    verbose: bool,
 }
 
 const COLUMNS: Columns = Columns {
@@ -32,43 +39,52 @@ const COLUMNS: Columns = Columns {
     shown: &["Type", "TotalCount", "Active", "Size", "Reclaimable"],
 };
 
-/// Prints a row for images, containers and volumes.
+/// Prints a row each for images, containers and volumes, or a table for each.
 pub(crate) fn df(args: Args, context: &Context) -> Outcome {
     let engine = context.engine()?;
     let containers = engine.containers(true)?;
+    let images = engine.images()?;
+    let store = engine.store()?.disk_usage().map_err(engine::Error::from)?;
+    let writable_layers = writable_layers(&containers, &store);
+    let volumes = volumes(&engine, &containers)?;
+    if args.verbose {
+        let tables = [
+            ("Images", details::images(&images, &containers, &store)),
+            (
+                "Containers",
+                table(["CONTAINER", "RUNNING", "SIZE"], &writable_layers),
+            ),
+            (
+                "Local Volumes",
+                table(["VOLUME NAME", "IN USE", "SIZE"], &volumes),
+            ),
+            ("Image store", details::store(&store)),
+        ];
+        let tables = tables.map(|(title, table)| format!("{title} space usage:\n\n{table}"));
+        print(&tables.join("\n"))?;
+        return Ok(0);
+    }
     let rows = [
-        row("Images", &images(&engine, &containers)?),
-        row("Containers", &writable_layers(&engine, &containers)),
-        row("Local Volumes", &volumes(&engine, &containers)?),
+        Totals::of_images(&images, &containers, &store).row("Images"),
+        Totals::of(&writable_layers).row("Containers"),
+        Totals::of(&volumes).row("Local Volumes"),
     ];
     print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
     Ok(0)
 }
 
-/// One thing on the disk: its bytes, and whether something uses it.
-#[derive(Debug, Clone, Copy, PartialEq)]
+/// A container or a volume: its bytes on the disk, and whether it is in use.
+#[derive(Debug, Clone, PartialEq)]
 struct Usage {
+    name: String,
     bytes: u64,
     active: bool,
 }
 
-fn images(engine: &Engine, containers: &[Container]) -> Result<Vec<Usage>, Failure> {
-    let used = |id: &str| {
-        containers
-            .iter()
-            .any(|container| container.record.image_id == id)
-    };
-    let usage = |image: &engine::ImageSummary| Usage {
-        bytes: image.size,
-        active: used(&image.id.to_string()),
-    };
-    Ok(engine.images()?.iter().map(usage).collect())
-}
-
-fn writable_layers(engine: &Engine, containers: &[Container]) -> Vec<Usage> {
-    let layers = engine.config().data_root.join("images/active");
+fn writable_layers(containers: &[Container], store: &DiskUsage) -> Vec<Usage> {
     let usage = |container: &Container| Usage {
-        bytes: taken(&layers.join(container.id()).join("upper")),
+        name: container.name().to_owned(),
+        bytes: store.sum(|object| object.kind == GcKind::Snapshot && object.name == container.id()),
         active: container.is_alive(),
     };
     containers.iter().map(usage).collect()
@@ -84,29 +100,70 @@ fn volumes(engine: &Engine, containers: &[Container]) -> Result<Vec<Usage>, Fail
             .any(|mount| matches!(&mount.kind, MountKind::Volume { name, .. } if name == volume))
     };
     let usage = |volume: &engine::Volume| Usage {
+        name: volume.name.clone(),
         bytes: taken(&volume.path),
         active: used(&volume.name),
     };
     Ok(engine.volumes()?.iter().map(usage).collect())
 }
 
-fn row(kind: &str, things: &[Usage]) -> Value {
-    let size: u64 = things.iter().map(|thing| thing.bytes).sum();
-    let free: u64 = things
-        .iter()
-        .filter(|thing| !thing.active)
-        .map(|thing| thing.bytes)
-        .sum();
-    let share = (free * 100)
-        .checked_div(size)
-        .map_or_else(String::new, |share| format!(" ({share}%)"));
-    json!({
-        "Type": kind,
-        "TotalCount": things.len().to_string(),
-        "Active": things.iter().filter(|thing| thing.active).count().to_string(),
-        "Size": decimal(size),
-        "Reclaimable": format!("{}{share}", decimal(free)),
-    })
+fn table(headings: [&str; 3], things: &[Usage]) -> Table {
+    let mut table = Table::new(headings);
+    for thing in things {
+        let active = if thing.active { "yes" } else { "no" };
+        table.row([&thing.name, active, &decimal(thing.bytes)]);
+    }
+    table
+}
+
+/// The numbers of one row. Sizes are in bytes.
+struct Totals {
+    count: usize,
+    active: usize,
+    size: u64,
+    reclaimable: u64,
+}
+
+impl Totals {
+    fn of(things: &[Usage]) -> Totals {
+        let unused = || things.iter().filter(|thing| !thing.active);
+        Totals {
+            count: things.len(),
+            active: things.len() - unused().count(),
+            size: things.iter().map(|thing| thing.bytes).sum(),
+            reclaimable: unused().map(|thing| thing.bytes).sum(),
+        }
+    }
+
+    /// A layer that several images share counts once.
+    fn of_images(images: &[ImageSummary], containers: &[Container], store: &DiskUsage) -> Totals {
+        let is_used = |id: &str| {
+            containers
+                .iter()
+                .any(|container| container.record.image_id == id)
+        };
+        let ids = images.iter().map(|image| image.id.clone());
+        let unused: BTreeSet<_> = ids.filter(|id| !is_used(&id.to_string())).collect();
+        Totals {
+            count: images.len(),
+            active: images.len() - unused.len(),
+            size: store.sum(StoredObject::is_content),
+            reclaimable: store.freed_without(&unused),
+        }
+    }
+
+    fn row(&self, kind: &str) -> Value {
+        let share = (self.reclaimable * 100)
+            .checked_div(self.size)
+            .map_or_else(String::new, |share| format!(" ({share}%)"));
+        json!({
+            "Type": kind,
+            "TotalCount": self.count.to_string(),
+            "Active": self.active.to_string(),
+            "Size": decimal(self.size),
+            "Reclaimable": format!("{}{share}", decimal(self.reclaimable)),
+        })
+    }
 }
 
 /// The disk usage of a directory. Files that can't be read or are removed meanwhile are ignored.
@@ -130,11 +187,12 @@ mod tests {
             let things: Vec<Usage> = things
                 .iter()
                 .map(|(bytes, active)| Usage {
+                    name: String::new(),
                     bytes: *bytes,
                     active: *active,
                 })
                 .collect();
-            let row = row("Images", &things);
+            let row = Totals::of(&things).row("Containers");
             assert_eq!(
                 [
                     &row["TotalCount"],

@@ -67,7 +67,8 @@ pub(crate) fn carry_out(
     Ok(0)
 }
 
-fn summary(report: &PruneReport) -> String {
+/// What was removed, for people.
+pub(crate) fn summary(report: &PruneReport) -> String {
     let nouns = [
         ("Containers", &report.containers),
         ("Networks", &report.networks),

@@ -138,7 +138,11 @@ impl<'a> Archive<'a> {
     }
 
     /// Passes up to `want` bytes of the current file to `take`, and returns their number. An early end is an error.
-    fn data(&mut self, want: u64, take: impl FnOnce(&[u8]) -> StoreResult<()>) -> StoreResult<u64> {
+    pub(super) fn data(
+        &mut self,
+        want: u64,
+        take: impl FnOnce(&[u8]) -> StoreResult<()>,
+    ) -> StoreResult<u64> {
         let chunk = self.stream.chunk(want.min(self.unread)).map_err(failed)?;
         let length = chunk.len();
         if length == 0 {

@@ -19,6 +19,7 @@ mod lower;
 mod pack;
 mod path;
 mod pax;
+mod spool;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -35,6 +36,8 @@ pub(crate) use finalise::finalise;
 pub(crate) use gzip::GzipWriter;
 pub(crate) use lower::Lower;
 pub use pack::{write_tar, write_tar_of};
+pub(crate) use spool::{SpooledArchive, SpooledFile};
+pub(crate) use stream::Compression;
 pub(crate) use unpack::Pending;
 pub(crate) use upper::{Afterwards, Upper};
 pub use upper::{Change, ChangeKind, LayerOptions};

@@ -11,7 +11,7 @@ const EXPANDED_BUFFER: usize = 256 * 1024;
 
 /// The compression of a layer, detected from its first bytes, because media types are often wrong. The diff ID is checked anyway.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Compression {
+pub(crate) enum Compression {
     None,
     Gzip,
     Zstd,
@@ -220,7 +220,7 @@ fn peek(reader: &mut impl BufRead) -> io::Result<([u8; 4], usize)> {
     Ok((magic, filled))
 }
 
-fn detect(magic: &[u8]) -> Compression {
+pub(super) fn detect(magic: &[u8]) -> Compression {
     match magic {
         [0x1f, 0x8b, ..] => Compression::Gzip,
         // A frame (RFC 8878, 3.1.1) or a skippable frame (3.1.2).

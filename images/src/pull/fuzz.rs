@@ -2,7 +2,7 @@
 
 use oci_spec::image::ImageConfiguration;
 
-use super::manifest::{Document, Selection, parse, platforms, select};
+use crate::manifest::{Document, Selection, parse, platforms, select};
 use crate::media_type::is_layer;
 use crate::platform::Platform;
 use crate::store;

@@ -8,19 +8,17 @@ use tokio::sync::oneshot;
 
 use super::chunks::{ChunkSender, chunk_channel};
 use super::layer_progress::LayerProgress;
-use super::manifest::Blob;
 use crate::digest::Digest;
 use crate::error::{Error, Result};
 use crate::layer::{self, Unpacked};
+use crate::manifest::Blob;
 use crate::options::PullOptions;
 use crate::progress::LayerState;
-use crate::registry::{Client, Failure, jitter, wait};
+use crate::registry::{Client, Failure, GOOD_PART};
 use crate::store::{BlobStatus, Ingest, StagingDir, Store, StoreError, StoreResult};
 
 /// How often to check for the end of another process's download.
 const POLL: Duration = Duration::from_millis(50);
-/// An attempt that downloads this many bytes resets the count of attempts.
-const GOOD_PART: u64 = 256 << 10;
 
 /// An unpacked layer, to be committed with its image.
 pub(super) type StagedLayer = (StagingDir, Unpacked);
@@ -41,7 +39,7 @@ impl<'scope, 'env> LayerDownloads<'scope, 'env> {
         chain: &Digest,
         progress: &'env LayerProgress<'env>,
     ) -> Result<Option<StagedLayer>> {
-        if self.store.has_layer(chain) {
+        if self.store.has_layer(chain) && self.store.blob_of_layer(chain, Some(blob))?.is_some() {
             progress.state(LayerState::Exists);
             return Ok(None);
         }
@@ -56,10 +54,7 @@ impl<'scope, 'env> LayerDownloads<'scope, 'env> {
             match admission {
                 BlobStatus::Present => {
                     progress.complete();
-                    let file = self.store.blob(&blob.digest)?;
-                    let file = file.ok_or_else(|| StoreError::Missing {
-                        object: format!("blob {}", blob.digest),
-                    })?;
+                    let file = self.store.existing_blob(&blob.digest)?;
                     let unpacked = self.unpack(blob, file, progress)?;
                     let ready = join(unpacked)
                         .await?
@@ -161,18 +156,13 @@ impl<'scope, 'env> LayerDownloads<'scope, 'env> {
             } else {
                 attempt + 1
             };
-            let wait = failure
-                .class
-                .and_then(|class| wait(class, attempt, self.client.attempts(), jitter()));
-            let Some(wait) = wait else {
-                return Err(failure.error);
+            let notify = |attempt, wait, why: &str| {
+                let why = why.to_owned();
+                progress.state(LayerState::Retrying { attempt, wait, why });
             };
-            progress.state(LayerState::Retrying {
-                attempt: attempt + 1,
-                wait,
-                why: failure.why(),
-            });
-            tokio::time::sleep(wait).await;
+            failure
+                .back_off(attempt, self.client.attempts(), &notify)
+                .await?;
         }
     }
 

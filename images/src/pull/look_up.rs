@@ -1,9 +1,9 @@
 //! Asks a registry about an image without pulling it.
 
 use super::credentials;
-use super::manifest::{Document, parse, platforms};
 use crate::digest::Digest;
 use crate::error::{Error, Result};
+use crate::manifest::{Document, parse, platforms};
 use crate::options::PullOptions;
 use crate::platform::Platform;
 use crate::reference::Reference;
@@ -27,12 +27,7 @@ pub struct RemoteImage {
 pub fn look_up(reference: &Reference, options: &PullOptions) -> Result<RemoteImage> {
     let credentials = credentials(reference, &options.credentials)?;
     let client = Client::new(reference, options, &credentials)?;
-    let expected = reference.digest();
-    let target = match expected {
-        Some(digest) => digest.to_string(),
-        None => reference.tag().unwrap_or("latest").to_owned(),
-    };
-    let fetched = block_on(client.manifest(&target, expected, &|_, _, _| {}))??;
+    let fetched = block_on(client.manifest_of(reference))??;
     let document = parse(&fetched.bytes, fetched.content_type.as_deref());
     let document = document.map_err(|reason| Error::Invalid {
         object: format!("manifest of {reference} from {}", fetched.host),

@@ -9,7 +9,6 @@ pub(crate) mod fuzz;
 mod layer;
 mod layer_progress;
 mod look_up;
-mod manifest;
 mod resolve;
 #[cfg(test)]
 mod tests;
@@ -29,7 +28,7 @@ use writeback::Writeback;
 
 use crate::auth::Credentials;
 use crate::config_file;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, Result};
 use crate::options::{CredentialSource, Policy, PullOptions};
 use crate::platform::Platform;
 use crate::progress::{LayerState, Progress, PullEvent};
@@ -107,14 +106,8 @@ pub fn pull(
         });
     // Does not wait for a DNS lookup that is still running.
     runtime.shutdown_background();
-    let image = result.map_err(|error| match error.kind() {
-        ErrorKind::NoSpace => Error::NoSpace {
-            reference: reference.to_string(),
-            store: store.root().display().to_string(),
-            source: Box::new(error),
-        },
-        _ => error,
-    })?;
+    let image = result
+        .map_err(|error| error.explain_no_space(&format!("pull {reference}"), store.root()))?;
     progress.event(&PullEvent::Done {
         manifest: image.manifest.clone(),
         fetched: fetched.get(),
@@ -229,13 +222,7 @@ fn commit(
 }
 
 fn runs_on(image: &Image, wanted: &Platform) -> bool {
-    let config = &image.config;
-    let platform = Platform::new(
-        &config.os().to_string(),
-        &config.architecture().to_string(),
-        config.variant().as_deref(),
-    );
-    wanted.rank(&platform).is_some()
+    wanted.rank(&Platform::of_config(&image.config)).is_some()
 }
 
 /// The credentials for the registry of an image.
@@ -243,13 +230,5 @@ fn runs_on(image: &Image, wanted: &Platform) -> bool {
 /// # Errors
 /// [`Error::Configuration`] if the credentials file can't be read or parsed, or its helper program fails.
 pub fn credentials(reference: &Reference, source: &CredentialSource) -> Result<Credentials> {
-    let path = match source {
-        CredentialSource::Anonymous => return Ok(Credentials::Anonymous),
-        CredentialSource::Given(credentials) => return Ok(credentials.clone()),
-        CredentialSource::DockerConfig => config_file::default_path(),
-        CredentialSource::File(path) => Some(path.clone()),
-    };
-    path.map_or(Ok(Credentials::Anonymous), |path| {
-        config_file::load(&path, reference.registry())
-    })
+    config_file::find(reference.registry(), source)
 }

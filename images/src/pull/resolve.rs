@@ -5,16 +5,14 @@ use std::io::Read;
 
 use oci_spec::image::ImageConfiguration;
 
-use super::manifest::{Document, Manifest, Selection, parse, platforms, select};
 use crate::digest::Digest;
 use crate::error::{Error, Result};
+use crate::manifest::{Document, MAX_NESTING, Manifest, Selection, parse, platforms, select};
 use crate::platform::Platform;
 use crate::reference::Reference;
 use crate::registry::{CONFIG_LIMIT, Client, Notify};
 use crate::store::{Lease, Store, StoreError, chain_id};
 
-/// How deep indexes may be nested.
-const MAX_NESTING: u32 = 2;
 /// How many entries without a platform are fetched to find theirs.
 const MAX_UNKNOWN: usize = 16;
 
@@ -75,7 +73,7 @@ impl Resolver<'_> {
     /// Resolves a tag. If the store knows the name, this first requests only the digest, which usually has not changed.
     async fn by_tag(&self, reference: &Reference) -> Result<(Digest, Document)> {
         let tag = reference.tag().unwrap_or("latest");
-        if self.store.find(reference)?.is_some()
+        if matches!(self.store.find(reference), Ok(Some(_)))
             && let Some(digest) = self.client.head(tag).await
             && let Some(bytes) = self.read_stored(&digest)?
         {
@@ -192,11 +190,7 @@ impl Resolver<'_> {
                 object: object(),
                 reason: format!("is not valid: {}", sys::error::root(&error)),
             })?;
-        let platform = Platform::new(
-            &config.os().to_string(),
-            &config.architecture().to_string(),
-            config.variant().as_deref(),
-        );
+        let platform = Platform::of_config(&config);
         if !is_selected && wanted.rank(&platform).is_none() {
             return Ok(Err(vec![platform]));
         }

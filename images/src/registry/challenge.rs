@@ -21,6 +21,40 @@ pub(super) struct Bearer {
     pub(super) scope: Option<String>,
 }
 
+/// What the tokens of a session are for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// Whatever the registry asks for.
+    Any,
+    /// Pulling from this repository.
+    Pull(String),
+    /// Pushing: these scopes, such as `repository:web:pull,push`.
+    Push(Vec<String>),
+}
+
+impl Scope {
+    /// The scopes to request after a challenge. A push starts with requests that only read, so it asks for more than they need.
+    pub(super) fn to_request(&self, bearer: &Bearer) -> Vec<String> {
+        let mut scopes: Vec<String> = bearer
+            .scope
+            .iter()
+            .flat_map(|all| all.split_whitespace())
+            .map(str::to_owned)
+            .collect();
+        let resource = |scope: &str| scope.rsplit_once(':').map(|(name, _)| name.to_owned());
+        match self {
+            Scope::Pull(repository) if scopes.is_empty() => {
+                vec![format!("repository:{repository}:pull")]
+            }
+            Scope::Any | Scope::Pull(_) => scopes,
+            Scope::Push(own) => {
+                scopes.retain(|scope| own.iter().all(|own| resource(own) != resource(scope)));
+                [own.clone(), scopes].concat()
+            }
+        }
+    }
+}
+
 /// Selects a challenge from the headers; tokens are preferred to passwords.
 pub(super) fn choose<'h>(headers: impl Iterator<Item = &'h str>) -> Option<Challenge> {
     let mut found = None;

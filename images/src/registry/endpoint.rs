@@ -41,18 +41,23 @@ pub(super) fn endpoints(registry: &str, options: &PullOptions) -> Result<Vec<End
     for mirror in options.mirrors.get(registry).into_iter().flatten() {
         endpoints.push(parse_mirror(mirror, options)?);
     }
+    endpoints.push(of_registry(registry, options));
+    Ok(endpoints)
+}
+
+/// The registry itself, without its mirrors.
+pub(super) fn of_registry(registry: &str, options: &PullOptions) -> Endpoint {
     let host = if registry == DEFAULT_REGISTRY {
         DEFAULT_HOST
     } else {
         registry
     };
-    endpoints.push(Endpoint {
+    Endpoint {
         host: host.to_owned(),
         prefix: String::new(),
         schemes: schemes(trust(host, &options.insecure)),
         mirror: false,
-    });
-    Ok(endpoints)
+    }
 }
 
 /// The security that a connection to `host` (with or without a port) needs.

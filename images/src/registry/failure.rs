@@ -2,6 +2,7 @@
 
 use std::error::Error as StdError;
 use std::io;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use reqwest::header::{HeaderMap, RETRY_AFTER};
@@ -36,6 +37,8 @@ pub(crate) struct ErrorContext {
     pub(crate) object: String,
     /// What is missing if the status is 404.
     pub(crate) noun: &'static str,
+    /// The word between the operation and the registry: `from`, `to` or `at`.
+    pub(crate) preposition: &'static str,
 }
 
 impl Failure {
@@ -48,13 +51,51 @@ impl Failure {
         }
     }
 
+    /// Waits until the next attempt is due. Returns the error if there is to be none after `attempts_made` of `attempts`.
+    pub(crate) async fn back_off(
+        self,
+        attempts_made: u32,
+        attempts: u32,
+        notify: Notify<'_>,
+    ) -> Result<(), Error> {
+        let wait = self
+            .class
+            .and_then(|class| retry::wait(class, attempts_made, attempts, retry::jitter()));
+        let Some(wait) = wait else {
+            return Err(self.error);
+        };
+        notify(attempts_made + 1, wait, &self.why());
+        tokio::time::sleep(wait).await;
+        Ok(())
+    }
+
     /// A short reason, for progress.
-    pub(crate) fn why(&self) -> String {
+    fn why(&self) -> String {
         match &self.error {
             Error::Unreachable { detail, .. }
             | Error::UnexpectedAnswer { detail, .. }
+            | Error::Unauthorized { detail, .. }
             | Error::RateLimited { detail, .. } => detail.clone(),
             other => other.to_string(),
+        }
+    }
+}
+
+/// Called before each retry with the number of the attempt, the delay, and the reason.
+pub(crate) type Notify<'a> = &'a dyn Fn(u32, Duration, &str);
+
+/// Repeats `attempt` until it succeeds, fails for good, or was made `attempts` times.
+pub(super) async fn retrying<T>(
+    attempts: u32,
+    notify: Notify<'_>,
+    attempt: impl AsyncFn() -> Result<T, Failure>,
+) -> Result<T, Error> {
+    let mut attempts_made = 0;
+    loop {
+        attempts_made += 1;
+        match attempt().await {
+            Ok(value) => return Ok(value),
+            Err(failure) => failure.back_off(attempts_made, attempts, notify).await?,
         }
     }
 }
@@ -68,6 +109,7 @@ pub(super) fn from_transport_error(
     let unreachable = |detail: String, advice: String, class, not_connected| Failure {
         error: Error::Unreachable {
             operation: context.operation.clone(),
+            preposition: context.preposition,
             registry: registry.to_owned(),
             detail,
             advice,
@@ -201,7 +243,7 @@ pub(super) async fn from_response(
     }
 }
 
-fn retry_after(headers: &HeaderMap) -> Option<std::time::Duration> {
+fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let text = headers.get(RETRY_AFTER)?.to_str().ok()?;
     retry::parse_retry_after(text, Timestamp::now())
 }

@@ -1,4 +1,4 @@
-//! A registry client (distribution-spec, "Pulling manifests", "Pulling blobs"). Size, time and attempts are limited, and all content is
+//! A registry client (distribution-spec, "Pull" and "Push"). Size, time and attempts are limited, and all content is
 //! checked against its digest.
 //!
 //! Pure modules make the decisions: `endpoint` (which hosts to ask), `challenge` (who may get credentials), `redirect` (which redirects to
@@ -11,26 +11,32 @@ mod failure;
 pub(crate) mod fuzz;
 mod range;
 mod redirect;
+mod request;
 mod retry;
+mod search;
 mod session;
 #[cfg(test)]
 pub(crate) mod tests;
 mod token;
 mod transport;
+mod upload;
 
 use std::cell::Cell;
-use std::time::Duration;
 
 use bytes::Bytes;
-use reqwest::header::{CONTENT_RANGE, CONTENT_TYPE, HeaderMap};
+use reqwest::header::{ACCEPT, CONTENT_RANGE, CONTENT_TYPE, RANGE};
 use reqwest::{Method, Response};
 
-pub(crate) use failure::{ErrorContext, Failure};
+use challenge::Scope;
+pub(crate) use failure::{ErrorContext, Failure, Notify};
 use range::RangeResponse;
+use request::{Request, content_digest};
+pub(crate) use retry::GOOD_PART;
 use retry::RetryClass;
-pub(crate) use retry::{jitter, wait};
-use session::{Request, Session};
+pub use search::{Repository, search};
+use session::Session;
 use transport::Transport;
+pub(crate) use upload::{BlobUpload, Uploader};
 
 use crate::auth::Credentials;
 use crate::digest::Digest;
@@ -44,9 +50,6 @@ use crate::store::{StoreError, StoreResult};
 const MANIFEST_LIMIT: u64 = 4 << 20;
 /// Largest configuration of an image, in bytes.
 pub(crate) const CONFIG_LIMIT: u64 = 8 << 20;
-
-/// Called before each retry with the number of the attempt, the delay, and the reason.
-pub(crate) type Notify<'a> = &'a dyn Fn(u32, Duration, &str);
 
 /// A client for one repository, at the mirrors and at the registry itself.
 pub(crate) struct Client {
@@ -87,34 +90,22 @@ pub(crate) async fn check(
     options: &PullOptions,
     credentials: &Credentials,
 ) -> Result<()> {
-    let options = PullOptions {
-        mirrors: Default::default(),
-        ..options.clone()
-    };
     let context = ErrorContext {
-        operation: format!("log in to {registry}"),
+        operation: "log in".to_owned(),
         object: format!("registry {registry}"),
         noun: "registry",
+        preposition: "to",
     };
-    let request = Request {
-        method: Method::GET,
-        path: "/".to_owned(),
-        accept: None,
-        offset: 0,
-        context: &context,
-    };
-    let transport = Transport::new(&options);
-    for endpoint in endpoint::endpoints(registry, &options)? {
-        let session = Session::new(endpoint, credentials.clone(), String::new());
-        let answer = session.send(&transport, &request).await;
-        answer.map_err(|failure| match failure.error {
-            Error::Unauthorized {
-                registry, detail, ..
-            } => Error::Login { registry, detail },
-            other => other,
-        })?;
-    }
-    Ok(())
+    let request = Request::new(Method::GET, "/v2/".to_owned(), &context);
+    let endpoint = endpoint::of_registry(registry, options);
+    let session = Session::new(endpoint, credentials.clone(), Scope::Any);
+    let answer = session.send(&Transport::new(options), &request).await;
+    answer.map(drop).map_err(|failure| match failure.error {
+        Error::Unauthorized {
+            registry, detail, ..
+        } => Error::Login { registry, detail },
+        other => other,
+    })
 }
 
 /// Runs a request outside of an async runtime.
@@ -153,11 +144,7 @@ impl Client {
                 } else {
                     credentials.clone()
                 };
-                Session::new(
-                    endpoint,
-                    credentials,
-                    format!("repository:{repository}:pull"),
-                )
+                Session::new(endpoint, credentials, Scope::Pull(repository.to_owned()))
             })
             .collect();
         Ok(Client {
@@ -173,15 +160,9 @@ impl Client {
     /// The digest of the manifest with the tag `target`, if the registry answers a `HEAD` request with it.
     pub(crate) async fn head(&self, target: &str) -> Option<Digest> {
         let context = self.context("manifest");
-        let request = Request {
-            method: Method::HEAD,
-            path: format!("/{}/manifests/{target}", self.repository),
-            accept: Some(media_type::ACCEPT),
-            offset: 0,
-            context: &context,
-        };
+        let request = self.manifest_request(Method::HEAD, target, &context);
         let response = self.session().send(&self.transport, &request).await.ok()?;
-        content_digest(response.headers())?.parse().ok()
+        content_digest(&response)?.parse().ok()
     }
 
     /// Fetches a manifest or an index by tag or digest, and checks it against the expected digest and the server's header.
@@ -192,16 +173,10 @@ impl Client {
         notify: Notify<'_>,
     ) -> Result<FetchedManifest> {
         let context = self.context("manifest");
-        let request = Request {
-            method: Method::GET,
-            path: format!("/{}/manifests/{target}", self.repository),
-            accept: Some(media_type::ACCEPT),
-            offset: 0,
-            context: &context,
-        };
+        let request = self.manifest_request(Method::GET, target, &context);
         self.retrying(notify, async |session| {
             let response = session.send(&self.transport, &request).await?;
-            let claimed = content_digest(response.headers()).map(str::to_owned);
+            let claimed = content_digest(&response).map(str::to_owned);
             let content_type = response
                 .headers()
                 .get(CONTENT_TYPE)
@@ -237,6 +212,16 @@ impl Client {
         .await
     }
 
+    /// Fetches what a name refers to, without reporting retries.
+    pub(crate) async fn manifest_of(&self, reference: &Reference) -> Result<FetchedManifest> {
+        let expected = reference.digest();
+        let target = match expected {
+            Some(digest) => digest.to_string(),
+            None => reference.tag().unwrap_or("latest").to_owned(),
+        };
+        self.manifest(&target, expected, &|_, _, _| {}).await
+    }
+
     /// Fetches a blob into memory and checks its digest.
     pub(crate) async fn small_blob(
         &self,
@@ -257,6 +242,7 @@ impl Client {
             operation: format!("get {object}"),
             object,
             noun: "blob",
+            preposition: "from",
         };
         let request = self.blob_request(digest, 0, &context);
         self.retrying(notify, async |session| {
@@ -290,6 +276,7 @@ impl Client {
             operation: format!("get {object}"),
             object,
             noun: "blob",
+            preposition: "from",
         };
         let session = self.session();
         let host = session.endpoint.host.clone();
@@ -354,26 +341,13 @@ impl Client {
         notify: Notify<'_>,
         attempt: impl AsyncFn(&Session) -> Result<T, Failure>,
     ) -> Result<T> {
-        let mut attempts_made = 0;
-        loop {
-            let failure = match attempt(self.session()).await {
-                Ok(value) => return Ok(value),
-                Err(failure) => failure,
-            };
-            if self.skip_mirror() {
-                attempts_made = 0;
-                continue;
+        let at_any_host = async || loop {
+            match attempt(self.session()).await {
+                Err(_) if self.skip_mirror() => {}
+                result => return result,
             }
-            attempts_made += 1;
-            let Some(wait) = failure
-                .class
-                .and_then(|class| wait(class, attempts_made, self.attempts, jitter()))
-            else {
-                return Err(failure.error);
-            };
-            notify(attempts_made + 1, wait, &failure.why());
-            tokio::time::sleep(wait).await;
-        }
+        };
+        failure::retrying(self.attempts, notify, at_any_host).await
     }
 
     fn blob_request<'a>(
@@ -382,13 +356,24 @@ impl Client {
         offset: u64,
         context: &'a ErrorContext,
     ) -> Request<'a> {
-        Request {
-            method: Method::GET,
-            path: format!("/{}/blobs/{digest}", self.repository),
-            accept: None,
-            offset,
-            context,
+        let path = format!("/v2/{}/blobs/{digest}", self.repository);
+        let request = Request::new(Method::GET, path, context);
+        match offset {
+            0 => request,
+            _ => request
+                .header(RANGE, &format!("bytes={offset}-"))
+                .expect(&[200, 206, 416]),
         }
+    }
+
+    fn manifest_request<'a>(
+        &self,
+        method: Method,
+        target: &str,
+        context: &'a ErrorContext,
+    ) -> Request<'a> {
+        let path = format!("/v2/{}/manifests/{target}", self.repository);
+        Request::new(method, path, context).header(ACCEPT, media_type::ACCEPT)
     }
 
     fn context(&self, what: &str) -> ErrorContext {
@@ -396,6 +381,7 @@ impl Client {
             operation: format!("get {what} of {}", self.image),
             object: format!("image {}", self.image),
             noun: "repository or tag",
+            preposition: "from",
         }
     }
 
@@ -420,6 +406,7 @@ impl BlobStream<'_> {
         Failure {
             error: Error::Unreachable {
                 operation: self.context.operation.clone(),
+                preposition: self.context.preposition,
                 registry: self.host.clone(),
                 detail: format!("the response ended after {have} of {size} bytes"),
                 advice: "the registry or a proxy in between is faulty".to_owned(),
@@ -436,8 +423,4 @@ fn classify(response: &Response, offset: u64, size: u64) -> RangeResponse {
         .get(CONTENT_RANGE)
         .and_then(|value| value.to_str().ok());
     range::classify(response.status().as_u16(), header, offset, size)
-}
-
-fn content_digest(headers: &HeaderMap) -> Option<&str> {
-    headers.get("docker-content-digest")?.to_str().ok()
 }

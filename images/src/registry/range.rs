@@ -50,9 +50,32 @@ fn parse(text: &str) -> Option<(u64, u64, Option<u64>)> {
     Some((first.parse().ok()?, last.parse().ok()?, total))
 }
 
+/// How many bytes of a blob of `size` an upload has, from its header `Range: 0-LAST`. `None` if that is not certain: registries send `0-0`
+/// both for no byte and for one.
+pub(super) fn uploaded(header: &str, size: u64) -> Option<u64> {
+    let range = header.strip_prefix("bytes=").unwrap_or(header);
+    let last: u64 = range.strip_prefix("0-")?.parse().ok()?;
+    (last > 0 && last < size).then(|| last + 1)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_upload_is_resumed_only_at_a_certain_offset() {
+        for (header, expected) in [
+            ("0-9", Some(10)),
+            ("bytes=0-99", Some(100)),
+            ("0-0", None),
+            ("0--1", None),
+            ("0-100", None),
+            ("5-9", None),
+            ("", None),
+        ] {
+            assert_eq!(uploaded(header, 100), expected, "{header}");
+        }
+    }
 
     #[test]
     fn accepts_only_the_requested_range() {

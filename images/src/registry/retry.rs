@@ -8,6 +8,8 @@ use jiff::Timestamp;
 const MAX_DELAY: Duration = Duration::from_secs(90);
 /// Attempts to connect: few, so that a wrong address is reported soon.
 const MAX_CONNECTS: u32 = 3;
+/// An attempt that transfers this many bytes resets the count of attempts.
+pub(crate) const GOOD_PART: u64 = 256 << 10;
 
 /// Kinds of failures that are retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

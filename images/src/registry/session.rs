@@ -1,21 +1,20 @@
-//! The session with one host during a pull: its protocol, and its token.
+//! The session with one host during a pull or a push: its protocol, and its token.
 
 use std::cell::Cell;
 use std::time::Instant;
 
-use reqwest::header::{
-    ACCEPT, ACCEPT_ENCODING, AUTHORIZATION, HeaderMap, HeaderValue, LOCATION, RANGE,
-    WWW_AUTHENTICATE,
-};
-use reqwest::{Method, Response, Url};
+use reqwest::header::{AUTHORIZATION, HeaderValue, LOCATION, WWW_AUTHENTICATE};
+use reqwest::{Response, Url};
 use tokio::sync::Mutex;
 
-use super::challenge::{self, Bearer, Challenge};
+use super::challenge::{self, Bearer, Challenge, Scope};
 use super::endpoint::Endpoint;
 use super::failure::{self, ErrorContext, Failure};
 use super::redirect::follow;
+use super::request::{Request, Target};
+use super::retry::RetryClass;
 use super::token::{basic_header, bearer_header};
-use super::transport::Transport;
+use super::transport::{Body, Transport};
 use crate::auth::Credentials;
 use crate::error::{Error, Result};
 
@@ -28,8 +27,7 @@ const MAX_RENEWALS: u32 = 3;
 pub(super) struct Session {
     pub(super) endpoint: Endpoint,
     pub(super) credentials: Credentials,
-    /// `repository:NAME:pull`; empty for a login.
-    pub(super) scope: String,
+    pub(super) scope: Scope,
     /// The protocol that worked.
     scheme: Cell<Option<&'static str>>,
     /// Locked while a token is fetched, so that concurrent requests wait for it and share it.
@@ -63,19 +61,8 @@ struct UsedAuth {
     renewals: u32,
 }
 
-/// One request.
-pub(super) struct Request<'a> {
-    pub(super) method: Method,
-    /// What follows `/v2`.
-    pub(super) path: String,
-    pub(super) accept: Option<&'static str>,
-    /// The first byte to get.
-    pub(super) offset: u64,
-    pub(super) context: &'a ErrorContext,
-}
-
 impl Session {
-    pub(super) fn new(endpoint: Endpoint, credentials: Credentials, scope: String) -> Session {
+    pub(super) fn new(endpoint: Endpoint, credentials: Credentials, scope: Scope) -> Session {
         Session {
             endpoint,
             credentials,
@@ -89,8 +76,15 @@ impl Session {
         }
     }
 
-    /// Makes one attempt, with each protocol that is allowed until one works. The response has status 200, or 206 or 416 if there is an
-    /// offset.
+    /// A session with the same host and credentials, but its own tokens.
+    pub(super) fn with_scope(&self, scope: Scope) -> Session {
+        Session {
+            scheme: self.scheme.clone(),
+            ..Session::new(self.endpoint.clone(), self.credentials.clone(), scope)
+        }
+    }
+
+    /// Makes one attempt, with each protocol that is allowed until one works. The response has a status that the request expects.
     pub(super) async fn send(
         &self,
         transport: &Transport,
@@ -123,9 +117,13 @@ impl Session {
         scheme: &str,
         request: &Request<'_>,
     ) -> Result<Response, Failure> {
+        let path = match &request.target {
+            Target::Path(path) => path,
+            Target::Url(_) => "",
+        };
         let base = format!(
-            "{scheme}://{}{}/v2{}",
-            self.endpoint.host, self.endpoint.prefix, request.path
+            "{scheme}://{}{}{path}",
+            self.endpoint.host, self.endpoint.prefix
         );
         let url = Url::parse(&base).map_err(|error| {
             Failure::fatal(Error::Configuration {
@@ -141,8 +139,7 @@ impl Session {
                 .exchange(transport, &url, authorization, request)
                 .await?;
             match response.status().as_u16() {
-                200 => {}
-                206 | 416 if request.offset > 0 => {}
+                status if request.expected.contains(&status) => {}
                 401 if same_server && rounds < MAX_ROUNDS => {
                     rounds += 1;
                     let used = UsedAuth {
@@ -152,7 +149,22 @@ impl Session {
                     renewals += self
                         .answer_challenge(transport, &url, response, used, request.context)
                         .await?;
+                    if matches!(request.body, Body::File(_)) {
+                        return Err(self.refused_upload(request.context));
+                    }
                     continue;
+                }
+                401 if !same_server => {
+                    let host = challenge::host_of(response.url());
+                    let advice = format!(
+                        "{} refers to this other server, which does not get your credentials",
+                        self.endpoint.host
+                    );
+                    let context = request.context;
+                    return Err(failure::from_response(
+                        transport, response, &host, context, &advice,
+                    )
+                    .await);
                 }
                 _ => {
                     return Err(failure::from_response(
@@ -173,31 +185,47 @@ impl Session {
         }
     }
 
-    /// Sends a request and follows redirects. Only the server that the credentials are for gets them.
+    /// The failure of an upload that needed a new token. It is not simply sent again, because the registry may have kept a part of it.
+    fn refused_upload(&self, context: &ErrorContext) -> Failure {
+        Failure {
+            error: Error::Unauthorized {
+                object: context.object.clone(),
+                registry: self.endpoint.host.clone(),
+                detail: "401 Unauthorized during the upload".to_owned(),
+                advice: self.advice(),
+            },
+            class: Some(RetryClass::Broken),
+            not_connected: false,
+        }
+    }
+
+    /// Sends a request and follows redirects. Only the server of `own`, which the credentials are for, gets them.
     async fn exchange(
         &self,
         transport: &Transport,
-        url: &Url,
+        own: &Url,
         authorization: Option<HeaderValue>,
         request: &Request<'_>,
     ) -> Result<(Response, bool), Failure> {
-        let mut headers = HeaderMap::new();
-        headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
-        if let Some(accept) = request.accept {
-            headers.insert(ACCEPT, HeaderValue::from_static(accept));
-        }
-        if request.offset > 0 {
-            headers.insert(RANGE, number_header(format!("bytes={}-", request.offset)));
-        }
-        if let Some(authorization) = authorization {
+        let mut url = match &request.target {
+            Target::Path(_) => own.clone(),
+            Target::Url(url) => url.clone(),
+        };
+        let mut same_server = url.origin() == own.origin();
+        let mut headers = request.headers.clone();
+        if let Some(authorization) = authorization.filter(|_| same_server) {
             headers.insert(AUTHORIZATION, authorization);
         }
-        let (mut url, mut same_server) = (url.clone(), true);
         let mut followed = 0;
         loop {
             let host = challenge::host_of(&url);
             let response = transport
-                .send(request.method.clone(), url.clone(), headers.clone(), None)
+                .send(
+                    request.method.clone(),
+                    url.clone(),
+                    headers.clone(),
+                    &request.body,
+                )
                 .await
                 .map_err(|error| failure::from_transport_error(error, &host, request.context))?;
             if !matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308) {
@@ -309,7 +337,12 @@ impl Session {
     /// Advice for a user without access.
     pub(super) fn advice(&self) -> String {
         let host = &self.endpoint.host;
+        let pushes = matches!(self.scope, Scope::Push(_));
         match self.credentials {
+            Credentials::Anonymous if pushes => format!("log in with `minictl login {host}`"),
+            _ if pushes => format!(
+                "check the name, and that your account may push to it, or log in with another one: `minictl login {host}`"
+            ),
             Credentials::Anonymous => format!(
                 "check the name; if the image is private, log in with `minictl login {host}`"
             ),
@@ -328,9 +361,4 @@ impl Session {
             ),
         }
     }
-}
-
-/// `text` has only digits and ASCII punctuation, which a header may contain.
-fn number_header(text: String) -> HeaderValue {
-    HeaderValue::try_from(text).unwrap_or(HeaderValue::from_static("bytes=0-"))
 }

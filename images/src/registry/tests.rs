@@ -19,6 +19,8 @@ pub(crate) struct Request {
     pub(crate) path: String,
     pub(crate) headers: BTreeMap<String, String>,
     pub(crate) body: String,
+    /// The body, also if it is not text.
+    pub(crate) bytes: Vec<u8>,
     /// How many requests with the same method and path came before it.
     pub(crate) before: usize,
 }
@@ -172,6 +174,7 @@ fn read_request(reader: &mut impl BufRead) -> io::Result<Option<Request>> {
         path: word(),
         headers: BTreeMap::new(),
         body: String::new(),
+        bytes: Vec::new(),
         before: 0,
     };
     loop {
@@ -190,7 +193,8 @@ fn read_request(reader: &mut impl BufRead) -> io::Result<Option<Request>> {
         .and_then(|length| length.parse().ok());
     reader
         .take(length.unwrap_or(0))
-        .read_to_string(&mut request.body)?;
+        .read_to_end(&mut request.bytes)?;
+    request.body = String::from_utf8_lossy(&request.bytes).into_owned();
     Ok(Some(request))
 }
 

@@ -14,7 +14,7 @@ use super::challenge::{self, Bearer};
 use super::failure::{self, ErrorContext, Failure};
 use super::redirect::follow;
 use super::session::{AuthScheme, AuthState, Session};
-use super::transport::Transport;
+use super::transport::{Body, Transport};
 use crate::auth::Credentials;
 use crate::error::{Error, Result};
 
@@ -120,7 +120,7 @@ impl Session {
         trusted: bool,
         context: &ErrorContext,
     ) -> Result<Response, Failure> {
-        let scope = bearer.scope.as_deref().unwrap_or(&self.scope);
+        let scopes = self.scope.to_request(bearer);
         let mut parameters: Vec<(&str, &str)> = Vec::new();
         parameters.extend(
             bearer
@@ -128,11 +128,12 @@ impl Session {
                 .as_deref()
                 .map(|service| ("service", service)),
         );
-        if !scope.is_empty() {
-            parameters.push(("scope", scope));
-        }
+        // A query repeats the parameter for each scope; a form has all in one.
+        let joined = scopes.join(" ");
+        let in_form = (!joined.is_empty()).then_some(("scope", joined.as_str()));
+        let in_query = scopes.iter().map(|scope| ("scope", scope.as_str()));
         let mut headers = HeaderMap::new();
-        let mut body = None;
+        let mut body = Body::Empty;
         let mut method = Method::GET;
         match &self.credentials {
             Credentials::IdentityToken(token) if trusted => {
@@ -144,8 +145,8 @@ impl Session {
                 let mut form = realm.clone();
                 form.query_pairs_mut()
                     .clear()
-                    .extend_pairs(parameters.into_iter().chain(more));
-                body = form.query().map(str::to_owned);
+                    .extend_pairs(parameters.into_iter().chain(in_form).chain(more));
+                body = Body::Bytes(form.query().unwrap_or_default().to_owned().into());
                 headers.insert(
                     CONTENT_TYPE,
                     HeaderValue::from_static("application/x-www-form-urlencoded"),
@@ -155,7 +156,7 @@ impl Session {
             Credentials::Basic { username, password } if trusted => {
                 realm
                     .query_pairs_mut()
-                    .extend_pairs(parameters)
+                    .extend_pairs(parameters.into_iter().chain(in_query))
                     .append_pair("account", username);
                 headers.extend(
                     basic_header(username, password)
@@ -164,18 +165,20 @@ impl Session {
                 );
             }
             _ => {
-                realm.query_pairs_mut().extend_pairs(parameters);
+                realm
+                    .query_pairs_mut()
+                    .extend_pairs(parameters.into_iter().chain(in_query));
             }
         }
         let mut followed = 0;
         loop {
             let host = challenge::host_of(&realm);
             let response = transport
-                .send(method.clone(), realm.clone(), headers.clone(), body.clone())
+                .send(method.clone(), realm.clone(), headers.clone(), &body)
                 .await
                 .map_err(|error| failure::from_transport_error(error, &host, context))?;
             // The body contains a secret, so it does not follow redirects.
-            if !response.status().is_redirection() || body.is_some() {
+            if !response.status().is_redirection() || method == Method::POST {
                 return Ok(response);
             }
             let location = response

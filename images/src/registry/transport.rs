@@ -1,16 +1,44 @@
 //! HTTP connections: TLS, certificates and timeouts.
 
 use std::cell::OnceCell;
+use std::fs::File;
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use reqwest::header::HeaderMap;
-use reqwest::{Certificate, Method, Response, Url, redirect};
+use futures_util::stream;
+use reqwest::header::{CONTENT_LENGTH, HeaderMap};
+use reqwest::{Certificate, Method, RequestBuilder, Response, Url, redirect};
 
 use super::endpoint::{Trust, authority, trust};
 use crate::error::{Error, Result};
 use crate::options::PullOptions;
+
+/// How many bytes of a file are read at once.
+const CHUNK: u64 = 256 << 10;
+/// How often the progress of an upload is checked.
+const TICK: Duration = Duration::from_millis(50);
+
+/// The content of a request.
+pub(super) enum Body<'a> {
+    Empty,
+    Bytes(Bytes),
+    File(FilePart<'a>),
+}
+
+/// A part of a file, which is read while it is sent.
+pub(super) struct FilePart<'a> {
+    pub(super) file: Arc<File>,
+    pub(super) range: Range<u64>,
+    /// Called with the position up to which the file was passed to the connection.
+    pub(super) progress: &'a dyn Fn(u64),
+}
 
 /// Sends single requests, without redirects or retries.
 pub(super) struct Transport {
@@ -53,17 +81,64 @@ impl Transport {
         method: Method,
         url: Url,
         headers: HeaderMap,
-        body: Option<String>,
+        body: &Body<'_>,
     ) -> Result<Response, TransportError> {
         let client = self.client(&url).map_err(TransportError::Refused)?;
-        let mut request = client.request(method, url).headers(headers);
-        if let Some(body) = body {
-            request = request.body(body);
-        }
+        let request = client.request(method, url).headers(headers);
+        let request = match body {
+            Body::Empty => request,
+            // Some servers refuse a POST or PUT without a length, even if it is 0.
+            Body::Bytes(bytes) => request
+                .header(CONTENT_LENGTH, bytes.len())
+                .body(bytes.clone()),
+            Body::File(part) => return self.send_file(request, part).await,
+        };
         let timeout = self.connect_timeout + self.stall_timeout;
         match tokio::time::timeout(timeout, request.send()).await {
             Ok(result) => result.map_err(TransportError::Broken),
             Err(_) => Err(TransportError::Stalled(timeout)),
+        }
+    }
+
+    /// Sends a request with a part of a file. It may take any time, as long as it makes progress.
+    async fn send_file(
+        &self,
+        request: RequestBuilder,
+        part: &FilePart<'_>,
+    ) -> Result<Response, TransportError> {
+        let Range { start, end } = part.range;
+        let position = Arc::new(AtomicU64::new(start));
+        let (file, read) = (Arc::clone(&part.file), Arc::clone(&position));
+        let chunks = (start..end).step_by(CHUNK as usize).map(move |offset| {
+            let length = CHUNK.min(end - offset);
+            let mut chunk = vec![0; length as usize];
+            file.read_exact_at(&mut chunk, offset)?;
+            read.store(offset + length, Ordering::Relaxed);
+            Ok::<_, io::Error>(chunk)
+        });
+        let body = reqwest::Body::wrap_stream(stream::iter(chunks));
+        let mut response = pin!(
+            request
+                .header(CONTENT_LENGTH, end - start)
+                .body(body)
+                .send()
+        );
+        let timeout = self.connect_timeout + self.stall_timeout;
+        let (mut reported, mut moved_at) = (start, Instant::now());
+        loop {
+            let result = tokio::time::timeout(TICK, &mut response).await;
+            let sent = position.load(Ordering::Relaxed);
+            if sent != reported {
+                (part.progress)(sent);
+                (reported, moved_at) = (sent, Instant::now());
+            }
+            match result {
+                Ok(result) => return result.map_err(TransportError::Broken),
+                Err(_) if moved_at.elapsed() > timeout => {
+                    return Err(TransportError::Stalled(timeout));
+                }
+                Err(_) => {}
+            }
         }
     }
 

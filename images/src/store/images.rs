@@ -39,10 +39,14 @@ pub struct ImageSummary {
     pub id: Digest,
     /// The digest of its manifest.
     pub manifest: Digest,
-    /// The digest that its name refers to at the registry: of an index, or of the manifest.
+    /// The digest that its first name refers to at the registry: of an index, or of the manifest.
     pub digest: Digest,
+    /// The same for each of its names.
+    pub digests: BTreeMap<Reference, Digest>,
     /// When it was created, from its configuration (RFC 3339).
     pub created: Option<String>,
+    /// When it last got a name on this host, in seconds since the epoch.
+    pub stored: u64,
     /// Bytes of the files in its layers.
     pub size: u64,
 }
@@ -56,6 +60,16 @@ pub enum Removed {
     Image(Digest),
     /// The chain ID of the layer that was removed.
     Layer(Digest),
+}
+
+impl Image {
+    /// Its name, or else its ID, for messages.
+    pub fn name(&self) -> String {
+        match &self.reference {
+            Some(reference) => reference.to_string(),
+            None => self.id.to_string(),
+        }
+    }
 }
 
 impl Store {
@@ -130,11 +144,17 @@ impl Store {
                     references: Vec::new(),
                     id: image.id,
                     manifest: image.manifest,
-                    digest: image.digest,
+                    digest: image.digest.clone(),
+                    digests: BTreeMap::new(),
                     created: image.config.created().clone(),
+                    stored: 0,
                     size: image.size,
                 });
-            summary.references.extend(image.reference);
+            summary.stored = summary.stored.max(record.tagged);
+            if let Some(reference) = image.reference {
+                summary.references.push(reference.clone());
+                summary.digests.insert(reference, image.digest);
+            }
         }
         Ok(images.into_values().collect())
     }
@@ -142,12 +162,22 @@ impl Store {
     /// Adds a name to an image.
     ///
     /// # Errors
-    /// I/O errors.
+    /// [`StoreError::Missing`] if the image was removed meanwhile, or I/O errors.
     pub fn tag(&self, image: &Image, reference: &Reference) -> StoreResult<()> {
         let locked = self.lock()?;
+        if self.blob_size(&image.manifest)?.is_none() {
+            return Err(StoreError::Missing {
+                object: format!("image {}", image.id),
+            });
+        }
+        // The index that the image was pulled through exists only in the repository that it came from.
+        let target = match &image.reference {
+            Some(known) if known.is_in_repository_of(reference) => &image.digest,
+            _ => &image.manifest,
+        };
         let record = RefRecord {
             reference: Some(reference.canonical()),
-            target: image.digest.to_string(),
+            target: target.to_string(),
             manifest: image.manifest.to_string(),
             tagged: super::unix_now(),
         };
@@ -309,7 +339,6 @@ impl Store {
 
 /// Whether a stored name is in the same repository as `reference`.
 fn same_repository(name: &str, reference: &Reference) -> bool {
-    name.parse::<Reference>().is_ok_and(|known| {
-        known.registry() == reference.registry() && known.repository() == reference.repository()
-    })
+    name.parse::<Reference>()
+        .is_ok_and(|known| known.is_in_repository_of(reference))
 }

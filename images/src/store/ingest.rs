@@ -3,7 +3,7 @@
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use sha2::{Digest as _, Sha256};
 
@@ -116,6 +116,23 @@ impl Store {
                 // Small blobs take only a moment.
                 BlobStatus::Busy => std::thread::sleep(std::time::Duration::from_millis(5)),
             }
+        }
+    }
+
+    /// Adds a file of a staging directory to the store. The caller has computed its digest, and holds a lease on it.
+    pub(crate) fn adopt_blob(&self, digest: &Digest, path: &Path) -> StoreResult<()> {
+        if self.blob(digest)?.is_some() {
+            return Ok(());
+        }
+        fs::set_permissions(path, Permissions::from_mode(UNSEALED))
+            .map_err(StoreError::io("set mode of", path))?;
+        // A link, because several images of an archive may have the same file.
+        let target = self.blob_path(digest);
+        match fs::hard_link(path, &target) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
+                Err(StoreError::io("create", &target)(error))
+            }
+            _ => Ok(()),
         }
     }
 

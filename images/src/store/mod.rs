@@ -5,6 +5,7 @@
 //! blobs/sha256/HEX           content from registries; mode 0444 once it was synced to the disk
 //! ingest/HEX/data            a partial download
 //! refs/NAME.json             one file per tag, written last
+//! lists/NAME.json            a manifest list that is being put together
 //! layers/HEX/{fs,meta}       an unpacked layer by its chain ID, moved here in one rename
 //! staging/  trash/           directories that are being created or deleted
 //! leases/                    content that running pulls need
@@ -19,6 +20,7 @@
 //! - The store's lock is held only for renames and small files, never during downloads, or while trees are written or deleted.
 
 mod commit;
+mod content;
 mod error;
 mod images;
 mod ingest;
@@ -39,13 +41,16 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest as _, Sha256};
 use sys::files;
 
+pub(crate) use commit::chain_ids;
 pub use commit::{ImageCommit, chain_id};
+pub(crate) use content::ImageContent;
 pub use error::{StoreError, StoreResult};
 pub use images::{Image, ImageSummary, Removed};
 pub use ingest::{BlobStatus, Ingest};
 pub use leases::Lease;
 pub(crate) use records::{
-    LayerMeta, Manifest, RefRecord, SnapshotRecord, parse_digest, to_json, unix_now,
+    LayerMeta, Manifest, RefRecord, SnapshotRecord, parse_digest, read_json, ref_file_name,
+    to_json, unix_now,
 };
 pub use staging::StagingDir;
 pub(crate) use staging::{is_locked, unique_name};
@@ -110,6 +115,13 @@ impl Store {
         Ok(None)
     }
 
+    /// Opens a blob that has to be there.
+    pub(crate) fn existing_blob(&self, digest: &Digest) -> StoreResult<File> {
+        self.blob(digest)?.ok_or_else(|| StoreError::Missing {
+            object: format!("blob {digest}"),
+        })
+    }
+
     /// The size of a blob in bytes; `None` if it does not exist.
     ///
     /// # Errors
@@ -129,9 +141,7 @@ impl Store {
     /// [`StoreError::Missing`], or I/O errors.
     pub fn read_blob(&self, digest: &Digest) -> StoreResult<Vec<u8>> {
         const LIMIT: u64 = 16 << 20;
-        let file = self.blob(digest)?.ok_or_else(|| StoreError::Missing {
-            object: format!("blob {digest}"),
-        })?;
+        let file = self.existing_blob(digest)?;
         let mut bytes = Vec::new();
         file.take(LIMIT)
             .read_to_end(&mut bytes)

@@ -1,5 +1,6 @@
 //! Measures disk usage.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -7,9 +8,10 @@ use std::path::Path;
 
 use super::{StoreError, StoreResult};
 
-/// Disk usage of a file or directory tree, in bytes. Files that disappear meanwhile are ignored.
+/// Disk usage of a file or directory tree, in bytes. A file with several names counts once. Files that disappear meanwhile are ignored.
 pub(crate) fn disk_size(path: &Path) -> StoreResult<u64> {
     let mut total = 0;
+    let mut linked = BTreeSet::new();
     let mut rest = vec![path.to_owned()];
     while let Some(path) = rest.pop() {
         let metadata = match fs::symlink_metadata(&path) {
@@ -17,7 +19,9 @@ pub(crate) fn disk_size(path: &Path) -> StoreResult<u64> {
             Err(error) if is_ignored(&error) => continue,
             Err(error) => return Err(StoreError::io("stat", &path)(error)),
         };
-        total += metadata.blocks() * 512;
+        if metadata.is_dir() || metadata.nlink() == 1 || linked.insert(metadata.ino()) {
+            total += metadata.blocks() * 512;
+        }
         if !metadata.is_dir() {
             continue;
         }

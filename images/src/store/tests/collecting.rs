@@ -64,7 +64,7 @@ fn only_unreachable_objects_are_collected() {
             },
             &all,
             2,
-            2,
+            4,
         ),
         (
             "a pull that goes on",

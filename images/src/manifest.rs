@@ -1,19 +1,23 @@
-//! Reads manifests and indexes, and selects the manifest for a platform. Pure.
+//! Reads manifests and indexes, writes manifests, and selects the manifest for a platform. Pure.
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use crate::digest::Digest;
 use crate::media_type::{
-    DOCKER_LIST, DOCKER_MANIFEST, OCI_INDEX, OCI_MANIFEST, is_foreign, is_image_config, is_layer,
-    is_schema_1,
+    DOCKER_LIST, DOCKER_MANIFEST, OCI_CONFIG, OCI_INDEX, OCI_MANIFEST, is_foreign, is_image_config,
+    is_layer, is_schema_1, oci_layer,
 };
 use crate::platform::Platform;
 
+/// How deep indexes may be nested.
+pub(crate) const MAX_NESTING: u32 = 2;
+
 /// What a digest or a tag refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Document {
+pub(crate) enum Document {
     /// Lists manifests or other indexes.
     Index(Vec<IndexEntry>),
     Manifest(Manifest),
@@ -21,27 +25,71 @@ pub(super) enum Document {
 
 /// One entry of an index.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct IndexEntry {
-    pub(super) digest: Digest,
+pub(crate) struct IndexEntry {
+    pub(crate) digest: Digest,
     /// Absent where the index does not say.
-    pub(super) platform: Option<Platform>,
+    pub(crate) platform: Option<Platform>,
+    pub(crate) annotations: BTreeMap<String, String>,
 }
 
 /// An image for one platform.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Manifest {
-    pub(super) config: Blob,
+pub(crate) struct Manifest {
+    /// Whether it is Docker's schema 2, not an OCI manifest.
+    pub(crate) is_docker: bool,
+    pub(crate) config: Blob,
     /// The lowest first.
-    pub(super) layers: Vec<Blob>,
+    pub(crate) layers: Vec<Blob>,
 }
 
-/// A configuration or a layer.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Blob {
-    pub(super) digest: Digest,
+impl Manifest {
+    /// The media type of the document that it was read from.
+    pub(crate) fn media_type(&self) -> &'static str {
+        if self.is_docker {
+            DOCKER_MANIFEST
+        } else {
+            OCI_MANIFEST
+        }
+    }
+}
+
+/// Writes an OCI manifest for these blobs. Docker's media types are replaced.
+pub(crate) fn write_oci(config: &Blob, layers: &[Blob]) -> Vec<u8> {
+    let typed = |blob: &Blob, media_type: &str| Blob {
+        media_type: media_type.to_owned(),
+        ..blob.clone()
+    };
+    let layers = layers
+        .iter()
+        .map(|layer| typed(layer, oci_layer(&layer.media_type)));
+    let document = json!({
+        "schemaVersion": 2,
+        "mediaType": OCI_MANIFEST,
+        "config": typed(config, OCI_CONFIG),
+        "layers": layers.collect::<Vec<_>>(),
+    });
+    document.to_string().into_bytes()
+}
+
+/// A descriptor of a configuration, a layer or a manifest.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Blob {
+    pub(crate) digest: Digest,
     /// Bytes.
-    pub(super) size: u64,
-    pub(super) media_type: String,
+    pub(crate) size: u64,
+    pub(crate) media_type: String,
+}
+
+impl Blob {
+    /// The descriptor of some content.
+    pub(crate) fn of(media_type: &str, content: &[u8]) -> Blob {
+        Blob {
+            digest: Digest::of(content),
+            size: content.len() as u64,
+            media_type: media_type.to_owned(),
+        }
+    }
 }
 
 /// The JSON of either kind of document.
@@ -88,7 +136,7 @@ struct RawPlatform {
 }
 
 /// Parses a document. `content_type` is the header of the response that it came from, if there was one.
-pub(super) fn parse(bytes: &[u8], content_type: Option<&str>) -> Result<Document, String> {
+pub(crate) fn parse(bytes: &[u8], content_type: Option<&str>) -> Result<Document, String> {
     let named = content_type.map_or_else(String::new, |name| format!(" ({name})"));
     let raw: RawDocument = serde_json::from_slice(bytes).map_err(|error| match bytes.first() {
         Some(b'{') => format!("it is not an image manifest{named}: {error}"),
@@ -142,6 +190,7 @@ pub(super) fn parse(bytes: &[u8], content_type: Option<&str>) -> Result<Document
     }
     let layers = raw.layers.unwrap_or_default().into_iter().map(layer);
     Ok(Document::Manifest(Manifest {
+        is_docker: raw.media_type.as_deref().or(content_type) == Some(DOCKER_MANIFEST),
         config: blob(config)?,
         layers: layers.collect::<Result<_, _>>()?,
     }))
@@ -149,7 +198,7 @@ pub(super) fn parse(bytes: &[u8], content_type: Option<&str>) -> Result<Document
 
 /// What an index has for a platform.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Selection<'c> {
+pub(crate) enum Selection<'c> {
     /// The best manifest for this platform.
     Match(&'c IndexEntry),
     /// No entry matches; these don't name a platform.
@@ -157,7 +206,7 @@ pub(super) enum Selection<'c> {
 }
 
 /// Selects the best entry for a platform; of equal ones, the first.
-pub(super) fn select<'c>(entries: &'c [IndexEntry], wanted: &Platform) -> Selection<'c> {
+pub(crate) fn select<'c>(entries: &'c [IndexEntry], wanted: &Platform) -> Selection<'c> {
     let mut best: Option<(u32, &IndexEntry)> = None;
     for entry in entries {
         let rank = entry
@@ -180,7 +229,7 @@ pub(super) fn select<'c>(entries: &'c [IndexEntry], wanted: &Platform) -> Select
 }
 
 /// The platforms that an index lists, sorted and without duplicates.
-pub(super) fn platforms(entries: &[IndexEntry]) -> Vec<Platform> {
+pub(crate) fn platforms(entries: &[IndexEntry]) -> Vec<Platform> {
     let mut platforms: Vec<Platform> = entries
         .iter()
         .filter_map(|entry| entry.platform.clone())
@@ -217,6 +266,7 @@ fn index_entry(entry: RawDescriptor) -> Result<IndexEntry, String> {
     Ok(IndexEntry {
         digest: digest(&entry.digest)?,
         platform,
+        annotations: entry.annotations.unwrap_or_default(),
     })
 }
 

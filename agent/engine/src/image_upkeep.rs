@@ -1,0 +1,100 @@
+//! Keeps the image store in order: removes unused images, and repairs damage.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use images::{Damage, Digest, GcKind, GcOptions, GcOutcome, Image, KeepImage, VerifyOptions};
+
+use crate::engine::Engine;
+use crate::error::Result;
+
+/// How long an interrupted download is kept for a later pull to resume it.
+const STALE_DOWNLOAD: Duration = Duration::from_secs(24 * 3600);
+
+/// Which images to remove. Those that containers use always stay.
+#[derive(Default)]
+pub struct ImagePrune<'a> {
+    /// Also remove images that have a name.
+    pub all: bool,
+    /// Only report what would be removed.
+    pub dry_run: bool,
+    /// Remove only as many images as it takes to have this many bytes free, first those that have been on the host the longest.
+    pub min_free_space: Option<u64>,
+    /// Returns a reason if an image is to stay.
+    pub keep: Option<KeepImage<'a>>,
+}
+
+/// What became of each name of an image, and of each image without one.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ImagePruneReport {
+    /// Those that were removed.
+    pub removed: Vec<String>,
+    /// Those that stay, each with the reason.
+    pub kept: Vec<(String, String)>,
+    /// Bytes that were freed.
+    pub space: u64,
+}
+
+impl Engine {
+    /// Removes unused images, and all content that nothing refers to.
+    pub fn prune_images(&self, prune: &ImagePrune<'_>) -> Result<ImagePruneReport> {
+        let needed = prune
+            .min_free_space
+            .map(|bytes| self.images_in_the_way(bytes, prune));
+        let needed = needed.transpose()?;
+        let keep = |image: &Image| {
+            let is_spared = needed
+                .as_ref()
+                .is_some_and(|needed| !needed.contains(&image.id));
+            let reason = prune.keep.and_then(|keep| keep(image));
+            reason.or_else(|| is_spared.then(|| "enough space is free".to_owned()))
+        };
+        let collected = self.store()?.gc(&GcOptions {
+            dry_run: prune.dry_run,
+            untagged: true,
+            unused: prune.all,
+            keep: Some(&keep),
+            downloads_older_than: Some(STALE_DOWNLOAD),
+            container_exists: Some(&|id| self.layout.container(id).exists()),
+        })?;
+        let mut report = ImagePruneReport {
+            space: collected.freed(),
+            ..ImagePruneReport::default()
+        };
+        for item in collected.items {
+            match (item.kind, item.outcome) {
+                (GcKind::Image, GcOutcome::Removed) => report.removed.push(item.name),
+                (GcKind::Image, GcOutcome::Kept(reasons)) => {
+                    report.kept.push((item.name, reasons.join(", ")))
+                }
+                _ => {}
+            }
+        }
+        Ok(report)
+    }
+
+    /// Checks all images against their digests. With `repair`, damaged layers are unpacked again, unless a running container uses them.
+    pub fn verify_images(&self, repair: bool) -> Result<Vec<Damage>> {
+        let running = self.containers(false)?;
+        let running = running
+            .iter()
+            .map(|container| container.id().to_owned())
+            .collect();
+        Ok(self.store()?.verify(&VerifyOptions { repair, running })?)
+    }
+
+    /// The images that have to go so that `bytes` are free.
+    fn images_in_the_way(&self, bytes: u64, prune: &ImagePrune<'_>) -> Result<BTreeSet<Digest>> {
+        let store = self.store()?;
+        let missing = bytes.saturating_sub(store.free_space()?);
+        let mut candidates = self.images()?;
+        candidates.retain(|summary| {
+            let is_kept = |image: Image| prune.keep.and_then(|keep| keep(&image)).is_some();
+            (prune.all || summary.references.is_empty())
+                && !self.image(&summary.id.to_string()).is_ok_and(is_kept)
+        });
+        candidates.sort_by_key(|summary| summary.stored);
+        let candidates = candidates.into_iter().map(|summary| summary.id);
+        Ok(store.disk_usage()?.images_to_free(missing, candidates))
+    }
+}

@@ -1,0 +1,126 @@
+//! `minictl history`: the steps that an image was built with.
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::context::Context;
+use crate::failure::{Outcome, print};
+use crate::output::format::{Columns, listing};
+use crate::output::size::decimal;
+use crate::output::{age, ellipsis, one_line, short_id};
+
+/// Show the history of an image
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl history --no-trunc redis:7")]
+pub(crate) struct Args {
+    /// Print sizes and dates in a form for people
+    #[arg(long, default_value_t = true, num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "true", value_name = "BOOL", action = clap::ArgAction::Set)]
+    human: bool,
+    /// Print only image IDs
+    #[arg(short, long)]
+    quiet: bool,
+    /// Don't truncate IDs and commands
+    #[arg(long)]
+    no_trunc: bool,
+    /// Format the output: table, json, or a template such as '{{.Size}} {{.CreatedBy}}'
+    #[arg(long, value_name = "FORMAT")]
+    format: Option<String>,
+    /// Name or ID
+    #[arg(value_name = "IMAGE")]
+    image: String,
+}
+
+const COLUMNS: Columns = Columns {
+    all: &[
+        ("ID", "IMAGE"),
+        ("CreatedSince", "CREATED"),
+        ("CreatedAt", "CREATED AT"),
+        ("CreatedBy", "CREATED BY"),
+        ("Size", "SIZE"),
+        ("Comment", "COMMENT"),
+    ],
+    shown: &["ID", "CreatedSince", "CreatedBy", "Size", "Comment"],
+};
+
+/// How many characters of a command are shown.
+const COMMAND_WIDTH: usize = 45;
+
+/// Prints a row for each step, the last one first.
+pub(crate) fn history(args: &Args, context: &Context) -> Outcome {
+    let engine = context.engine()?;
+    let image = engine.image(&args.image)?;
+    let layers = engine
+        .store()?
+        .layers_of(&image)
+        .map_err(engine::Error::from)?;
+    let sizes: Vec<u64> = layers.iter().map(|layer| layer.size).collect();
+    let history = serde_json::to_value(image.config.history()).unwrap_or_default();
+    let steps = steps(history.as_array().map_or(&[], Vec::as_slice), &sizes);
+    let id = image.id.to_string();
+    // Only the last step is an image of its own.
+    let ids = std::iter::once(short_id(&id, args.no_trunc)).chain(std::iter::repeat("<missing>"));
+    let now = Timestamp::now();
+    let rows: Vec<Value> = steps
+        .iter()
+        .rev()
+        .zip(ids)
+        .map(|((step, size), id)| row(id, step, *size, args, now))
+        .collect();
+    let format = args.format.as_deref().or(args.quiet.then_some("{{.ID}}"));
+    print(&listing(&rows, &COLUMNS, format)?)?;
+    Ok(0)
+}
+
+/// Pairs each entry of the history with the size of the layer that it has added. Layers that the history does not mention get an empty entry.
+fn steps(history: &[Value], layer_sizes: &[u64]) -> Vec<(Value, u64)> {
+    let mut sizes = layer_sizes.iter().copied();
+    let mut steps = Vec::new();
+    for entry in history {
+        let size = if entry["empty_layer"] == true {
+            None
+        } else {
+            sizes.next()
+        };
+        steps.push((entry.clone(), size.unwrap_or(0)));
+    }
+    steps.extend(sizes.map(|size| (Value::Null, size)));
+    steps
+}
+
+fn row(id: &str, step: &Value, size: u64, args: &Args, now: Timestamp) -> Value {
+    let text = |field: &str| one_line(step[field].as_str().unwrap_or_default());
+    let created = text("created").parse::<Timestamp>().ok();
+    let created_at = created.map_or_else(|| "N/A".to_owned(), |then| format!("{then:.0}"));
+    json!({
+        "ID": id,
+        "CreatedSince": created.filter(|_| args.human).map_or_else(|| created_at.clone(), |then| age::ago(then, now)),
+        "CreatedAt": created_at,
+        "CreatedBy": ellipsis(&text("created_by"), if args.no_trunc { usize::MAX } else { COMMAND_WIDTH }),
+        "Size": if args.human { decimal(size) } else { size.to_string() },
+        "Comment": text("comment"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_layer_belongs_to_one_step() {
+        fn check(empty: &[bool], layers: &[u64], expected: &[u64]) {
+            let history: Vec<Value> = empty
+                .iter()
+                .map(|empty| json!({"empty_layer": empty}))
+                .collect();
+            let sizes: Vec<u64> = steps(&history, layers)
+                .iter()
+                .map(|(_, size)| *size)
+                .collect();
+            assert_eq!(sizes, expected);
+        }
+        check(&[false, true, false], &[1, 2], &[1, 0, 2]);
+        check(&[], &[1, 2], &[1, 2]);
+        check(&[false, false], &[1], &[1, 0]);
+    }
+}

@@ -1,0 +1,98 @@
+//! `minictl push`: uploads images to their registries.
+
+use engine::{Engine, Reference};
+
+use crate::context::Context;
+use crate::failure::{Failure, Outcome, print};
+use crate::progress::{Reporter, Target};
+
+/// Push images to a registry
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  minictl push registry.example.com/team/web:2
+  minictl push --all-tags registry.example.com/team/web
+
+The name says where an image goes. Use 'minictl tag' to give it such a name.")]
+pub(crate) struct Args {
+    /// Push all tags of each repository
+    #[arg(short, long)]
+    all_tags: bool,
+    /// Print only the names of the images
+    #[arg(short, long)]
+    quiet: bool,
+    /// Images: [HOST[:PORT]/]NAME[:TAG]
+    #[arg(required = true, value_name = "IMAGE")]
+    images: Vec<String>,
+}
+
+/// Checks that all names exist, then pushes one after another.
+pub(crate) fn push(args: &Args, context: &Context) -> Outcome {
+    let engine = context.engine()?;
+    let mut references = Vec::new();
+    for name in &args.images {
+        match args.all_tags {
+            true => references.extend(all_tags(&engine, name)?),
+            false => references.push(local_name(&engine, name)?),
+        }
+    }
+    for reference in &references {
+        upload(&engine, reference, args.quiet)?;
+    }
+    Ok(0)
+}
+
+/// Pushes one image, and shows the progress and the result.
+pub(crate) fn upload(engine: &Engine, reference: &Reference, quiet: bool) -> Result<(), Failure> {
+    let progress = if quiet {
+        Reporter::silent()
+    } else {
+        Reporter::on(Target::Stdout)
+    };
+    progress.print_line(&format!(
+        "The push refers to repository [{}/{}]",
+        reference.registry(),
+        reference.repository()
+    ));
+    let pushed = engine.push(reference, &|event| progress.push_event(event));
+    progress.finish();
+    let pushed = pushed?;
+    let tag = reference.tag().unwrap_or_default();
+    print(&match quiet {
+        true => format!("{}\n", reference.canonical()),
+        false => format!("{tag}: digest: {} size: {}\n", pushed.digest, pushed.size),
+    })
+}
+
+fn local_name(engine: &Engine, name: &str) -> Result<Reference, Failure> {
+    let reference: Reference = name.parse().map_err(|error| Failure::of(&error))?;
+    let tags = engine.tags_in(&reference)?;
+    // A name with a digest is refused by the push, with the reason.
+    if tags.contains(&reference) || reference.digest().is_some() {
+        return Ok(reference);
+    }
+    let tags: Vec<&str> = tags.iter().filter_map(Reference::tag).collect();
+    let advice = match tags.is_empty() {
+        true => format!("give an image this name with `minictl tag IMAGE {reference}`"),
+        false => format!("its tags are: {}", tags.join(", ")),
+    };
+    Err(Failure::new(format!(
+        "image {reference} not found on this host; {advice}"
+    )))
+}
+
+fn all_tags(engine: &Engine, name: &str) -> Result<Vec<Reference>, Failure> {
+    let reference: Reference = name.parse().map_err(|error| Failure::of(&error))?;
+    let repository = reference.familiar_name();
+    if Reference::parse_repository(name).is_none() {
+        return Err(Failure::new(format!(
+            "--all-tags needs a name without a tag or digest, such as {repository}"
+        )));
+    }
+    match engine.tags_in(&reference)? {
+        tags if tags.is_empty() => Err(Failure::new(format!(
+            "repository {repository} has no tags on this host"
+        ))),
+        tags => Ok(tags),
+    }
+}

@@ -1,0 +1,86 @@
+//! `minictl search`: finds repositories at a registry.
+
+use engine::Repository;
+use serde_json::{Value, json};
+
+use crate::context::Context;
+use crate::failure::{Failure, Outcome, print};
+use crate::output::format::{Columns, listing};
+use crate::output::{ellipsis, filter, one_line};
+use crate::registry::options;
+
+/// Search a registry for images
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  minictl search --filter is-official=true redis
+  minictl search registry.example.com/web")]
+pub(crate) struct Args {
+    /// Show only repositories that match: stars=NUMBER (at least) or is-official=true|false
+    #[arg(short, long = "filter", value_name = "FILTER")]
+    filters: Vec<String>,
+    /// Ask for at most this many results
+    #[arg(long, value_name = "NUMBER", default_value_t = 25, value_parser = clap::value_parser!(u16).range(1..=100))]
+    limit: u16,
+    /// Don't truncate descriptions
+    #[arg(long)]
+    no_trunc: bool,
+    /// Format the output: table, json, or a template such as '{{.Name}} {{.StarCount}}'
+    #[arg(long, value_name = "FORMAT")]
+    format: Option<String>,
+    /// Word to search Docker Hub for, or HOST[:PORT]/WORD for another registry
+    #[arg(value_name = "TERM")]
+    term: String,
+}
+
+const COLUMNS: Columns = Columns {
+    all: &[
+        ("Name", "NAME"),
+        ("Description", "DESCRIPTION"),
+        ("StarCount", "STARS"),
+        ("IsOfficial", "OFFICIAL"),
+    ],
+    shown: &["Name", "Description", "StarCount", "IsOfficial"],
+};
+
+/// How many characters of a description are shown.
+const DESCRIPTION_WIDTH: usize = 45;
+
+pub(crate) fn search(args: &Args, context: &Context) -> Outcome {
+    let (mut stars, mut official) = (0, None);
+    for filter in filter::parse_all(&args.filters, &["stars", "is-official"])? {
+        let invalid = |hint| format!("invalid filter {}={}: use {hint}", filter.key, filter.value);
+        match filter.key.as_str() {
+            "stars" => stars = filter.value.parse().map_err(|_| invalid("a number"))?,
+            _ => {
+                official = Some(
+                    filter
+                        .value
+                        .parse::<bool>()
+                        .map_err(|_| invalid("true or false"))?,
+                )
+            }
+        }
+    }
+    let found = engine::search(&args.term, args.limit.into(), &options(context)?);
+    let rows: Vec<Value> = found
+        .map_err(|error| Failure::of(&error))?
+        .iter()
+        .filter(|found| {
+            found.stars >= stars && official.is_none_or(|wanted| wanted == found.is_official)
+        })
+        .map(|found| row(found, args.no_trunc))
+        .collect();
+    print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
+    Ok(0)
+}
+
+fn row(repository: &Repository, full: bool) -> Value {
+    let description = one_line(repository.description.as_deref().unwrap_or_default());
+    json!({
+        "Name": one_line(&repository.name),
+        "Description": ellipsis(&description, if full { usize::MAX } else { DESCRIPTION_WIDTH }),
+        "StarCount": repository.stars.to_string(),
+        "IsOfficial": if repository.is_official { "[OK]" } else { "" },
+    })
+}

@@ -1,0 +1,153 @@
+//! Writes images to an archive that is both an OCI archive and a Docker archive.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, BufWriter, Read, Write};
+
+use serde_json::{Value, json};
+use tar::{Builder, EntryType, Header};
+
+use super::format::{
+    CONTAINERD_NAME, DOCKER_INDEX_FILE, DockerImage, OCI_INDEX_FILE, OCI_NAME, blob_file,
+};
+use crate::digest::Digest;
+use crate::error::Result;
+use crate::manifest::Blob;
+use crate::media_type::{OCI_INDEX, OCI_MANIFEST};
+use crate::store::{Image, ImageContent, Store, StoreError};
+
+const BUFFER: usize = 256 << 10;
+
+/// Writes `images` to `output` as a tar archive, each with the name in [`Image::reference`]. An image may be listed with several names.
+///
+/// Layers stay compressed as they are, and each is written once. The same images always give the same bytes.
+///
+/// # Errors
+/// An image was removed meanwhile or is damaged: then nothing was written. I/O errors, also of `output`.
+pub fn save(store: &Store, images: &[Image], output: impl Write) -> Result<()> {
+    let lease = store.lease("save of images")?;
+    let mut listing = Listing::default();
+    for image in images {
+        let content = store.content(image, &lease)?;
+        // Readers of OCI archives ignore Docker's manifests.
+        let content = match content.media_type {
+            OCI_MANIFEST => content,
+            _ => content.with_oci_manifest(),
+        };
+        listing.add(image, content);
+    }
+    let written = listing.write(store, BufWriter::with_capacity(BUFFER, output));
+    Ok(written.map_err(|source| StoreError::Io {
+        operation: "write",
+        object: "the archive".to_owned(),
+        source,
+    })?)
+}
+
+/// What goes into an archive.
+#[derive(Default)]
+struct Listing {
+    /// The entries of `index.json`: one for each name.
+    oci: Vec<Value>,
+    /// The entries of `manifest.json`: one for each image.
+    docker: Vec<DockerImage>,
+    manifests: BTreeMap<Digest, Vec<u8>>,
+    /// Configurations and layers.
+    blobs: BTreeSet<Digest>,
+}
+
+impl Listing {
+    fn add(&mut self, image: &Image, content: ImageContent) {
+        // A name with a digest is true only of the registry that it was pulled from.
+        let name = image
+            .reference
+            .as_ref()
+            .filter(|name| name.digest().is_none());
+        let manifest = Blob::of(content.media_type, &content.manifest);
+        let mut entry = json!(manifest);
+        if let Some(name) = name {
+            entry["annotations"] =
+                json!({CONTAINERD_NAME: name.canonical(), OCI_NAME: name.canonical()});
+        }
+        if self.oci.contains(&entry) {
+            return;
+        }
+        self.oci.push(entry);
+        let config = blob_file(&content.config.digest);
+        let tags = name.map(ToString::to_string).into_iter();
+        match self.docker.iter_mut().find(|known| known.config == config) {
+            Some(known) => known.repo_tags.get_or_insert_default().extend(tags),
+            None => self.docker.push(DockerImage {
+                config,
+                repo_tags: Some(tags.collect()),
+                layers: Some(
+                    content
+                        .layers
+                        .iter()
+                        .map(|layer| blob_file(&layer.digest))
+                        .collect(),
+                ),
+            }),
+        }
+        self.manifests.insert(manifest.digest, content.manifest);
+        let blobs = content.layers.into_iter().chain([content.config]);
+        self.blobs.extend(blobs.map(|blob| blob.digest));
+    }
+
+    fn write(&self, store: &Store, output: impl Write) -> io::Result<()> {
+        let mut archive = Builder::new(output);
+        let index = json!({"schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": self.oci});
+        for (name, document) in [
+            ("oci-layout", json!({"imageLayoutVersion": "1.0.0"})),
+            (OCI_INDEX_FILE, index),
+            (DOCKER_INDEX_FILE, json!(self.docker)),
+        ] {
+            let text = document.to_string();
+            append_file(&mut archive, name, text.len() as u64, text.as_bytes())?;
+        }
+        for name in ["blobs/", "blobs/sha256/"] {
+            archive.append_data(
+                &mut header(EntryType::Directory, 0o755, 0),
+                name,
+                io::empty(),
+            )?;
+        }
+        for (digest, bytes) in &self.manifests {
+            append_file(
+                &mut archive,
+                &blob_file(digest),
+                bytes.len() as u64,
+                &bytes[..],
+            )?;
+        }
+        for digest in &self.blobs {
+            let file = store.existing_blob(digest).map_err(io::Error::other)?;
+            append_file(
+                &mut archive,
+                &blob_file(digest),
+                file.metadata()?.len(),
+                file,
+            )?;
+        }
+        archive.into_inner()?.flush()
+    }
+}
+
+fn append_file(
+    archive: &mut Builder<impl Write>,
+    name: &str,
+    size: u64,
+    content: impl Read,
+) -> io::Result<()> {
+    archive.append_data(&mut header(EntryType::Regular, 0o644, size), name, content)
+}
+
+fn header(kind: EntryType, mode: u32, size: u64) -> Header {
+    let mut header = Header::new_ustar();
+    header.set_entry_type(kind);
+    header.set_mode(mode);
+    header.set_size(size);
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_mtime(0);
+    header
+}
