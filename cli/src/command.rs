@@ -25,6 +25,7 @@ use crate::stack::{self, StackCommand};
 use crate::system::{self, SystemCommand};
 use crate::task::{self, TaskCommand};
 use crate::volume::{self, VolumeCommand};
+use crate::why;
 
 /// The top of `minictl --help`: the verbs in the groups people look for them in.
 const HELP: &str = "\
@@ -80,14 +81,15 @@ Cluster:
   task        Manage tasks
   secret      Manage secrets
   config      Manage configs
-  events      Show cluster events as they happen
   context     Manage contexts, which are names for daemons on other hosts
   lab         Manage a cluster of several hosts on this machine, for tests
 
 Management commands (see minictl network --help):
   container   image   manifest   network   volume   system
 
-Installation:
+Diagnosis and installation:
+  why         Explain why a container, service or project is not running or not answering
+  events      Show events of this host and, on a manager, of the cluster
   info        Show information about this host
   doctor      Check this host and its cluster
   version     Show version information
@@ -207,6 +209,7 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Config(ConfigCommand),
     Events(events::Args),
+    Why(why::Args),
     /// Manage contexts
     #[command(subcommand)]
     Context(ContextCommand),
@@ -278,6 +281,7 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Secret(command) => return secret::perform(command, context),
         Command::Config(command) => return config::perform(command, context),
         Command::Events(args) => return events::events(&args, context),
+        Command::Why(args) => return why::why(&args, context),
         Command::Context(command) => return contexts::perform(command),
         Command::Lab(command) => return lab::perform(command, &lab::cluster::Daemons),
         Command::Internal(command) => return internal::perform(command, context),

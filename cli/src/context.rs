@@ -87,10 +87,6 @@ impl Context {
     /// command line wins over the environment, and that over the context in use; a host wins over a context.
     pub(crate) fn endpoint(&self) -> Result<Endpoint, Failure> {
         let environment = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-        // Also for an ordinary user: the daemon is root's.
-        let run_root = self.global.run_root.as_deref();
-        let run_root = run_root.unwrap_or(Config::RUN_ROOT.as_ref());
-        let own = || Endpoint::Unix(run_root.join("minid.sock"));
         let mut context = self.global.context.clone();
         let mut host = self.global.host.clone();
         if context.is_none() && host.is_none() {
@@ -102,10 +98,22 @@ impl Context {
         }
         let contexts = Contexts::load()?;
         match context.as_ref().or(contexts.current.as_ref()) {
-            None => Ok(own()),
-            Some(name) if name == DEFAULT => Ok(own()),
+            None => Ok(self.own_endpoint()),
+            Some(name) if name == DEFAULT => Ok(self.own_endpoint()),
             Some(name) => Endpoint::from_saved(contexts.get(name)?),
         }
+    }
+
+    /// Whether commands are meant for this host, and not for the daemon of another one.
+    pub(crate) fn is_local(&self) -> Result<bool, Failure> {
+        Ok(self.endpoint()? == self.own_endpoint())
+    }
+
+    fn own_endpoint(&self) -> Endpoint {
+        // Also for an ordinary user: the daemon is root's.
+        let run_root = self.global.run_root.as_deref();
+        let run_root = run_root.unwrap_or(Config::RUN_ROOT.as_ref());
+        Endpoint::Unix(run_root.join("minid.sock"))
     }
 
     /// The engine on the roots of the command line, after what a killed command or a reboot has left was put in order.

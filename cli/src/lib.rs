@@ -36,6 +36,7 @@ mod task;
 mod terminal;
 mod volume;
 mod wait;
+mod why;
 
 use std::process::ExitCode;
 

@@ -5,6 +5,7 @@
 mod caller;
 mod commit;
 mod copy;
+mod events;
 mod exec;
 mod faults;
 mod files;
@@ -36,3 +37,4 @@ mod terminal;
 mod trees;
 mod userns;
 mod volumes;
+mod why;

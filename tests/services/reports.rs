@@ -36,9 +36,18 @@ fn failing_services_are_reported_and_keep_their_working_tasks() {
         (told.code == 1 && is_told).then_some(())
     });
 
+    on("why crashes")
+        .code(1)
+        .has("non-zero exit (3)")
+        .has("minictl service logs crashes");
+    on("why crashes.1").code(1).has("task crashes.1: ");
+
     // Updates to a command that crashes and to a missing image: working tasks stay, and are listed.
     let flags = "--replicas 2 --update-monitor 1s --restart-delay 200ms -p 8081:80";
     create(&cluster, "web", flags, &SLEEP).ok();
+    on("why web")
+        .code(1)
+        .has("port 80/tcp is published, but nothing listens");
     let mut before: Vec<String> = running(&cluster, "web")
         .into_iter()
         .map(|row| row.id)

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::container::{MountKind, Record, Status};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::events::Event;
 use crate::lock::Lock;
 use crate::writable_layer::own_mount_points;
 use crate::{image, json, records, rootfs, run};
@@ -59,7 +60,10 @@ impl Engine {
         let layer = store.layer_from_snapshot(&snapshot, &layers, &options, &lease);
         resume(self, &record.id)?;
         layers.push(layer?);
-        Ok(store.create_image(config, &layers, &names)?)
+        let image = store.create_image(config, &layers, &names)?;
+        self.record_event(Event::container("commit", &record).with("imageID", &image.id));
+        self.record_tags(&image, &names);
+        Ok(image)
     }
 
     /// Creates an image with one layer from a tar archive of a root file system. `platform` is `os/arch[/variant]`; the default is this
@@ -86,7 +90,11 @@ impl Engine {
         let store = self.store()?;
         let lease = store.lease("import")?;
         let layer = store.import_layer(archive, &lease)?;
-        Ok(store.create_image(config, &[layer], &names)?)
+        let image = store.create_image(config, &[layer], &names)?;
+        let id = image.id.to_string();
+        self.record_event(Event::image("import", &id, &id));
+        self.record_tags(&image, &names);
+        Ok(image)
     }
 }
 

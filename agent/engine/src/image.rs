@@ -7,6 +7,7 @@ use spec::mode::PullPolicy;
 use crate::conflicts;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::events::Event;
 use crate::id;
 use crate::request::RunSpec;
 
@@ -23,12 +24,9 @@ impl Engine {
         options: &PullOptions,
         progress: &dyn Progress,
     ) -> Result<Image> {
-        Ok(images::pull(
-            self.store()?,
-            &parse(reference)?,
-            options,
-            progress,
-        )?)
+        let image = images::pull(self.store()?, &parse(reference)?, options, progress)?;
+        self.record_event(Event::image("pull", &image.id.to_string(), reference));
+        Ok(image)
     }
 
     /// How to pull, with this engine's settings; `platform` is `os/arch[/variant]`.
@@ -53,10 +51,11 @@ impl Engine {
     pub fn remove_image(&self, name: &str, force: bool) -> Result<Vec<Removed>> {
         let store = self.store()?;
         if let Ok(reference) = name.parse::<Reference>()
-            && store.find(&reference)?.is_some()
+            && let Some(image) = store.find(&reference)?
         {
             return store
                 .untag(&reference, force)
+                .inspect(|removed| self.record_removal(&image, removed))
                 .map_err(|error| conflicts::of_image(self, error));
         }
         let image = self.image(name)?;
@@ -79,7 +78,30 @@ impl Engine {
         }
         store
             .remove(&image.id)
+            .inspect(|removed| self.record_removal(&image, removed))
             .map_err(|error| conflicts::of_image(self, error))
+    }
+
+    /// Records an event for each new name of an image.
+    pub fn record_tags(&self, image: &Image, names: &[Reference]) {
+        for name in names {
+            self.record_event(Event::image(
+                "tag",
+                &image.id.to_string(),
+                &name.to_string(),
+            ));
+        }
+    }
+
+    fn record_removal(&self, image: &Image, removed: &[Removed]) {
+        let id = image.id.to_string();
+        for part in removed {
+            match part {
+                Removed::Untagged(name) => self.record_event(Event::image("untag", &id, name)),
+                Removed::Image(_) => self.record_event(Event::image("delete", &id, &id)),
+                Removed::Layer(_) => {}
+            }
+        }
     }
 
     /// The image of this reference, id, or beginning of an id.

@@ -99,7 +99,7 @@ pub(crate) fn launch(launch: Launch<'_>) -> Result<Option<AttachClient>> {
             message: without_id(failure.message, &launch.record.id),
         }),
         _ => Err(Error::Environment(format!(
-            "can't start container {}: its monitor exited without a report ({status}); is {} the same version?",
+            "can't start container {}: its monitor exited without a report ({status}); either it was killed, or {} is another version",
             launch.record.name,
             launch.engine.config.minirun.display()
         ))),

@@ -333,6 +333,12 @@ impl Engine {
         found.unwrap_or_else(|error| vec![format!("network: {}", sys::error::chain(&error))])
     }
 
+    /// The chains of other firewalls that drop forwarded packets, such as `chain FORWARD of nftables table filter`. One that can't be
+    /// read is left out.
+    pub fn dropping_firewalls(&self) -> Vec<String> {
+        self.networks.dropping_chains().unwrap_or_default()
+    }
+
     /// Removes unused objects.
     pub fn prune(&self, spec: &PruneSpec) -> Result<PruneReport> {
         prune::prune(self, spec)

@@ -293,6 +293,7 @@ impl Networks {
         }
         self.mend_table()?;
         let mut problems = self.pass_firewalls()?.blocking;
+        problems.extend(self.forwarding_problem()?);
         let mut route = Route::open()?;
         let used = used_by_host(&mut route, &[])?;
         let local = self.local(&mut route)?;

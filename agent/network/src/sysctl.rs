@@ -45,6 +45,11 @@ pub fn answer_loopback(link: &str) -> Result<()> {
     write(&format!("net/ipv4/conf/{link}/route_localnet"), "1")
 }
 
+/// Whether this host passes packets of IPv4 on between its links.
+pub(crate) fn forwards() -> bool {
+    !read(IP_FORWARD).is_ok_and(|value| value == "0")
+}
+
 /// Whether this host has IPv6.
 pub fn has_ipv6() -> bool {
     read("net/ipv6/conf/all/disable_ipv6").is_ok_and(|disabled| disabled == "0")

@@ -234,7 +234,6 @@ const VERBS: &[(&str, &[&str], &str)] = &[
     ("", &["copy"], "use `minictl cp`"),
     ("", &["prune"], "use `minictl system prune`"),
     ("", &["df"], "use `minictl system df`"),
-    ("system", &["events"], "use `minictl events`"),
     ("system", &["version"], "use `minictl version`"),
     // Images.
     (

@@ -1,149 +1,182 @@
-//! `minictl events`: what changes in the cluster, one line each.
+//! `minictl events`: what happens on this host and in its cluster, one line each.
 
-mod event;
+mod cluster;
+mod cluster_event;
+mod host_event;
+mod selection;
 
-use std::io;
+use std::future::pending;
+use std::os::fd::AsFd;
+use std::time::Duration;
 
-use api::v1::{ListNodesRequest, ListServicesRequest, WatchEvent, WatchRequest};
+use engine::EventReader;
 use jiff::Timestamp;
 use nix::sys::signal::Signal;
-use tonic::{Code, Status};
+use serde_json::Value;
+use tokio::io::AsyncReadExt;
+use tokio::net::unix::pipe;
 
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
-use crate::output::filter::{Filter, parse_all, passes};
 use crate::output::template::Template;
-use crate::remote::Client;
+use crate::remote::{Client, manager};
 use crate::terminal::signals::Signals;
-use event::{Event, Names};
+use selection::{Scope, Selection};
 
-/// Show cluster events as they happen
+/// Show events of this host and, on a manager, of the cluster
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  minictl events --filter type=service --filter type=stack
-  minictl events --since 1200 --format json
-  minictl events --filter type=task --format '{{.Time}} {{.Name}} {{.Detail}}'")]
+  minictl events --filter container=web --filter event=die
+  minictl events --since 1h --until 0s --format json
+  minictl events --filter type=container --format '{{.Action}} {{.Actor.Attributes.name}}'
+  minictl events --filter type=task --since 1200")]
 pub(crate) struct Args {
-    /// Start after this version of the cluster state (default: now)
-    #[arg(
-        long,
-        value_name = "VERSION",
-        default_value_t = 0,
-        hide_default_value = true
-    )]
-    since: u64,
-    /// Show only events that match: type (cluster, node, service, stack, task, secret, config, network), event (create, update, remove) or name
+    /// Show this host's events since a time (2026-01-02T15:04:05Z) or an age (10m), or the cluster's after a version of its state (1200)
+    #[arg(long, value_name = "TIME|VERSION")]
+    since: Option<String>,
+    /// Exit at this time or age; 0s exits after the past events
+    #[arg(long, value_name = "TIME")]
+    until: Option<String>,
+    /// Show only events that match: type, event, name, label, scope (local, swarm), or the name of a container, image, network, volume,
+    /// service, node, secret or config
     #[arg(short, long = "filter", value_name = "KEY=VALUE")]
     filters: Vec<String>,
-    /// Format the output: json, or a template such as '{{.Type}} {{.Name}}'
+    /// Format the output: json, or a template such as '{{.Type}} {{.Action}} {{.Name}}'
     #[arg(long, value_name = "FORMAT")]
     format: Option<String>,
 }
 
 pub(crate) fn events(args: &Args, context: &Context) -> Outcome {
-    let filters = parse_all(&args.filters, &["type", "event", "name"])?;
-    let template = match args.format.as_deref() {
-        None | Some("json") => None,
-        Some(text) => Some(Template::parse(text)?),
+    let (since, until) = (args.since.as_deref(), args.until.as_deref());
+    let output = Output {
+        selection: Selection::parse(&args.filters, since, until, Timestamp::now())?,
+        format: Format::parse(args.format.as_deref())?,
     };
-    let as_json = args.format.as_deref() == Some("json");
-    let client = Client::of(context)?;
+    let (mut journal, client) = sources(context, &output.selection)?;
     let signals = Signals::watch()?;
-    client.run(async {
-        let mut incoming = signals.stream()?;
-        let failed = |status: Status| client.failure(&status);
-        let (mut names, now) = names(&client).await.map_err(failed)?;
-        let mut after = if args.since == 0 { now } else { args.since };
-        loop {
-            let request = WatchRequest {
-                after_version: after,
+    let follow = async {
+        let of_host = async {
+            match &mut journal {
+                Some(journal) => follow_host(journal, &output).await,
+                None => pending().await,
+            }
+        };
+        let of_cluster = async {
+            let show = |event: &cluster_event::Event| {
+                output.show(&event.to_string(), &event.object(), &event.object())
             };
-            // Reconnects with the usual retries if the manager is lost.
-            let stream = client.call_async(request, |channel, request| async move {
-                api::control(channel).watch(request).await
-            });
-            let mut stream = stream.await.map_err(failed)?;
-            loop {
-                let event = tokio::select! {
-                    event = stream.message() => event,
-                    signal = incoming.next() => match signal? {
-                        Signal::SIGWINCH | Signal::SIGCONT => continue,
-                        Signal::SIGINT => return Ok(0),
-                        signal => return Ok(128 + signal as i32),
-                    }
-                };
-                match event {
-                    Ok(Some(event)) => {
-                        after = event.version;
-                        show(&event, &mut names, &filters, template.as_ref(), as_json)?;
-                    }
-                    // There is a new leader: another manager has the next events.
-                    Ok(None) => break,
-                    Err(status) if again(&status) => break,
-                    Err(status) => return Err(failed(status)),
-                }
+            match &client {
+                Some(client) => cluster::follow(client, output.selection.version, show).await,
+                None => pending().await,
+            }
+        };
+        tokio::select! {
+            // In this order, so that past events are shown even if the time is over.
+            biased;
+            outcome = interrupted(&signals) => outcome,
+            outcome = of_host => outcome,
+            outcome = of_cluster => outcome,
+            () = reach(output.selection.until) => Ok(0),
+        }
+    };
+    match &client {
+        Some(client) => client.run(follow),
+        None => {
+            let mut builder = tokio::runtime::Builder::new_current_thread();
+            builder.enable_all().build()?.block_on(follow)
+        }
+    }
+}
+
+/// The journal of this host and a manager of its cluster. One of them may be missing, unless only its events are asked for.
+fn sources(
+    context: &Context,
+    selection: &Selection,
+) -> Result<(Option<EventReader>, Option<Client>), Failure> {
+    if !selection.admits(Scope::Local) || !context.is_local()? {
+        return Ok((None, Some(Client::of(context)?)));
+    }
+    let history = selection.since.is_some() || selection.until.is_some();
+    let journal = context
+        .engine()
+        .and_then(|engine| Ok(engine.events(history)?));
+    let client = selection.admits(Scope::Swarm).then(|| manager(context));
+    match (journal, client.flatten()) {
+        (Err(failure), None) => Err(failure),
+        // A member of the socket's group may ask the daemon, but can't read the journal.
+        (journal, client) => Ok((journal.ok(), client)),
+    }
+}
+
+/// Returns only with an error.
+async fn follow_host(journal: &mut EventReader, output: &Output) -> Outcome {
+    // It is an inotify descriptor, which is read like a pipe. What it says doesn't matter.
+    let changes = journal.as_fd().try_clone_to_owned()?;
+    let mut changes = pipe::Receiver::from_owned_fd_unchecked(changes)?;
+    loop {
+        for event in journal.read::<engine::Event>()? {
+            if output.selection.includes(event.time) {
+                let (line, json) = (host_event::line(&event), host_event::json(&event));
+                output.show(&line, &json, &host_event::fields(&event))?;
             }
         }
-    })
+        let _ = changes.read(&mut [0; 4096]).await?;
+    }
 }
 
-fn again(status: &Status) -> bool {
-    matches!(
-        status.code(),
-        Code::Unavailable | Code::Unknown | Code::Cancelled
-    )
-}
-
-/// The names of existing services and nodes, and the version of the state.
-async fn names(client: &Client) -> Result<(Names, u64), Status> {
-    let mut names = Names::default();
-    let services = client.call_async(
-        ListServicesRequest::default(),
-        |channel, request| async move { api::control(channel).list_services(request).await },
-    );
-    let services = services.await?;
-    for service in services.services {
-        let service = service.service.unwrap_or_default();
-        names.services.insert(service.id, service.spec.name);
-    }
-    let nodes = client.call_async(ListNodesRequest {}, |channel, request| async move {
-        api::control(channel).list_nodes(request).await
-    });
-    for node in nodes.await?.nodes {
-        let node = node.node.unwrap_or_default();
-        names.nodes.insert(node.id, node.description.hostname);
-    }
-    Ok((names, services.version))
-}
-
-fn show(
-    event: &WatchEvent,
-    names: &mut Names,
-    filters: &[Filter],
-    template: Option<&Template>,
-    as_json: bool,
-) -> Result<(), Failure> {
-    let Some(event) = Event::of(event, names, Timestamp::now()) else {
-        return Ok(());
-    };
-    let fits = passes(filters, |key, value| match key {
-        "type" => event.noun == value,
-        "event" => event.what == value,
-        _ => event.name == value || event.name.starts_with(&format!("{value}.")),
-    });
-    if !fits {
-        return Ok(());
-    }
-    let text = match template {
-        Some(template) => template.render(&event.object())?,
-        None if as_json => event.object().to_string(),
-        None => event.to_string(),
-    };
-    match print(&format!("{text}\n")) {
-        Err(failure) if failure.code() == 128 + libc::SIGPIPE => {
-            Err(io::Error::from(io::ErrorKind::BrokenPipe).into())
+/// Waits for a signal that ends the command. Returns the exit code.
+async fn interrupted(signals: &Signals) -> Outcome {
+    let mut incoming = signals.stream()?;
+    loop {
+        match incoming.next().await? {
+            Signal::SIGWINCH | Signal::SIGCONT => {}
+            Signal::SIGINT => return Ok(0),
+            signal => return Ok(128 + signal as i32),
         }
-        printed => printed,
+    }
+}
+
+async fn reach(time: Option<Timestamp>) {
+    let Some(time) = time else {
+        return pending().await;
+    };
+    let left = Duration::try_from(time.duration_since(Timestamp::now()));
+    tokio::time::sleep(left.unwrap_or_default()).await;
+}
+
+/// Which events are printed, and how.
+struct Output {
+    selection: Selection,
+    format: Format,
+}
+
+impl Output {
+    /// Prints an event if it matches the filters. `fields` are what filters and templates see.
+    fn show(&self, line: &str, json: &Value, fields: &Value) -> Result<(), Failure> {
+        if !self.selection.matches(fields) {
+            return Ok(());
+        }
+        print(&match &self.format {
+            Format::Text => format!("{line}\n"),
+            Format::Json => format!("{json}\n"),
+            Format::Template(template) => format!("{}\n", template.render(fields)?),
+        })
+    }
+}
+
+enum Format {
+    Text,
+    Json,
+    Template(Box<Template>),
+}
+
+impl Format {
+    fn parse(text: Option<&str>) -> Result<Format, String> {
+        Ok(match text {
+            None | Some("") => Format::Text,
+            Some("json" | "{{json .}}" | "{{ json . }}") => Format::Json,
+            Some(text) => Format::Template(Box::new(Template::parse(text)?)),
+        })
     }
 }

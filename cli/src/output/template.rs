@@ -54,9 +54,12 @@ impl Template {
 }
 
 fn is_optional(value: &Json, field: &str) -> bool {
-    OPTIONAL
-        .iter()
-        .any(|(mark, fields)| value.get(mark).is_some() && fields.contains(&field))
+    // Events (which have an `Actor`) differ in their attributes, such as `exitCode`.
+    let is_attribute = value.get("Actor").is_some() && field.starts_with(char::is_lowercase);
+    is_attribute
+        || OPTIONAL
+            .iter()
+            .any(|(mark, fields)| value.get(mark).is_some() && fields.contains(&field))
 }
 
 fn read(text: &str, functions: gotmpl::Template) -> Result<Template, String> {

@@ -13,6 +13,7 @@ pub(crate) mod version;
 use clap::Subcommand;
 
 use crate::context::Context;
+use crate::events;
 use crate::failure::Outcome;
 
 /// `minictl system ...`
@@ -20,6 +21,7 @@ use crate::failure::Outcome;
 pub(crate) enum SystemCommand {
     Df(df::Args),
     Doctor(doctor::Args),
+    Events(events::Args),
     Info(info::Args),
     Prune(prune::Args),
     StartContainers(start_containers::Args),
@@ -30,6 +32,7 @@ pub(crate) fn perform(command: SystemCommand, context: &Context) -> Outcome {
     match command {
         SystemCommand::Df(args) => df::df(args, context),
         SystemCommand::Doctor(args) => doctor::doctor(&args, context),
+        SystemCommand::Events(args) => events::events(&args, context),
         SystemCommand::Info(args) => info::info(args, context),
         SystemCommand::Prune(args) => prune::prune(args, context),
         SystemCommand::StartContainers(_) => start_containers::start(context),

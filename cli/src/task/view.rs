@@ -201,7 +201,7 @@ fn error(task: &Task) -> String {
 
 /// `Running 5 minutes ago`, `Draining 2 seconds ago`, `Ready (waiting: db service_healthy 1/2, 00:12, deadline 04:48)`,
 /// `Running 5 minutes ago (node is down)`.
-fn current(task: &Task, waiting: &str, node_is_down: bool, now: Timestamp) -> String {
+pub(crate) fn current(task: &Task, waiting: &str, node_is_down: bool, now: Timestamp) -> String {
     let state = capital(task.status.state());
     let waiting = waiting.strip_prefix("waiting: ").unwrap_or(waiting);
     if !waiting.is_empty() {

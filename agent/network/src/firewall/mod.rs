@@ -19,7 +19,7 @@ use crate::networks::Networks;
 use crate::nft::Nft;
 use crate::nft::table::{CLUSTER_TABLE, NAME};
 use crate::nft::wire::Family;
-use crate::transport;
+use crate::{sysctl, transport};
 pub(crate) use opening::Opening;
 pub(crate) use plan::{Edit, Outcome, Rule};
 
@@ -109,6 +109,33 @@ impl Networks {
         })
     }
 
+    /// The chains of others that drop forwarded packets unless rules of ours are added, each in words. Changes nothing.
+    pub fn dropping_chains(&self) -> Result<Vec<String>> {
+        let mut chains = BTreeSet::new();
+        // Such a chain would have to be changed either for endpoints or for none, depending on whether it has our rules now.
+        for endpoints in [true, false] {
+            let needs = Needs {
+                endpoints,
+                transport: false,
+                ipv6: false,
+                ports: BTreeSet::new(),
+            };
+            let (changes, _) = self.nft(|nft| changes(nft, &needs))?;
+            let forwarding = changes.iter().filter(|change| change.hook == Hook::Forward);
+            chains.extend(forwarding.map(Change::chain_in_words));
+        }
+        Ok(chains.into_iter().collect())
+    }
+
+    /// The problem if another program has turned off IP forwarding while endpoints need it.
+    pub(crate) fn forwarding_problem(&self) -> Result<Option<String>> {
+        let is_needed = self.state.endpoints()?.iter().any(|it| !it.internal);
+        Ok((is_needed && !sysctl::forwards()).then(|| {
+            "IP forwarding was turned off, so containers and other hosts can't reach each other: run `sysctl net.ipv4.ip_forward=1`"
+                .to_owned()
+        }))
+    }
+
     fn needs(&self) -> Result<Needs> {
         let transport = transport::is_up(&mut Route::open()?)?;
         Ok(Needs {
@@ -177,6 +204,13 @@ impl Change {
         }
     }
 
+    fn chain_in_words(&self) -> String {
+        match &self.place {
+            Place::Nftables(_, table) => format!("chain {} of nftables table {table}", self.chain),
+            Place::Legacy(program) => format!("chain {} of the tables of {program}", self.chain),
+        }
+    }
+
     /// Explains to a person that the change was refused. Newer versions of firewalld let nobody else change their table.
     fn failure(&self, error: &Error) -> String {
         let (chain, openings) = (&self.chain, &self.edit.add);
@@ -192,18 +226,15 @@ impl Change {
                 ("packets to this host", then)
             }
         };
-        let (table, remedy) = match &self.place {
+        let remedy = match &self.place {
             Place::Nftables(_, table) if table == "firewalld" => {
                 let ports: Vec<String> = openings.iter().filter_map(Opening::added_port).collect();
                 let ports = match ports.is_empty() {
                     true => String::new(),
                     false => format!("firewall-cmd --permanent {} && ", ports.join(" ")),
                 };
-                (
-                    "nftables table firewalld".to_owned(),
-                    format!(
-                        "run: firewall-cmd --permanent --zone=trusted --add-interface=mini+ && {ports}firewall-cmd --reload"
-                    ),
+                format!(
+                    "run: firewall-cmd --permanent --zone=trusted --add-interface=mini+ && {ports}firewall-cmd --reload"
                 )
             }
             Place::Nftables(family, table) => {
@@ -215,18 +246,15 @@ impl Change {
                     )
                 });
                 let rules: Vec<String> = rules.collect();
-                (
-                    format!("nftables table {table}"),
-                    format!("let them pass with: nft '{}'", rules.join("; ")),
-                )
+                format!("let them pass with: nft '{}'", rules.join("; "))
             }
-            Place::Legacy(program) => (
-                format!("the tables of {program}"),
-                format!("let them pass with: {program} -I {chain} -i mini+ -j ACCEPT"),
-            ),
+            Place::Legacy(program) => {
+                format!("let them pass with: {program} -I {chain} -i mini+ -j ACCEPT")
+            }
         };
         format!(
-            "chain {chain} of {table} drops {what} and can't be changed ({}): {then}; {remedy}",
+            "{} drops {what} and can't be changed ({}): {then}; {remedy}",
+            self.chain_in_words(),
             cause(error)
         )
     }

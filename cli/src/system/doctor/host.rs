@@ -6,6 +6,7 @@ use engine::apparmor_problem;
 use nix::sys::statvfs::statvfs;
 
 use super::Finding;
+use super::containers::{self, BootUnit};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::size::binary;
@@ -15,15 +16,11 @@ use crate::system::host::minirun_version;
 const ROOM: u64 = 512 * 1024 * 1024;
 
 pub(super) fn check(context: &Context) -> Vec<Finding> {
-    let found = match examine(context) {
-        Ok(found) => found,
-        Err(failure) => vec![failure.into_message()],
-    };
-    let found = found.into_iter();
-    found.map(|it| Finding::of("this host", it)).collect()
+    examine(context)
+        .unwrap_or_else(|failure| vec![Finding::of("this host", failure.into_message())])
 }
 
-fn examine(context: &Context) -> Result<Vec<String>, Failure> {
+fn examine(context: &Context) -> Result<Vec<Finding>, Failure> {
     let engine = context.engine_without_heal()?;
     let mut found = engine.heal()?.problems;
     found.extend(engine.network_problems());
@@ -43,7 +40,27 @@ fn examine(context: &Context) -> Result<Vec<String>, Failure> {
     }
     found.extend(engine::rootless::problems(config));
     found.extend(room(&config.data_root));
-    Ok(found)
+    found.extend(memory_controller());
+    let found = found.into_iter().map(|it| Finding::of("this host", it));
+    let mut findings: Vec<Finding> = found.collect();
+    let boot_unit = || BootUnit::of_this_host(&config.data_root);
+    findings.extend(containers::check(&engine.containers(true)?, boot_unit));
+    findings.extend(engine.dropping_firewalls().into_iter().map(|chain| {
+        Finding::note(format!(
+            "{chain} drops forwarded packets; while containers run, rules are added to it that let theirs pass"
+        ))
+    }));
+    Ok(findings)
+}
+
+/// Some kernels, such as that of the Raspberry Pi, boot without it.
+fn memory_controller() -> Option<String> {
+    let unified = std::fs::read_to_string("/sys/fs/cgroup/cgroup.controllers").unwrap_or_default();
+    let has_it = unified.contains("memory") || Path::new("/sys/fs/cgroup/memory").exists();
+    (!has_it).then(|| {
+        "the memory controller of cgroups is missing, so memory can't be limited or measured: boot the kernel with cgroup_enable=memory"
+            .to_owned()
+    })
 }
 
 fn room(directory: &Path) -> Option<String> {

@@ -1,7 +1,8 @@
 //! `minictl system doctor`: finds problems and suggests fixes. Each check returns one sentence per problem. Add new checks to `host`,
-//! `cluster` or `services`.
+//! `containers`, `cluster` or `services`.
 
 mod cluster;
+mod containers;
 mod host;
 mod services;
 
@@ -31,6 +32,8 @@ struct Finding {
     subject: String,
     /// The problem, and what to do.
     problem: String,
+    /// Nothing has to be done: it doesn't change the exit code, and is left out of the JSON.
+    is_note: bool,
 }
 
 impl Finding {
@@ -38,13 +41,22 @@ impl Finding {
         Finding {
             subject: subject.to_owned(),
             problem: problem.into(),
+            is_note: false,
+        }
+    }
+
+    fn note(text: impl Into<String>) -> Finding {
+        Finding {
+            is_note: true,
+            ..Finding::of("note", text)
         }
     }
 }
 
 /// Runs all checks and prints the problems.
 pub(crate) fn doctor(args: &Args, context: &Context) -> Outcome {
-    let mut findings = host::check(context);
+    let (notes, mut findings): (Vec<_>, Vec<_>) =
+        host::check(context).into_iter().partition(|it| it.is_note);
     let (of_cluster, checked) = cluster::check(context);
     findings.extend(of_cluster);
     let code = i32::from(!findings.is_empty());
@@ -55,7 +67,10 @@ pub(crate) fn doctor(args: &Args, context: &Context) -> Outcome {
         print(&format!("{}\n", json!(objects.collect::<Vec<_>>())))?;
         return Ok(code);
     }
-    for Finding { subject, problem } in &findings {
+    for Finding {
+        subject, problem, ..
+    } in findings.iter().chain(&notes)
+    {
         print(&format!("{subject}: {problem}\n"))?;
     }
     if findings.is_empty() {

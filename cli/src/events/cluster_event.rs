@@ -1,4 +1,4 @@
-//! An event as one line. Pure.
+//! An event of the cluster, as a line and as JSON. Pure.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,10 +19,10 @@ pub(super) struct Names {
 /// What happened to one object.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Event {
-    pub(super) time: Timestamp,
-    pub(super) noun: &'static str,
-    pub(super) what: &'static str,
-    pub(super) name: String,
+    time: Timestamp,
+    noun: &'static str,
+    what: &'static str,
+    name: String,
     id: String,
     detail: String,
     version: u64,
@@ -106,6 +106,9 @@ impl Event {
             "ID": self.id,
             "Detail": self.detail,
             "Version": self.version,
+            "Scope": "swarm",
+            "Actor": { "ID": self.id, "Attributes": { "name": self.name } },
+            "TimeNano": i64::try_from(self.time.as_nanosecond()).ok(),
         })
     }
 }

@@ -1,0 +1,71 @@
+//! Follows the events of a cluster, across changes of its leader.
+
+use api::v1::{ListNodesRequest, ListServicesRequest, WatchRequest};
+use jiff::Timestamp;
+use tonic::{Code, Status};
+
+use super::cluster_event::{Event, Names};
+use crate::failure::{Failure, Outcome};
+use crate::remote::Client;
+
+/// Shows the events after a version of the cluster's state, or from now on. Returns only with an error.
+pub(super) async fn follow(
+    client: &Client,
+    version: Option<u64>,
+    show: impl Fn(&Event) -> Result<(), Failure>,
+) -> Outcome {
+    let failed = |status: Status| client.failure(&status);
+    let (mut names, now) = names(client).await.map_err(failed)?;
+    let mut after_version = version.unwrap_or(now);
+    loop {
+        // Reconnects with the usual retries if the manager is lost.
+        let request = WatchRequest { after_version };
+        let stream = client.call_async(request, |channel, request| async move {
+            api::control(channel).watch(request).await
+        });
+        let mut stream = stream.await.map_err(failed)?;
+        loop {
+            match stream.message().await {
+                Ok(Some(event)) => {
+                    after_version = event.version;
+                    if let Some(event) = Event::of(&event, &mut names, Timestamp::now()) {
+                        show(&event)?;
+                    }
+                }
+                // There is a new leader: another manager has the next events.
+                Ok(None) => break,
+                Err(status) if again(&status) => break,
+                Err(status) => return Err(failed(status)),
+            }
+        }
+    }
+}
+
+fn again(status: &Status) -> bool {
+    matches!(
+        status.code(),
+        Code::Unavailable | Code::Unknown | Code::Cancelled
+    )
+}
+
+/// The names of existing services and nodes, and the version of the state.
+async fn names(client: &Client) -> Result<(Names, u64), Status> {
+    let mut names = Names::default();
+    let services = client.call_async(
+        ListServicesRequest::default(),
+        |channel, request| async move { api::control(channel).list_services(request).await },
+    );
+    let services = services.await?;
+    for service in services.services {
+        let service = service.service.unwrap_or_default();
+        names.services.insert(service.id, service.spec.name);
+    }
+    let nodes = client.call_async(ListNodesRequest {}, |channel, request| async move {
+        api::control(channel).list_nodes(request).await
+    });
+    for node in nodes.await?.nodes {
+        let node = node.node.unwrap_or_default();
+        names.nodes.insert(node.id, node.description.hostname);
+    }
+    Ok((names, services.version))
+}

@@ -1,0 +1,104 @@
+//! Checks of this host's containers, and of the unit that starts them at boot.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use engine::{Container, HealthStatus, Status};
+use spec::restart::RestartPolicy;
+
+use super::Finding;
+
+/// After so many restarts, a container that is down again counts as failing.
+const MANY_RESTARTS: u32 = 3;
+
+/// Whether anything starts containers at boot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum BootUnit {
+    Enabled,
+    NotEnabled,
+    /// The unit doesn't apply: the host has no systemd, or the data root is not root's default.
+    Unknown,
+}
+
+impl BootUnit {
+    pub(super) fn of_this_host(data_root: &Path) -> BootUnit {
+        let is_default = engine::Config::defaults().is_ok_and(|it| it.data_root == data_root);
+        // The test of sd_booted(3).
+        if !Path::new("/run/systemd/system").exists()
+            || !is_default
+            || sys::user_namespace::ordinary_user().is_some()
+        {
+            return BootUnit::Unknown;
+        }
+        let status = Command::new("systemctl")
+            .args(["is-enabled", "--quiet", "mini-containers.service"])
+            .stderr(Stdio::null())
+            .status();
+        match status {
+            Ok(status) if status.success() => BootUnit::Enabled,
+            Ok(_) => BootUnit::NotEnabled,
+            Err(_) => BootUnit::Unknown,
+        }
+    }
+}
+
+/// `boot_unit` is only asked if a container has a restart policy.
+pub(super) fn check(
+    containers: &[Container],
+    boot_unit: impl FnOnce() -> BootUnit,
+) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = containers.iter().filter_map(of_container).collect();
+    if containers
+        .iter()
+        .any(|it| it.record.spec.restart != RestartPolicy::No)
+    {
+        findings.extend(match boot_unit() {
+            BootUnit::Enabled => None,
+            BootUnit::NotEnabled => Some(Finding::of(
+                "this host",
+                "containers with a restart policy will not start at boot: run `systemctl enable --now mini-containers`",
+            )),
+            BootUnit::Unknown => Some(Finding::note(
+                "containers with a restart policy start at boot only if something runs `minictl system start-containers` for this data root",
+            )),
+        });
+    }
+    findings
+}
+
+/// Tasks are reported with their services.
+fn of_container(container: &Container) -> Option<Finding> {
+    let (name, state) = (container.name(), &container.state);
+    let restarts = state.restart_count();
+    let problem = match (state.status, state.health.as_ref().map(|it| it.status)) {
+        _ if container.record.spec.of_cluster => return None,
+        (Status::Restarting, _) if restarts >= MANY_RESTARTS => {
+            format!("keeps exiting, {restarts} times so far")
+        }
+        (Status::Running, Some(HealthStatus::Unhealthy)) => "is unhealthy".to_owned(),
+        _ => return None,
+    };
+    Some(Finding::of(
+        &format!("container {name}"),
+        format!("{problem}; see `minictl why {name}`"),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::container::sample;
+
+    #[test]
+    fn a_restart_policy_needs_the_boot_unit() {
+        fn is_problem(policy: &str, unit: BootUnit) -> Option<bool> {
+            let mut container = sample::container();
+            container.record.spec.restart = policy.parse().unwrap();
+            check(&[container], || unit).first().map(|it| !it.is_note)
+        }
+        assert_eq!(is_problem("no", BootUnit::NotEnabled), None);
+        assert_eq!(is_problem("always", BootUnit::Enabled), None);
+        assert_eq!(is_problem("on-failure", BootUnit::NotEnabled), Some(true));
+        assert_eq!(is_problem("always", BootUnit::Unknown), Some(false));
+    }
+}

@@ -1,0 +1,320 @@
+//! The diagnosis of a service of the cluster, or of one of its tasks. Pure.
+
+use api::v1::{ServiceView, TaskView};
+use engine::Protocol;
+use jiff::Timestamp;
+use model::{Health, PortProtocol, Service, Task, TaskState};
+
+use super::container;
+use super::listeners::check_port;
+use super::report::{Finding, Report, exit_meaning};
+use crate::service::view::replicas;
+use crate::task::view::current;
+
+/// What is known about a service.
+#[derive(Debug, Default)]
+pub(super) struct Facts {
+    pub(super) view: ServiceView,
+    /// The name of the task, if only one was asked for.
+    pub(super) only: Option<String>,
+    /// The tasks that were asked for, also former ones; the newest first.
+    pub(super) tasks: Vec<TaskView>,
+    /// The containers of those tasks that run on this host.
+    pub(super) containers: Vec<container::Facts>,
+    /// The log of the task that [`telling_task`] chooses.
+    pub(super) log: Vec<String>,
+}
+
+/// The task whose log explains most: the one that has failed last, or else the newest.
+pub(super) fn telling_task(tasks: &[TaskView]) -> Option<&Task> {
+    let mut all = tasks.iter().filter_map(|view| view.task.as_ref());
+    all.clone()
+        .find(|task| has_failed(task))
+        .or_else(|| all.next())
+}
+
+fn has_failed(task: &Task) -> bool {
+    matches!(task.status.state(), TaskState::Failed | TaskState::Rejected)
+}
+
+pub(super) fn diagnose(facts: &Facts, now: Timestamp) -> Report {
+    let view = &facts.view;
+    let service = view.service.clone().unwrap_or_default();
+    let name = &service.spec.name;
+    let mut findings = Vec::new();
+    let mut add = |finding: Finding| {
+        if !findings.contains(&finding) {
+            findings.push(finding);
+        }
+    };
+    // An old failure doesn't matter for a service that runs as it should.
+    if facts.only.is_some() || !view.converged {
+        let failed = telling_task(&facts.tasks).filter(|task| has_failed(task));
+        let is_replaced = facts.only.is_some() && facts.tasks.first().is_some_and(runs);
+        if let Some(finding) = failed.map(|task| failure(name, task)) {
+            add(if is_replaced {
+                Finding::note(finding.text)
+            } else {
+                finding
+            });
+        }
+    }
+    facts
+        .tasks
+        .iter()
+        .filter_map(|task| of_task(name, task))
+        .for_each(&mut add);
+    for local in &facts.containers {
+        container::health(&local.container)
+            .into_iter()
+            .for_each(&mut add);
+        ports(&service, local).into_iter().for_each(&mut add);
+    }
+    for problem in &view.problems {
+        add(Finding::problem(
+            problem,
+            "check the nodes with `minictl doctor`",
+        ));
+    }
+    if facts.only.is_none() {
+        let rest = of_service(view, name, &findings);
+        findings.extend(rest);
+    }
+    let title = match (&facts.only, facts.tasks.first()) {
+        (Some(only), Some(newest)) => {
+            let task = newest.task.clone().unwrap_or_default();
+            format!(
+                "task {only}: {}",
+                current(&task, "", newest.node_is_down, now)
+            )
+        }
+        _ => format!("service {name}: {}", replicas(view, &service)),
+    };
+    Report {
+        title,
+        findings,
+        log: facts.log.clone(),
+    }
+}
+
+fn runs(view: &TaskView) -> bool {
+    view.task
+        .as_ref()
+        .is_some_and(|task| task.status.state() == TaskState::Running)
+}
+
+/// What the managers say about the whole service, except what was `found` about its tasks.
+fn of_service(view: &ServiceView, name: &str, found: &[Finding]) -> Vec<Finding> {
+    if view.converged {
+        let has_no_tasks = view.wanted == 0 && view.completed == 0;
+        let note = format!(
+            "it should have no tasks now; see its mode and constraints with `minictl service inspect --pretty {name}`"
+        );
+        return Vec::from_iter(has_no_tasks.then(|| Finding::note(note)));
+    }
+    let advice = match view.failed {
+        true => format!(
+            "fix it with `minictl service update {name}`, or go back with `minictl service rollback {name}`"
+        ),
+        false => format!("watch its tasks with `minictl service ps {name}`"),
+    };
+    let is_known = |reason: &str| {
+        let cause = reason.split_once(": ").map_or(reason, |(_, cause)| cause);
+        found.iter().any(|finding| finding.text.contains(cause))
+    };
+    let reasons = view.reasons.iter().filter(|reason| !is_known(reason));
+    let mut findings: Vec<Finding> = reasons
+        .map(|reason| Finding::problem(reason, &advice))
+        .collect();
+    if findings.is_empty() && found.iter().all(|finding| finding.advice.is_none()) {
+        let text = format!("its tasks are not all ready yet ({})", view.progress);
+        findings.push(Finding::problem(text, advice));
+    }
+    findings
+}
+
+fn failure(service: &str, task: &Task) -> Finding {
+    let error = &task.status.error;
+    let text = format!("a task has failed: {error}");
+    match task.status.exit_code {
+        _ if error.ends_with("out of memory") => Finding::problem(
+            text,
+            format!("raise the limit with `minictl service update --limit-memory SIZE {service}`"),
+        ),
+        Some(code) if error.contains("non-zero exit") => Finding::problem(
+            format!("{text}: {}", exit_meaning(code)),
+            format!("read its log with `minictl service logs {service}`"),
+        ),
+        _ if task.status.state() == TaskState::Rejected => Finding::problem(
+            text,
+            format!(
+                "check its image, registry login and mounts with `minictl service inspect --pretty {service}`"
+            ),
+        ),
+        _ => Finding::problem(
+            text,
+            format!("see all failures with `minictl service ps --no-trunc {service}`"),
+        ),
+    }
+}
+
+/// What keeps a task that should run from running or answering.
+fn of_task(service: &str, view: &TaskView) -> Option<Finding> {
+    let task = view.task.as_ref().filter(|task| task.is_wanted())?;
+    let waiting = view
+        .waiting
+        .strip_prefix("waiting: ")
+        .unwrap_or(&view.waiting);
+    if view.node_is_down {
+        let text = format!("its node {} is down", view.node_name);
+        return Some(Finding::problem(
+            text,
+            "start minid there, or see `minictl node ls`",
+        ));
+    }
+    if task.status.state() == TaskState::Running {
+        let advice = format!(
+            "see the results of the check with `minictl why {}` on {}",
+            view.name, view.node_name
+        );
+        let is_unhealthy = task.status.health() == Health::Unhealthy;
+        return is_unhealthy
+            .then(|| Finding::problem(format!("{} is unhealthy", view.name), advice));
+    }
+    if waiting.is_empty() {
+        return Some(Finding::note(format!(
+            "{} is {}",
+            view.name,
+            task.status.state()
+        )));
+    }
+    let advice = match task.node_id.is_empty() {
+        true => format!(
+            "compare `minictl node ls` with the constraints and reservations in `minictl service inspect --pretty {service}`"
+        ),
+        false => "if it waits for another service, run `minictl why` for that one".to_owned(),
+    };
+    Some(Finding::problem(
+        format!("a task is waiting: {waiting}"),
+        advice,
+    ))
+}
+
+/// Checks the published ports of a service against a task that runs on this host.
+fn ports(service: &Service, local: &container::Facts) -> Vec<Finding> {
+    let check = |port: &model::PortSpec| {
+        let protocol = match port.protocol() {
+            PortProtocol::Udp => Protocol::Udp,
+            _ => Protocol::Tcp,
+        };
+        check_port(
+            local.listeners.as_ref()?,
+            u16::try_from(port.target).ok()?,
+            protocol,
+        )
+    };
+    service
+        .spec
+        .endpoint
+        .ports
+        .iter()
+        .filter_map(check)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Changes a service whose only task is new. The report must have all `parts`, each once.
+    #[track_caller]
+    fn check(
+        change: fn(&mut ServiceView, &mut TaskView, &mut Task),
+        is_problem: bool,
+        parts: &[&str],
+    ) {
+        let mut facts = Facts::default();
+        facts.view.service.insert(Service::default()).spec.name = "web".to_owned();
+        facts.view.wanted = 1;
+        let (mut view, mut task) = (TaskView::default(), Task::default());
+        task.set_desired_state(TaskState::Running);
+        change(&mut facts.view, &mut view, &mut task);
+        view.task = Some(task);
+        facts.tasks.push(view);
+        let report = diagnose(&facts, Timestamp::UNIX_EPOCH);
+        let text = report.to_string();
+        assert_eq!(report.has_problems(), is_problem, "{text}");
+        for part in parts {
+            assert_eq!(text.matches(part).count(), 1, "{part:?} in:\n{text}");
+        }
+    }
+
+    fn fail(task: &mut Task, state: TaskState, code: Option<i32>, error: &str) {
+        task.status.set_state(state);
+        (task.status.exit_code, task.status.error) = (code, error.to_owned());
+    }
+
+    #[test]
+    fn a_service_is_explained() {
+        check(|_, _, _| {}, true, &["service web: 0/1", "not all ready"]);
+        check(
+            |service, _, task| {
+                service.converged = true;
+                fail(task, TaskState::Failed, Some(1), "long ago");
+            },
+            false,
+            &["no problem found"],
+        );
+        check(
+            |service, _, task| {
+                service.reasons = vec!["failed: task: non-zero exit (127)".to_owned()];
+                fail(
+                    task,
+                    TaskState::Failed,
+                    Some(127),
+                    "task: non-zero exit (127)",
+                );
+            },
+            true,
+            &["non-zero exit (127)", "was not found", "service logs web"],
+        );
+        check(
+            |_, _, task| {
+                fail(
+                    task,
+                    TaskState::Failed,
+                    Some(137),
+                    "task: non-zero exit (137): out of memory",
+                )
+            },
+            true,
+            &["--limit-memory"],
+        );
+        check(
+            |_, _, task| fail(task, TaskState::Rejected, None, "pull web: denied"),
+            true,
+            &["denied", "registry login"],
+        );
+        check(
+            |_, view, _| view.waiting = "no suitable node".to_owned(),
+            true,
+            &["no suitable node", "constraints"],
+        );
+        check(
+            |_, view, task| {
+                task.node_id = "n1".to_owned();
+                view.waiting = "waiting: db service_healthy 0/1".to_owned();
+            },
+            true,
+            &["is waiting: db service_healthy", "another service"],
+        );
+        check(|_, view, _| view.node_is_down = true, true, &["is down"]);
+        check(
+            |service, _, _| {
+                (service.failed, service.reasons) = (true, vec!["update paused".to_owned()])
+            },
+            true,
+            &["update paused", "service rollback web"],
+        );
+    }
+}
