@@ -2,6 +2,7 @@
 
 use clap::{ArgAction, Parser, Subcommand};
 
+use crate::build_cache::{self, BuilderCommand};
 use crate::cluster::{self, ClusterCommand};
 use crate::completion;
 use crate::config::{self, ConfigCommand};
@@ -60,6 +61,7 @@ Containers:
   commit      Create an image from a container
 
 Images:
+  build       Build an image from a Dockerfile
   pull        Pull an image from a registry
   push        Push images to a registry
   images      List images
@@ -85,7 +87,7 @@ Cluster:
   lab         Manage a cluster of several hosts on this machine, for tests
 
 Management commands (see minictl network --help):
-  container   image   manifest   network   volume   system
+  container   image   builder   manifest   network   volume   system
 
 Diagnosis and installation:
   why         Explain why a container, service or project is not running or not answering
@@ -158,6 +160,7 @@ pub(crate) enum Command {
     Export(container::export::Args),
     Commit(container::commit::Args),
     Import(image::import::Args),
+    Build(Box<image::build::Args>),
     Pull(image::pull::Args),
     Push(image::push::Args),
     Tag(image::tag::Args),
@@ -178,6 +181,9 @@ pub(crate) enum Command {
     /// Manage manifest lists, which give images for several platforms one name
     #[command(subcommand)]
     Manifest(ManifestCommand),
+    /// Manage builds and the build cache
+    #[command(subcommand, alias = "buildx")]
+    Builder(BuilderCommand),
     /// Manage networks
     #[command(subcommand)]
     Network(NetworkCommand),
@@ -253,6 +259,8 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Container(command) => command,
         Command::Import(args) => return image::import::import(args, context),
         Command::Inspect(args) => return inspect::inspect(args, context),
+        Command::Build(args) => return image::build::build(*args, context),
+        Command::Builder(command) => return build_cache::perform(command, context),
         Command::Pull(args) => return image::pull::pull(args, context),
         Command::Push(args) => return image::push::push(&args, context),
         Command::Tag(args) => return image::tag::tag(&args, context),

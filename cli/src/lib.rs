@@ -5,6 +5,7 @@
 
 mod archive_file;
 mod arguments;
+mod build_cache;
 mod cluster;
 mod command;
 mod completion;

@@ -8,7 +8,8 @@ use std::time::{Duration, SystemTime};
 
 use crate::digest::Digest;
 use crate::store::{
-    Image, RefRecord, Store, StoreLock, StoreResult, disk_size, is_locked, names_in, parse_digest,
+    BUILD_CACHE, Image, RefRecord, Store, StoreLock, StoreResult, disk_size, is_locked, names_in,
+    parse_digest,
 };
 
 /// Returns a reason if an image is to be kept.
@@ -202,6 +203,7 @@ impl Store {
                 );
             }
         }
+        self.mark_build_cache(&mut reachable)?;
         for (digest, purpose) in self.leased(locked)? {
             let Ok(digest) = digest.parse::<Digest>() else {
                 continue;
@@ -225,6 +227,21 @@ impl Store {
                 mark(&mut reachable.blobs, blob.clone(), reason);
             }
         }
+    }
+
+    /// Marks the layer of each cached step, and the layers below it, without which it could not be repaired.
+    fn mark_build_cache(&self, reachable: &mut Reachable) -> StoreResult<()> {
+        let mut seen = BTreeSet::new();
+        for (_, step) in self.steps()? {
+            mark(&mut reachable.blobs, step.layer.blob, BUILD_CACHE);
+            let mut next = Some(step.layer.chain_id);
+            while let Some(chain) = next.filter(|chain| seen.insert(chain.clone())) {
+                let meta = self.layer_meta(&chain).ok().flatten();
+                next = meta.and_then(|meta| meta.parent?.parse().ok());
+                mark(&mut reachable.layers, chain, BUILD_CACHE);
+            }
+        }
+        Ok(())
     }
 
     /// Marks an image and all its content. If its manifest is missing or damaged, only the digests in the record are marked.

@@ -51,7 +51,7 @@ pub use push::{Pushed, push, push_list};
 pub use reference::{DEFAULT_REGISTRY, Reference, ReferenceError};
 pub use registry::{Repository, search};
 pub use snapshot::Snapshot;
-pub use store::{Image, ImageSummary, Lease, Removed, Store, StoreError};
+pub use store::{CacheEntry, CachedStep, Image, ImageSummary, Lease, Removed, Store, StoreError};
 pub use verify::{Damage, Remedy, VerifyOptions};
 
 /// Entry points for `tests/fuzz`.

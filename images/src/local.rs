@@ -138,6 +138,39 @@ impl Store {
         Ok(layer)
     }
 
+    /// Puts the blob of `layer` on top of other `parents`, bottom first: `COPY --link`. The result is added to the lease.
+    ///
+    /// # Errors
+    /// [`StoreError::Missing`] if the blob or a parent is missing, or I/O errors.
+    pub fn stack_layer(
+        &self,
+        layer: &Layer,
+        parents: &[Layer],
+        lease: &Lease,
+    ) -> StoreResult<Layer> {
+        let parent = parents.last().map(|layer| &layer.chain_id);
+        let stacked = Layer {
+            chain_id: chain_id(parent, &layer.diff_id),
+            ..layer.clone()
+        };
+        if lease.keep(std::slice::from_ref(&stacked))? {
+            return Ok(stacked);
+        }
+        let missing = || missing_layer(&layer.chain_id);
+        let entries = self
+            .layer_meta(&layer.chain_id)?
+            .ok_or_else(missing)?
+            .entries;
+        let blob = self.blob(&layer.blob)?.ok_or_else(missing)?;
+        let below = self.draft_layer(parents, lease)?;
+        let staging = self.staging()?;
+        unpack(blob, &staging, &Lower::open(&below.snapshot.lower)?)?;
+        let copy = staging.path().join(BLOB);
+        fs::copy(self.blob_path(&layer.blob), &copy).map_err(StoreError::io("create", &copy))?;
+        self.publish_layer(staging, &stacked, parent, entries, lease)?;
+        Ok(stacked)
+    }
+
     /// Creates a bottom layer from a tar archive, which may be compressed with gzip or zstd.
     ///
     /// The archive is written anew, because many tools refuse layers with sparse files or repeated names. So its digest changes.

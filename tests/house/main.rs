@@ -22,6 +22,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("fabric", &["network"]),
     ("engine", &["images", "network", "runtime", "spec"]),
     ("dockerfile", &["spec"]),
+    ("builder", &["dockerfile", "engine", "images", "spec"]),
     ("gossip", &["connections", "identity"]),
     ("ingress", &["connections", "model"]),
     (
@@ -63,7 +64,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "cli",
         &[
-            "api", "compose", "engine", "identity", "lab", "model", "spec",
+            "api", "builder", "compose", "engine", "identity", "lab", "model", "spec",
         ],
     ),
     (

@@ -9,6 +9,7 @@
 //! probe hold              waits for SIGTERM, then prints `graceful` and ends with 0
 //! probe ignore            ignores SIGTERM and sleeps
 //! probe udp PORT          answers each datagram with the same bytes
+//! probe unix PATH         says `hello` to a Unix socket, prints the answer
 //! probe caller PORT       tells each caller its address
 //! probe serve PORT MANNER [WHO]   answers HTTP with `WHO CALLER PATH`; told to end it does so as MANNER says: graceful or abrupt
 //! probe flood ADDRESS KIND COUNT   makes so many connections at once that say `noise`, `http` (in the clear), `hello` (the start
@@ -52,6 +53,7 @@ fn main() {
             rest.first().copied().unwrap_or("someone"),
         ),
         ["udp", port] => udp(port.parse().expect("a port")),
+        ["unix", path] => println!("{}", unix(path).expect("an answer")),
         ["ask", targets @ ..] => ask::ask(targets),
         _ => {
             eprintln!("probe: unknown question: {}", arguments.join(" "));
@@ -246,4 +248,11 @@ fn udp(port: u16) {
             let _ = socket.send_to(&datagram[..length], from);
         }
     }
+}
+
+fn unix(path: &str) -> std::io::Result<String> {
+    let mut stream = std::os::unix::net::UnixStream::connect(path)?;
+    stream.write_all(b"hello")?;
+    stream.shutdown(std::net::Shutdown::Write)?;
+    std::io::read_to_string(stream)
 }

@@ -199,6 +199,7 @@ pub(crate) fn files(resources: &HostResources<'_>) -> Vec<String> {
     let data = [
         "containers",
         "names",
+        "workspaces",
         "images/active",
         "images/staging",
         "images/ingest",
@@ -211,6 +212,7 @@ pub(crate) fn files(resources: &HostResources<'_>) -> Vec<String> {
     let run = [
         "containers",
         "restarts",
+        "workspaces",
         "runtime",
         "network/endpoints",
         "network/netns",

@@ -45,12 +45,27 @@ use crate::volume::{self, copy_up, mounted};
 pub(crate) fn create(engine: &Engine, spec: &RunSpec) -> Result<Record> {
     check(engine, spec)?;
     let image = engine.image_for(spec)?;
+    let health = health_check(engine, spec, &image)?;
+    create_from(engine, spec, &image, health)
+}
+
+/// Creates the container of a build step, whose image is not in the store.
+pub(crate) fn create_step(engine: &Engine, spec: &RunSpec, image: &Image) -> Result<Record> {
+    check(engine, spec)?;
+    create_from(engine, spec, image, None)
+}
+
+fn create_from(
+    engine: &Engine,
+    spec: &RunSpec,
+    image: &Image,
+    health: Option<HealthCheck>,
+) -> Result<Record> {
     let env = environment(&spec.env_files, &spec.container.env)?;
     let labels = labels(spec)?;
-    let merged = merge(&image::config(&image), spec, env, labels)?;
-    let health = health_check(engine, spec, &image)?;
+    let merged = merge(&image::config(image), spec, env, labels)?;
     let (id, lock) = claim(engine)?;
-    let made = make(engine, spec, &image, merged, health, &id);
+    let made = make(engine, spec, image, merged, health, &id);
     if made.is_err() {
         // Best effort: what cannot be removed now is removed by the next command.
         let _ = remove::remove_incomplete(engine, &id);
@@ -183,8 +198,8 @@ fn make(
             .to_owned(),
         id_range: allocated.as_ref().map(|(range, _lock)| *range),
     };
-    // With --rm the container needn't survive a power failure.
-    let durable = if spec.remove {
+    // A temporary container needn't survive a power failure.
+    let durable = if spec.remove || spec.build_step {
         Durable::No
     } else {
         Durable::Content

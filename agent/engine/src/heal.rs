@@ -1,10 +1,11 @@
-//! Cleans up after killed processes and reboots. If there is nothing to do, this only lists four directories.
+//! Cleans up after killed processes and reboots. If there is nothing to do, this only lists a few directories.
 
 use std::fs;
 
 use sys::error::chain;
 use sys::files::Durable;
 
+use crate::build;
 use crate::change;
 use crate::commit;
 use crate::engine::Engine;
@@ -37,6 +38,7 @@ pub(crate) fn heal(engine: &Engine) -> Result<HealReport> {
     let fresh = fs::read_to_string(&mark).is_ok_and(|checked| checked == boot);
     unfinished(engine, &mut report)?;
     dead(engine, &mut report)?;
+    builds(engine, &mut report)?;
     names(engine, !fresh, &mut report)?;
     if let Err(error) = engine.networks.tidy() {
         report.problems.push(format!("network: {}", chain(&error)));
@@ -113,6 +115,18 @@ fn dead(engine: &Engine, report: &mut HealReport) -> Result<()> {
                 }
             }
             Some(_) => {}
+        }
+    }
+    Ok(())
+}
+
+/// Removes the containers and files of builds that were killed.
+fn builds(engine: &Engine, report: &mut HealReport) -> Result<()> {
+    for id in json::names(&engine.layout.workspaces())? {
+        if id::is_id(&id)
+            && let Err(error) = build::remove_if_abandoned(engine, &id)
+        {
+            report.problems.push(format!("build: {}", chain(&error)));
         }
     }
     Ok(())

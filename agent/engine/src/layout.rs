@@ -125,6 +125,19 @@ impl Layout {
         self.run_container(id).join("shutdown")
     }
 
+    pub(crate) fn workspaces(&self) -> PathBuf {
+        self.data.join("workspaces")
+    }
+
+    /// Temporary files of a build, locked by its process.
+    pub(crate) fn workspace(&self, id: &str) -> PathBuf {
+        self.workspaces().join(id)
+    }
+
+    pub(crate) fn workspace_secrets(&self, id: &str) -> PathBuf {
+        self.run.join("workspaces").join(id)
+    }
+
     pub(crate) fn run_containers(&self) -> PathBuf {
         self.run.join("containers")
     }

@@ -14,6 +14,7 @@
 mod apparmor;
 mod attach;
 mod boot;
+mod build;
 mod cdi;
 mod change;
 mod commit;
@@ -73,6 +74,7 @@ mod writable_layer;
 
 pub use apparmor::apparmor_problem;
 pub use attach::AttachClient;
+pub use build::{BuildWorkspace, user_in};
 pub use commit::NewImage;
 pub use config::Config;
 pub use container::{
@@ -87,6 +89,7 @@ pub use files::{ContainerFiles, CopyOptions};
 pub use heal::HealReport;
 pub use health::{Health, HealthLog, HealthStatus};
 pub use image_upkeep::{ImagePrune, ImagePruneReport};
+pub use images::layer::expand_xz_or_bzip2;
 pub use images::{
     Change, ChangeKind, CredentialLocation, CredentialSource, Credentials, Damage, DiskUsage,
     GcKind, Image, ImageSummary, LayerState, ListEntry, Loaded, ManifestList, Platform, Progress,
@@ -102,5 +105,5 @@ pub use request::{ExecSpec, LogOptions, RunSpec, Stdio};
 pub use runtime::detach::reset_inherited;
 pub use start::Started;
 pub use stats::{ProcessTable, Stats};
-pub use volume::Volume;
+pub use volume::{Volume, size as size_of_tree};
 pub use writable_layer::ContainerSize;

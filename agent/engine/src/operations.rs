@@ -38,7 +38,8 @@ impl Engine {
         let mut result = Vec::new();
         for record in records::readable(&self.layout)?.0 {
             let container = records::container(&self.layout, &self.runtime, record, &endpoints)?;
-            if all || container.is_alive() || container.state.status == Status::Restarting {
+            let is_active = container.is_alive() || container.state.status == Status::Restarting;
+            if (all || is_active) && !container.record.spec.build_step {
                 result.push(container);
             }
         }

@@ -73,7 +73,7 @@ fn containers(engine: &Engine, report: &mut PruneReport) -> Result<()> {
     let layout = &engine.layout;
     for record in records::all(layout)? {
         let state = records::observe(layout, &engine.runtime, &record.id)?;
-        if !matches!(state.status, Status::Created | Status::Exited) {
+        if !matches!(state.status, Status::Created | Status::Exited) || record.spec.build_step {
             continue;
         }
         let space = size(engine, layout, &record.id)?;

@@ -33,6 +33,8 @@ pub struct RunSpec {
     pub remove: bool,
     /// When it is started again after an exit or a boot.
     pub restart: RestartPolicy,
+    /// It runs a step of a build, which removes it. It is not listed or pruned, and can't change its name resolution.
+    pub build_step: bool,
     /// The volumes of other containers.
     pub volumes_from: Vec<VolumesFrom>,
     /// Empty means the default network. `None`, `Host` and `Container` can't be combined with others.

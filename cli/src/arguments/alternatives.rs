@@ -104,7 +104,7 @@ const VERBS: &[(&str, &[&str], &str)] = &[
     (
         "stack",
         &["pull", "build", "push"],
-        "the nodes pull the images themselves; build and push them with another tool, such as docker",
+        "the nodes pull the images themselves; use `minictl build --push` first",
     ),
     ("task", &["logs"], "use `minictl service logs TASK`"),
     ("task", &["exec"], "use `minictl service exec TASK COMMAND`"),
@@ -236,11 +236,6 @@ const VERBS: &[(&str, &[&str], &str)] = &[
     ("", &["df"], "use `minictl system df`"),
     ("system", &["version"], "use `minictl version`"),
     // Images.
-    (
-        "",
-        &["build", "buildx", "builder"],
-        "build images with another tool, such as buildah, then use `minictl load`",
-    ),
     ("", &["plugin"], "there are no plugins"),
     // Networks, contexts, labs.
     ("context", &["add"], "use `minictl context create`"),
@@ -374,12 +369,22 @@ const FLAGS: &[(&[&str], &[&str], &str)] = &[
     (
         &["stack up"],
         &["--build"],
-        "build and push the images first with another tool, such as docker",
+        "build and push the images first, with `minictl build`",
     ),
     (
         &["stack up"],
         &["--scale"],
         "use `minictl service scale STACK_SERVICE=NUMBER`, or replicas in the file",
+    ),
+    (
+        &["build", "image build", "builder build"],
+        &["--cache-from", "--cache-to"],
+        "the build cache can't be imported or exported; keep the data root between builds",
+    ),
+    (
+        &["build", "image build", "builder build"],
+        &["--provenance", "--sbom", "--attest"],
+        "images have no attestations; remove this option",
     ),
     (&["stack up"], &["--remove-orphans"], "use --prune"),
     (

@@ -111,6 +111,7 @@ fn spec(options: Options) -> Result<RunSpec, Failure> {
         volumes_from: all(&storage.volumes_from)?,
         networks: all(&network.networks)?,
         of_cluster: false,
+        build_step: false,
         network_aliases: network.aliases,
         ip: network.ip.map(|text| address(&text)).transpose()?,
         mac_address: optional(network.mac_address)?,

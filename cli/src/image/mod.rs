@@ -1,5 +1,6 @@
 //! Images: one file per verb.
 
+pub(crate) mod build;
 pub(crate) mod history;
 pub(crate) mod import;
 pub(crate) mod inspect;
@@ -24,6 +25,7 @@ use crate::failure::Outcome;
 pub(crate) enum ImageCommand {
     #[command(visible_alias = "list")]
     Ls(ls::Args),
+    Build(Box<build::Args>),
     Pull(pull::Args),
     Push(push::Args),
     Tag(tag::Args),
@@ -41,6 +43,7 @@ pub(crate) enum ImageCommand {
 pub(crate) fn perform(command: ImageCommand, context: &Context) -> Outcome {
     match command {
         ImageCommand::Ls(args) => ls::list(args, context),
+        ImageCommand::Build(args) => build::build(*args, context),
         ImageCommand::Pull(args) => pull::pull(args, context),
         ImageCommand::Push(args) => push::push(&args, context),
         ImageCommand::Tag(args) => tag::tag(&args, context),

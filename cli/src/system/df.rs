@@ -39,7 +39,7 @@ const COLUMNS: Columns = Columns {
     shown: &["Type", "TotalCount", "Active", "Size", "Reclaimable"],
 };
 
-/// Prints a row each for images, containers and volumes, or a table for each.
+/// Prints a row each for images, containers, volumes and the build cache, or a table for each.
 pub(crate) fn df(args: Args, context: &Context) -> Outcome {
     let engine = context.engine()?;
     let containers = engine.containers(true)?;
@@ -68,12 +68,13 @@ pub(crate) fn df(args: Args, context: &Context) -> Outcome {
         Totals::of_images(&images, &containers, &store).row("Images"),
         Totals::of(&writable_layers).row("Containers"),
         Totals::of(&volumes).row("Local Volumes"),
+        Totals::of(&build_cache(&engine)?).row("Build Cache"),
     ];
     print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
     Ok(0)
 }
 
-/// A container or a volume: its bytes on the disk, and whether it is in use.
+/// A container, a volume or an item of the build cache: its bytes on the disk, and whether it is in use.
 #[derive(Debug, Clone, PartialEq)]
 struct Usage {
     name: String,
@@ -105,6 +106,16 @@ fn volumes(engine: &Engine, containers: &[Container]) -> Result<Vec<Usage>, Fail
         active: used(&volume.name),
     };
     Ok(engine.volumes()?.iter().map(usage).collect())
+}
+
+fn build_cache(engine: &Engine) -> Result<Vec<Usage>, Failure> {
+    let items = builder::cache_usage(engine).map_err(|error| Failure::of(&error))?;
+    let usage = |item: builder::CacheItem| Usage {
+        name: item.id,
+        bytes: item.size,
+        active: !item.used_by.is_empty(),
+    };
+    Ok(items.into_iter().map(usage).collect())
 }
 
 fn table(headings: [&str; 3], things: &[Usage]) -> Table {

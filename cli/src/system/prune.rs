@@ -3,7 +3,7 @@
 use engine::{PruneReport, PruneSpec};
 
 use crate::context::Context;
-use crate::failure::{Outcome, print};
+use crate::failure::{Failure, Outcome, print};
 use crate::network::cluster;
 use crate::output::size::decimal;
 use crate::terminal::confirmed;
@@ -36,7 +36,7 @@ pub(crate) fn prune(args: Args, context: &Context) -> Outcome {
         ""
     };
     let warning = format!(
-        "This will remove:\n  - all stopped containers\n  - all networks not used by at least one container or service{volumes}\n  - {images}\n"
+        "This will remove:\n  - all stopped containers\n  - all networks not used by at least one container or service{volumes}\n  - {images}\n  - the build cache that no image uses\n"
     );
     let spec = PruneSpec {
         containers: true,
@@ -59,9 +59,15 @@ pub(crate) fn carry_out(
     if !force && !confirmed(warning)? {
         return Ok(0);
     }
-    let mut report = context.engine()?.prune(spec)?;
+    let engine = context.engine()?;
+    let mut report = engine.prune(spec)?;
     if spec.networks {
         report.networks.extend(cluster::prune(context));
+    }
+    // Only `system prune` removes both.
+    if spec.containers && spec.images {
+        let pruned = builder::prune(&engine, &builder::PruneSpec::default());
+        report.space += pruned.map_err(|error| Failure::of(&error))?.space;
     }
     print(&summary(&report))?;
     Ok(0)

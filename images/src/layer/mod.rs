@@ -10,6 +10,7 @@
 
 mod archive;
 mod attributes;
+mod external;
 mod extract;
 mod finalise;
 #[cfg(any(test, feature = "fuzz"))]
@@ -31,6 +32,7 @@ mod walk;
 use std::io::Read;
 
 pub(crate) use attributes::Attributes;
+pub use external::expand_xz_or_bzip2;
 pub use extract::{Extractor, Owner};
 pub(crate) use finalise::finalise;
 pub(crate) use gzip::GzipWriter;
@@ -113,6 +115,14 @@ pub fn unpack(
         entries: written.entries,
         pending: written.pending,
     })
+}
+
+/// Whether `reader` begins like a tar archive with at least one entry. It may be compressed with gzip or zstd.
+pub fn is_archive(reader: impl Read + Send) -> bool {
+    let has_entry = stream::expand(reader, u64::MAX, &mut |_| {}, |stream| {
+        matches!(archive::Archive::new(stream).next(), Ok(Some(_)))
+    });
+    has_entry.unwrap_or(false)
 }
 
 /// Checks that it is a layer that is not encrypted.

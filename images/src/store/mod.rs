@@ -7,6 +7,7 @@
 //! refs/NAME.json             one file per tag, written last
 //! lists/NAME.json            a manifest list that is being put together
 //! layers/HEX/{fs,meta}       an unpacked layer by its chain ID, moved here in one rename
+//! steps/KEY.json             the build cache: the layer that a step has made
 //! staging/  trash/           directories that are being created or deleted
 //! leases/                    content that running pulls need
 //! active/CONTAINER/          {upper,work,snapshot.json}
@@ -19,6 +20,7 @@
 //!   hashed and resumed, and unlocked directories in `staging` and `trash` are deleted when the store is opened.
 //! - The store's lock is held only for renames and small files, never during downloads, or while trees are written or deleted.
 
+mod build_cache;
 mod commit;
 mod content;
 mod error;
@@ -41,6 +43,8 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest as _, Sha256};
 use sys::files;
 
+pub(crate) use build_cache::BUILD_CACHE;
+pub use build_cache::{CacheEntry, CachedStep};
 pub(crate) use commit::chain_ids;
 pub use commit::{ImageCommit, chain_id};
 pub(crate) use content::ImageContent;

@@ -108,7 +108,7 @@ impl Store {
 
     /// Removes temporary files of killed processes.
     pub(crate) fn sweep_half_written(&self, _locked: &StoreLock) -> StoreResult<()> {
-        for directory in [self.root.clone(), self.root.join("refs")] {
+        for directory in ["", "refs", "steps"].map(|name| self.root.join(name)) {
             for name in names_in(&directory)?
                 .iter()
                 .filter(|name| name.starts_with('.'))

@@ -31,4 +31,5 @@ pub use pattern::Pattern;
 pub use plan::{Options, Planned, plan};
 pub use step::{
     Action, Copy, ImageName, Input, Network, Plan, Run, Script, Source, Stage, Step, is_git_url,
+    without_password,
 };

@@ -208,5 +208,15 @@ pub fn is_git_url(text: &str) -> bool {
     let address = text.split('#').next().unwrap_or(text);
     let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|start| address.starts_with(start));
     has_prefix(&["git://", "ssh://", "git@"])
-        || has_prefix(&["http://", "https://", "file://"]) && address.ends_with(".git")
+        || has_prefix(&["http://", "https://"]) && address.ends_with(".git")
+}
+
+/// Removes `USER:PASSWORD@` from a URL, for messages and the image's history.
+pub fn without_password(source: &str) -> String {
+    let Some((scheme, rest)) = source.split_once("://") else {
+        return source.to_owned();
+    };
+    let authority = rest.split('/').next().unwrap_or(rest);
+    let host = authority.rfind('@').map_or(0, |at| at + 1);
+    format!("{scheme}://{}", &rest[host..])
 }

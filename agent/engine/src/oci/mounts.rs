@@ -154,15 +154,19 @@ fn default_mounts(input: &Input<'_>) -> Vec<OciMount> {
     result
 }
 
-/// `resolv.conf`, `hostname` and `hosts`, writable as with Docker.
+/// `resolv.conf`, `hostname` and `hosts`, writable as with Docker. A build step can't write to the other two, because its changes would be
+/// lost; its `hostname` is a file of the image.
 fn files(input: &Input<'_>) -> Vec<OciMount> {
+    let is_step = input.record.spec.build_step;
     ["resolv.conf", "hostname", "hosts"]
         .into_iter()
+        .filter(|name| !is_step || *name != "hostname")
         .map(|name| {
             let target = format!("/etc/{name}");
             let source = input.files.join(name).display().to_string();
             let mut options = vec!["rbind".to_owned(), "rprivate".to_owned()];
             options.extend(idmap(input));
+            options.extend(is_step.then(|| "ro".to_owned()));
             mount(&target, "bind", &source, options)
         })
         .collect()

@@ -207,7 +207,7 @@ pub(crate) fn sweep(volumes: &Path) -> Result<u64> {
 }
 
 /// Bytes that a directory takes on the disk, as well as it can be read.
-pub(crate) fn size(path: &Path) -> u64 {
+pub fn size(path: &Path) -> u64 {
     use std::os::unix::fs::MetadataExt;
     let mut total = 0;
     let mut pending = vec![path.to_owned()];

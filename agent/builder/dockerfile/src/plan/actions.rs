@@ -12,7 +12,9 @@ use crate::ignore::Ignore;
 use crate::instruction::{Command, CopyLine, RunLine};
 use crate::mount::{self, MountKind};
 use crate::path;
-use crate::step::{Action, Copy, Input, Network, Run, Script, Source, Step, is_git_url};
+use crate::step::{
+    Action, Copy, Input, Network, Run, Script, Source, Step, is_git_url, without_password,
+};
 
 const PROXY_VARIABLES: [&str; 5] = [
     "HTTP_PROXY",
@@ -210,16 +212,6 @@ fn source(word: String, line: &CopyLine, checksum: Option<String>) -> Result<Sou
             unpack: line.unpack.unwrap_or(false),
         }),
     }
-}
-
-/// Removes `USER:PASSWORD@` from a URL, because everybody who has the image can read its history.
-fn without_password(source: &str) -> String {
-    let Some((scheme, rest)) = source.split_once("://") else {
-        return source.to_owned();
-    };
-    let authority = rest.split('/').next().unwrap_or(rest);
-    let host = authority.rfind('@').map_or(0, |at| at + 1);
-    format!("{scheme}://{}", &rest[host..])
 }
 
 /// The first step of a stage that starts from the files of a context.

@@ -1,0 +1,213 @@
+//! Opens build contexts, and finds the Dockerfile and the ignore file.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use dockerfile::{Ignore, Lines};
+use engine::{BuildWorkspace, Engine};
+use images::layer::Owner;
+use sys::files::if_there;
+
+use crate::archive::Archive;
+use crate::cache::Cache;
+use crate::error::{Error, Result};
+use crate::files::{Checksums, Tree};
+use crate::progress::Running;
+use crate::remote;
+use crate::request::{Dockerfile, Source};
+
+const DOCKERFILES: [&str; 3] = ["Dockerfile", "dockerfile", "Containerfile"];
+const IGNORE_FILES: [&str; 2] = [".dockerignore", ".containerignore"];
+
+/// The files of a context. A directory of the host is read where it is.
+pub(crate) struct Context<'a> {
+    pub(crate) tree: Tree,
+    pub(crate) checksums: Checksums,
+    origin: Origin<'a>,
+}
+
+enum Origin<'a> {
+    Directory(PathBuf),
+    /// The files are a temporary copy. If the source was a Dockerfile rather than an archive, there are none.
+    Fetched {
+        _workspace: BuildWorkspace<'a>,
+        dockerfile: Option<String>,
+    },
+}
+
+/// The text of a Dockerfile.
+pub(crate) struct Instructions {
+    /// Its name in messages.
+    name: String,
+    pub(crate) text: String,
+}
+
+impl<'a> Context<'a> {
+    pub(crate) fn open(
+        engine: &'a Engine,
+        cache: &Cache,
+        source: &Source,
+        step: &Running<'_>,
+    ) -> Result<Context<'a>> {
+        let mut context = match source {
+            Source::Path(path) if path.is_dir() => {
+                let canonical = path.canonicalize().map_err(Error::io("open", path))?;
+                Context {
+                    tree: Tree::of_directory(path)?,
+                    checksums: Checksums::load(cache.checksum_file(&canonical.to_string_lossy())),
+                    origin: Origin::Directory(canonical),
+                }
+            }
+            Source::Path(path) if !path.exists() => {
+                return Err(Error::Invalid(format!(
+                    "the build context {} doesn't exist; use . for the current directory",
+                    path.display()
+                )));
+            }
+            _ => Context::fetch(engine.build_workspace()?, source, step)?,
+        };
+        for name in IGNORE_FILES {
+            if let Some(text) = context.read_inside(Path::new(name))? {
+                context.ignore(name, &text)?;
+                break;
+            }
+        }
+        Ok(context)
+    }
+
+    fn fetch(
+        workspace: BuildWorkspace<'a>,
+        source: &Source,
+        step: &Running<'_>,
+    ) -> Result<Context<'a>> {
+        let mut directory = workspace.directory().join("files");
+        let saved = workspace.directory().join("context");
+        let file = match source {
+            Source::Git(url) => {
+                directory = remote::check_out(url, &directory, false)?.directory;
+                None
+            }
+            Source::Path(path) => Some(path),
+            Source::Url(url) => remote::download(url, &saved, step).map(|()| Some(&saved))?,
+            Source::Stdin => File::create(&saved)
+                .and_then(|mut file| io::copy(&mut io::stdin(), &mut file))
+                .map(|_| Some(&saved))
+                .map_err(Error::io("read", "standard input"))?,
+            Source::Image(name) => {
+                return Err(Error::Invalid(format!(
+                    "the image {name} can't be the build context; use it with --build-context"
+                )));
+            }
+        };
+        fs::create_dir_all(&directory).map_err(Error::io("create", &directory))?;
+        let tree = Tree::of_directory(&directory)?;
+        let mut dockerfile = None;
+        if let Some(path) = file {
+            match Archive::open(path, || File::open(path))? {
+                Some(archive) => {
+                    archive.extract(tree.root(), Path::new("/"), Owner::Fixed(0, 0))?
+                }
+                None if matches!(source, Source::Path(_)) => {
+                    return Err(Error::Invalid(format!(
+                        "the build context {0} is neither a directory nor a tar archive; if it is a Dockerfile, use -f {0} .",
+                        path.display()
+                    )));
+                }
+                None => {
+                    let text = fs::read(path).map_err(Error::io("read", path))?;
+                    dockerfile = Some(String::from_utf8_lossy(&text).into_owned());
+                }
+            }
+        }
+        Ok(Context {
+            tree,
+            checksums: Checksums::default(),
+            origin: Origin::Fetched {
+                _workspace: workspace,
+                dockerfile,
+            },
+        })
+    }
+
+    /// Reads the Dockerfile. If `NAME.dockerignore` is beside it, that replaces the context's ignore file.
+    pub(crate) fn instructions(&mut self, dockerfile: &Dockerfile) -> Result<Instructions> {
+        let given = match &self.origin {
+            Origin::Fetched { dockerfile, .. } => dockerfile.as_ref(),
+            Origin::Directory(_) => None,
+        };
+        let candidates = match (dockerfile, given) {
+            (Dockerfile::Text(text), _) | (Dockerfile::Default, Some(text)) => {
+                return Ok(Instructions {
+                    name: DOCKERFILES[0].to_owned(),
+                    text: text.clone(),
+                });
+            }
+            (Dockerfile::Default, None) => DOCKERFILES.map(Path::new).to_vec(),
+            (Dockerfile::Path(path), _) => vec![path.as_path()],
+        };
+        for path in &candidates {
+            let Some(text) = self.read(path)? else {
+                continue;
+            };
+            let own = path.with_added_extension("dockerignore");
+            if let Some(patterns) = self.read(&own)? {
+                self.ignore(&own.to_string_lossy(), &patterns)?;
+            }
+            let name = path.file_name().unwrap_or_default().display().to_string();
+            return Ok(Instructions { name, text });
+        }
+        Err(Error::Invalid(match dockerfile {
+            Dockerfile::Path(path) => format!("the Dockerfile {} doesn't exist", path.display()),
+            _ => "the build context has no Dockerfile; create one, or name one with -f".to_owned(),
+        }))
+    }
+
+    /// Reads a file that the request names. It may be outside a directory of the host, but not outside fetched files.
+    fn read(&self, path: &Path) -> Result<Option<String>> {
+        let on_host = match &self.origin {
+            Origin::Directory(directory) => directory.join(path),
+            Origin::Fetched { .. } if path.is_absolute() => path.to_owned(),
+            Origin::Fetched { .. } => return self.read_inside(path),
+        };
+        let bytes = if_there(fs::read(on_host)).map_err(Error::io("read", path))?;
+        Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+    }
+
+    fn read_inside(&self, path: &Path) -> Result<Option<String>> {
+        let file = self.tree.content(&self.tree.resolve(path)?);
+        if_there(file.and_then(io::read_to_string)).map_err(Error::io("read", path))
+    }
+
+    fn ignore(&mut self, name: &str, text: &str) -> Result<()> {
+        self.tree.ignore =
+            Ignore::parse(text).map_err(|why| Error::Invalid(format!("{name}: {why}")))?;
+        Ok(())
+    }
+}
+
+impl Instructions {
+    /// Such as `Dockerfile:7`.
+    pub(crate) fn place(&self, lines: Option<Lines>) -> String {
+        match lines {
+            Some(lines) => format!("{}:{}", self.name, lines.first),
+            None => self.name.clone(),
+        }
+    }
+
+    /// Adds the instruction to its error.
+    pub(crate) fn blame(&self, lines: Option<Lines>, error: Error) -> Error {
+        match error {
+            Error::Cancelled => error,
+            _ => Error::Instruction {
+                place: self.place(lines),
+                excerpt: lines.map_or_else(String::new, |lines| lines.excerpt(&self.text)),
+                source: Box::new(error),
+            },
+        }
+    }
+
+    pub(crate) fn mistake(&self, mistake: dockerfile::Error) -> Error {
+        self.blame(mistake.lines, Error::Invalid(mistake.message))
+    }
+}

@@ -1,0 +1,101 @@
+//! An image while it is being built: its layers, and its configuration as a JSON document (image-spec, config.md).
+
+use dockerfile::{Config, Stage};
+use images::{Layer, Platform};
+use serde_json::{Map, Value, json};
+
+use crate::error::{Error, Result};
+
+#[derive(Debug, Clone)]
+pub(crate) struct Document {
+    /// Bottom first.
+    pub(crate) layers: Vec<Layer>,
+    pub(crate) platform: Platform,
+    pub(crate) config: Config,
+    author: Option<String>,
+    /// The time of the last layer, in RFC 3339. It comes from the cache, so a build in which nothing changed gives the same image.
+    created: Option<String>,
+    history: Vec<Value>,
+}
+
+impl Document {
+    /// `scratch`.
+    pub(crate) fn empty(platform: Platform) -> Document {
+        Document {
+            layers: Vec::new(),
+            platform,
+            config: Config::default(),
+            author: None,
+            created: None,
+            history: Vec::new(),
+        }
+    }
+
+    pub(crate) fn parse(configuration: &[u8], layers: Vec<Layer>) -> Result<Document> {
+        let invalid =
+            |error| Error::Invalid(format!("the image's configuration is invalid: {error}"));
+        let fields: Map<String, Value> = serde_json::from_slice(configuration).map_err(invalid)?;
+        let text = |name: &str| fields.get(name).and_then(Value::as_str);
+        let config = fields.get("config").cloned().unwrap_or_default();
+        let config: Option<Config> = serde_json::from_value(config).map_err(invalid)?;
+        let history = fields.get("history").and_then(Value::as_array);
+        let mut history = history.cloned().unwrap_or_default();
+        // Tools pair the entries with the layers, so a base without a history needs one.
+        let described = history.iter().filter(|entry| entry["empty_layer"] != true);
+        let undescribed = layers.len().saturating_sub(described.count());
+        history.extend(std::iter::repeat_n(json!({}), undescribed));
+        Ok(Document {
+            layers,
+            platform: Platform::new(
+                text("os").unwrap_or("linux"),
+                text("architecture").unwrap_or_default(),
+                text("variant"),
+            ),
+            config: config.unwrap_or_default(),
+            author: text("author").map(str::to_owned),
+            created: text("created").map(str::to_owned),
+            history,
+        })
+    }
+
+    /// Adds an instruction to the history. Without a time, it has that of the instruction before it.
+    pub(crate) fn add(&mut self, created_by: &str, layer: Option<Layer>, time: Option<String>) {
+        self.created = time.or(self.created.take());
+        let mut entry = json!({ "created_by": created_by });
+        if let Some(created) = &self.created {
+            entry["created"] = json!(created);
+        }
+        if layer.is_none() {
+            entry["empty_layer"] = json!(true);
+        }
+        self.history.push(entry);
+        self.layers.extend(layer);
+    }
+
+    /// Takes over the configuration of a stage whose steps are done.
+    pub(crate) fn finish(&mut self, stage: &Stage, time: Option<String>) {
+        self.config = stage.config.clone();
+        self.author = stage.author.clone().or(self.author.take());
+        self.created = time.or(self.created.take());
+    }
+
+    /// Without `rootfs`, which the store adds.
+    pub(crate) fn to_json(&self) -> Value {
+        let mut document = json!({
+            "os": self.platform.os,
+            "architecture": self.platform.architecture,
+            "config": self.config,
+            "history": self.history,
+        });
+        for (name, value) in [
+            ("variant", &self.platform.variant),
+            ("author", &self.author),
+            ("created", &self.created),
+        ] {
+            if let Some(value) = value {
+                document[name] = json!(value);
+            }
+        }
+        document
+    }
+}

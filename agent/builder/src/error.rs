@@ -1,0 +1,75 @@
+//! Why a build failed.
+
+use std::io;
+use std::path::Path;
+
+/// The result of a build, or of a part of it.
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// Why a build failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// An instruction has a mistake, or has failed.
+    #[error("{place}")]
+    Instruction {
+        /// The file and line, such as `Dockerfile:7`.
+        place: String,
+        /// The lines of the instruction, numbered; empty if it is about the whole file.
+        excerpt: String,
+        /// What went wrong.
+        source: Box<Error>,
+    },
+    /// The request or the Dockerfile asks for something that can't be done. The text says what to change.
+    #[error("{0}")]
+    Invalid(String),
+    /// The command of `RUN` has failed.
+    #[error("the command exited with code {0}")]
+    Command(i32),
+    /// The kernel has killed the command of `RUN`.
+    #[error("the command ran out of memory and was killed")]
+    OutOfMemory,
+    /// The build was interrupted, or another stage has failed.
+    #[error("the build was cancelled")]
+    Cancelled,
+    /// A download, or a program that the build uses, has failed.
+    #[error("can't {operation}: {why}")]
+    External {
+        /// Such as `download URL`.
+        operation: String,
+        /// What the server or the program said.
+        why: String,
+    },
+    /// A file can't be read or written.
+    #[error("can't {operation} {path}")]
+    Io {
+        /// Such as `read`.
+        operation: &'static str,
+        /// The file.
+        path: String,
+        /// The cause.
+        source: io::Error,
+    },
+    /// An error of the engine.
+    #[error(transparent)]
+    Engine(#[from] engine::Error),
+    /// An error of a registry or an image.
+    #[error(transparent)]
+    Images(#[from] images::Error),
+    /// An error of the image store.
+    #[error(transparent)]
+    Store(#[from] images::StoreError),
+}
+
+impl Error {
+    /// For `map_err`: names the operation and the file.
+    pub(crate) fn io<E: Into<io::Error>>(
+        operation: &'static str,
+        path: &(impl AsRef<Path> + ?Sized),
+    ) -> impl FnOnce(E) -> Error {
+        move |source| Error::Io {
+            operation,
+            path: path.as_ref().display().to_string(),
+            source: source.into(),
+        }
+    }
+}

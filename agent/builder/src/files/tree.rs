@@ -1,0 +1,197 @@
+//! A directory that is treated as a root: no path and no symbolic link leads out of it.
+//!
+//! [`Tree::resolve`] follows links itself. All other methods take its results, and let the kernel refuse every link (openat2(2)). So a
+//! context can't lead out either by changing while it is read.
+
+use std::ffi::{CString, OsStr, OsString};
+use std::fs::{self, File, Metadata};
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Component, Path, PathBuf};
+
+use dockerfile::Ignore;
+use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2, readlinkat};
+use sys::files::{beneath, if_there};
+
+use crate::error::{Error, Result};
+
+/// The kernel's limit of links in one path.
+const MAX_LINKS: usize = 40;
+
+#[derive(Debug)]
+pub(crate) struct Tree {
+    root: OwnedFd,
+    /// The patterns of `.dockerignore`.
+    pub(crate) ignore: Ignore,
+    /// It is an image. Files of a context count as owned by root.
+    pub(crate) has_owners: bool,
+}
+
+/// The result of lstat(2), in less memory than [`Metadata`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Stat {
+    pub(crate) mode: u32,
+    pub(crate) owner: (u32, u32),
+    pub(crate) size: u64,
+    /// The device and the inode.
+    pub(crate) identity: (u64, u64),
+    pub(crate) has_other_names: bool,
+    /// The number of a device file.
+    pub(crate) device: u64,
+    /// Seconds and nanoseconds.
+    pub(crate) modified: (i64, i64),
+    pub(crate) changed: (i64, i64),
+}
+
+impl Stat {
+    /// One of `S_IFDIR`, `S_IFREG` and so on.
+    pub(crate) fn kind(&self) -> u32 {
+        self.mode & libc::S_IFMT
+    }
+
+    pub(crate) fn is_directory(&self) -> bool {
+        self.kind() == libc::S_IFDIR
+    }
+}
+
+impl Tree {
+    /// The files of a context.
+    pub(crate) fn of_directory(path: &Path) -> Result<Tree> {
+        Ok(Tree {
+            root: File::open(path).map_err(Error::io("open", path))?.into(),
+            ignore: Ignore::default(),
+            has_owners: false,
+        })
+    }
+
+    /// The files of a mounted image.
+    pub(crate) fn of_mount(root: OwnedFd) -> Tree {
+        Tree {
+            root,
+            ignore: Ignore::default(),
+            has_owners: true,
+        }
+    }
+
+    pub(crate) fn root(&self) -> BorrowedFd<'_> {
+        self.root.as_fd()
+    }
+
+    /// Follows all links in a path. The result is relative, and need not exist.
+    pub(crate) fn resolve(&self, path: impl AsRef<Path>) -> Result<PathBuf> {
+        let path = path.as_ref();
+        let mut resolved = PathBuf::new();
+        self.follow(path, &mut resolved, &mut 0)
+            .map_err(Error::io("look up", path))?;
+        Ok(resolved)
+    }
+
+    fn follow(&self, path: &Path, resolved: &mut PathBuf, links: &mut usize) -> io::Result<()> {
+        for component in path.components() {
+            match component {
+                Component::RootDir => resolved.clear(),
+                Component::ParentDir => drop(resolved.pop()),
+                Component::Normal(name) => resolved.push(name),
+                Component::CurDir | Component::Prefix(_) => {}
+            }
+            if self.lstat(resolved)?.map(|stat| stat.kind()) == Some(libc::S_IFLNK) {
+                *links += 1;
+                if *links > MAX_LINKS {
+                    return Err(io::Error::from_raw_os_error(libc::ELOOP));
+                }
+                let target = self.link_target(resolved)?;
+                resolved.pop();
+                self.follow(&target, resolved, links)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// `None` if there is no such file.
+    pub(crate) fn stat(&self, path: &Path) -> Result<Option<Stat>> {
+        self.lstat(path).map_err(Error::io("look up", path))
+    }
+
+    pub(crate) fn is_directory(&self, path: &Path) -> Result<bool> {
+        Ok(self.stat(path)?.is_some_and(|stat| stat.is_directory()))
+    }
+
+    fn lstat(&self, path: &Path) -> io::Result<Option<Stat>> {
+        match if_there(self.open(path, OFlag::O_PATH)) {
+            Ok(Some(file)) => Ok(Some(self.describe(&file.metadata()?))),
+            Err(error) if error.kind() != io::ErrorKind::NotADirectory => Err(error),
+            _ => Ok(None),
+        }
+    }
+
+    /// The entries of a directory, sorted by name.
+    pub(crate) fn list(&self, path: &Path) -> Result<Vec<(OsString, Stat)>> {
+        let list = || -> io::Result<_> {
+            let directory = self.open(path, OFlag::O_PATH | OFlag::O_DIRECTORY)?;
+            let mut entries = Vec::new();
+            for entry in fs::read_dir(beneath(&directory, ""))? {
+                let entry = entry?;
+                if let Some(metadata) = if_there(entry.metadata())? {
+                    entries.push((entry.file_name(), self.describe(&metadata)));
+                }
+            }
+            entries.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+            Ok(entries)
+        };
+        list().map_err(Error::io("list", path))
+    }
+
+    /// Opens a regular file for reading.
+    pub(crate) fn content(&self, path: &Path) -> io::Result<File> {
+        let file = self.open(path, OFlag::O_RDONLY | OFlag::O_NONBLOCK | OFlag::O_NOCTTY)?;
+        match file.metadata()?.is_file() {
+            true => Ok(file),
+            false => Err(io::Error::other("it is not a regular file")),
+        }
+    }
+
+    pub(crate) fn link_target(&self, path: &Path) -> io::Result<PathBuf> {
+        Ok(readlinkat(self.open(path, OFlag::O_PATH)?, "")?.into())
+    }
+
+    /// The extended attributes that belong in an image: capabilities, and those of users.
+    pub(crate) fn attributes(&self, path: &Path) -> io::Result<Vec<(CString, Vec<u8>)>> {
+        let parent = self.open(path.parent().unwrap_or(path), OFlag::O_PATH)?;
+        let name = path.file_name().unwrap_or(OsStr::new("."));
+        let mut attributes = sys::attributes::all(&beneath(&parent, name))?;
+        attributes.retain(|(name, _)| {
+            let name = name.to_bytes();
+            name == b"security.capability"
+                || name.starts_with(b"user.") && !name.starts_with(b"user.overlay.")
+        });
+        Ok(attributes)
+    }
+
+    fn open(&self, path: &Path, flags: OFlag) -> io::Result<File> {
+        let how = OpenHow::new()
+            .flags(flags | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC)
+            .resolve(ResolveFlag::RESOLVE_BENEATH | ResolveFlag::RESOLVE_NO_SYMLINKS);
+        let path = match path.as_os_str().is_empty() {
+            true => Path::new("."),
+            false => path,
+        };
+        Ok(openat2(&self.root, path, how)?.into())
+    }
+
+    fn describe(&self, metadata: &Metadata) -> Stat {
+        Stat {
+            mode: metadata.mode(),
+            owner: match self.has_owners {
+                true => (metadata.uid(), metadata.gid()),
+                false => (0, 0),
+            },
+            size: metadata.size(),
+            identity: (metadata.dev(), metadata.ino()),
+            has_other_names: metadata.nlink() > 1 && !metadata.is_dir(),
+            device: metadata.rdev(),
+            modified: (metadata.mtime(), metadata.mtime_nsec()),
+            changed: (metadata.ctime(), metadata.ctime_nsec()),
+        }
+    }
+}

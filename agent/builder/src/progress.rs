@@ -1,0 +1,136 @@
+//! What a build reports while it runs.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use crate::error::{Error, Result};
+
+/// Receives the events of a build. They come from several threads, in order for each step.
+pub trait Progress: Sync {
+    /// Called for each event. A slow call holds its step up.
+    fn event(&self, event: Event<'_>);
+
+    /// Whether the build is to stop. It is asked several times a second, except during pulls.
+    fn is_cancelled(&self) -> bool;
+}
+
+/// Something that happened in a build. Steps are numbered from 1, in the order in which they start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Event<'a> {
+    /// A step has started, with this title.
+    Started(usize, &'a str),
+    /// The command of a step has written this to its standard output or error.
+    Output(usize, &'a [u8]),
+    /// A step has downloaded this many bytes.
+    Downloaded(usize, u64),
+    /// A step has ended.
+    Finished(usize, Outcome),
+    /// Something is probably a mistake.
+    Warning(&'a str),
+}
+
+/// How a step has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    /// It has done its work.
+    Done,
+    /// Its result was there already.
+    Cached,
+    /// It has failed.
+    Failed,
+    /// It was stopped.
+    Cancelled,
+}
+
+/// Numbers the steps of a build, and knows whether they must stop.
+pub(crate) struct Tracker<'a> {
+    progress: &'a dyn Progress,
+    started: AtomicUsize,
+    has_failed: AtomicBool,
+}
+
+/// A step that is running.
+pub(crate) struct Running<'a> {
+    tracker: &'a Tracker<'a>,
+    number: usize,
+    is_cached: AtomicBool,
+}
+
+impl<'a> Tracker<'a> {
+    pub(crate) fn new(progress: &'a dyn Progress) -> Tracker<'a> {
+        Tracker {
+            progress,
+            started: AtomicUsize::new(0),
+            has_failed: AtomicBool::new(false),
+        }
+    }
+
+    /// Does `work` as a step. If it fails, all other steps are cancelled.
+    pub(crate) fn step<T>(
+        &self,
+        title: &str,
+        work: impl FnOnce(&Running<'_>) -> Result<T>,
+    ) -> Result<T> {
+        self.check()?;
+        let step = Running {
+            tracker: self,
+            number: self.started.fetch_add(1, Ordering::Relaxed) + 1,
+            is_cached: AtomicBool::new(false),
+        };
+        self.progress.event(Event::Started(step.number, title));
+        let result = work(&step);
+        let outcome = match &result {
+            Ok(_) if step.is_cached.load(Ordering::Relaxed) => Outcome::Cached,
+            Ok(_) => Outcome::Done,
+            Err(Error::Cancelled) => Outcome::Cancelled,
+            Err(_) => Outcome::Failed,
+        };
+        self.has_failed.fetch_or(result.is_err(), Ordering::Relaxed);
+        self.progress.event(Event::Finished(step.number, outcome));
+        result
+    }
+
+    pub(crate) fn warn(&self, warning: &str) {
+        self.progress.event(Event::Warning(warning));
+    }
+
+    fn check(&self) -> Result<()> {
+        match self.has_failed.load(Ordering::Relaxed) || self.progress.is_cancelled() {
+            true => Err(Error::Cancelled),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Running<'_> {
+    /// Fails if the build is to stop.
+    pub(crate) fn check(&self) -> Result<()> {
+        self.tracker.check()
+    }
+
+    pub(crate) fn output(&self, bytes: &[u8]) {
+        let event = Event::Output(self.number, bytes);
+        self.tracker.progress.event(event);
+    }
+
+    pub(crate) fn downloaded(&self, bytes: u64) {
+        let event = Event::Downloaded(self.number, bytes);
+        self.tracker.progress.event(event);
+    }
+
+    pub(crate) fn mark_cached(&self) {
+        self.is_cached.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Collects the results of threads. The error is that of the first one that has really failed, rather than been cancelled.
+pub(crate) fn all<T>(results: impl IntoIterator<Item = Result<T>>) -> Result<Vec<T>> {
+    let mut values = Ok(Vec::new());
+    for result in results {
+        match (result, &mut values) {
+            (Ok(value), Ok(values)) => values.push(value),
+            (Err(error), Ok(_) | Err(Error::Cancelled)) => values = Err(error),
+            _ => {}
+        }
+    }
+    values
+}

@@ -1,0 +1,132 @@
+//! Downloads files, and checks out Git repositories.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, SystemTime};
+
+use jiff::fmt::rfc2822::DateTimeParser;
+use reqwest::header::LAST_MODIFIED;
+
+use crate::error::{Error, Result};
+use crate::files::Tree;
+use crate::progress::Running;
+
+/// How long a server may be silent.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Downloads a file. As with Docker, its mode is 0600, and its time is that of `Last-Modified`, or else 1970.
+pub(crate) fn download(url: &str, path: &Path, step: &Running<'_>) -> Result<()> {
+    let failed = |why: String| Error::External {
+        operation: format!("download {}", dockerfile::without_password(url)),
+        why,
+    };
+    let broken = |error: reqwest::Error| failed(sys::error::root(&error).to_string());
+    let mut options = File::options();
+    let file = options.write(true).create_new(true).mode(0o600).open(path);
+    let mut file = file.map_err(Error::io("create", path))?;
+    // Fails if the process has a provider already, which is as good.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let runtime = runtime.map_err(|error| failed(error.to_string()))?;
+    runtime.block_on(async {
+        let client = reqwest::Client::builder()
+            .user_agent(concat!("minictl/", env!("CARGO_PKG_VERSION")))
+            .connect_timeout(TIMEOUT)
+            .read_timeout(TIMEOUT);
+        let request = client.build().map_err(broken)?.get(url);
+        let mut response = request.send().await.map_err(broken)?;
+        if !response.status().is_success() {
+            return Err(failed(format!("the server answered {}", response.status())));
+        }
+        let header = response.headers().get(LAST_MODIFIED);
+        let modified = header.and_then(|text| DateTimeParser::new().parse_timestamp(text).ok());
+        let modified = modified.and_then(|time| SystemTime::try_from(time).ok());
+        let mut size = 0;
+        while let Some(chunk) = response.chunk().await.map_err(broken)? {
+            step.check()?;
+            file.write_all(&chunk).map_err(Error::io("write", path))?;
+            size += chunk.len() as u64;
+            step.downloaded(size);
+        }
+        file.set_modified(modified.unwrap_or(SystemTime::UNIX_EPOCH))
+            .map_err(Error::io("write", path))
+    })
+}
+
+/// The last name in the path of a URL.
+pub(crate) fn file_name(url: &str) -> String {
+    let url = reqwest::Url::parse(url).ok();
+    let name = url
+        .as_ref()
+        .and_then(|url| url.path_segments()?.next_back());
+    let name = name.filter(|name| !name.is_empty());
+    name.unwrap_or("__unnamed__").to_owned()
+}
+
+/// The files of a commit.
+pub(crate) struct Checkout {
+    pub(crate) commit: String,
+    /// The directory that the URL names.
+    pub(crate) directory: PathBuf,
+}
+
+/// Checks out `URL[#REF[:DIRECTORY]]` with its submodules, using the host's `git` and its credentials.
+pub(crate) fn check_out(url: &str, directory: &Path, keep_git_dir: bool) -> Result<Checkout> {
+    let (address, fragment) = url.split_once('#').unwrap_or((url, ""));
+    let (reference, below) = fragment.split_once(':').unwrap_or((fragment, ""));
+    let reference = Some(reference).filter(|reference| !reference.is_empty());
+    let reference = reference.unwrap_or("HEAD");
+    let failed = |why: String| Error::External {
+        operation: format!("check out {}", dockerfile::without_password(url)),
+        why,
+    };
+    let git = |arguments: &[&str]| git(directory, arguments).map_err(failed);
+    fs::create_dir(directory).map_err(Error::io("create", directory))?;
+    git(&["init", "--quiet"])?;
+    git(&["remote", "add", "--", "origin", address])?;
+    // Not every server can send a single commit.
+    git(&["fetch", "--quiet", "--depth=1", "--", "origin", reference])
+        .or_else(|_| git(&["fetch", "--quiet", "--", "origin", reference]))?;
+    git(&["checkout", "--quiet", "FETCH_HEAD"])?;
+    git(&["submodule", "update", "--quiet", "--init", "--recursive"])?;
+    let commit = git(&["rev-parse", "HEAD"])?;
+    if keep_git_dir {
+        let public = dockerfile::without_password(address);
+        git(&["remote", "set-url", "--", "origin", &public])?;
+    } else {
+        let metadata = directory.join(".git");
+        fs::remove_dir_all(&metadata).map_err(Error::io("remove", &metadata))?;
+    }
+    let tree = Tree::of_directory(directory)?;
+    let resolved = tree.resolve(below)?;
+    if !tree.is_directory(&resolved)? {
+        return Err(failed(format!("the repository has no directory {below}")));
+    }
+    Ok(Checkout {
+        commit,
+        directory: directory.join(resolved),
+    })
+}
+
+/// Runs `git`, and returns its output or its complaint.
+fn git(directory: &Path, arguments: &[&str]) -> Result<String, String> {
+    let mut command = Command::new("git");
+    command.args(arguments).current_dir(directory);
+    command.env("GIT_TERMINAL_PROMPT", "0").stdin(Stdio::null());
+    // They are set if the build is started by a Git hook, and would lead to the caller's repository.
+    for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE"] {
+        command.env_remove(name);
+    }
+    let output = command.output();
+    let output = output.map_err(|error| format!("can't run git: {error}; install it"))?;
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    match output.status.success() {
+        true => Ok(text(&output.stdout)),
+        false => Err(text(&output.stderr)),
+    }
+}

@@ -1,0 +1,129 @@
+//! What to build, and where the result goes.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use spec::limit::Ulimit;
+use spec::network::{ExtraHost, NetworkAttach};
+use spec::size::ByteSize;
+
+/// A build.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Request {
+    /// The files that `COPY` and `ADD` read.
+    pub context: Source,
+    /// The instructions.
+    pub dockerfile: Dockerfile,
+    /// Additional contexts. They replace stages and images of the same name.
+    pub contexts: BTreeMap<String, Source>,
+    /// Values for `ARG`. `SOURCE_DATE_EPOCH` also sets the times in the image.
+    pub args: BTreeMap<String, String>,
+    /// The stage to build; `None` is the last one.
+    pub target: Option<String>,
+    /// `OS/ARCH[/VARIANT]`; `None` is the host's.
+    pub platform: Option<String>,
+    /// Names for the image.
+    pub tags: Vec<String>,
+    /// Labels in addition to those of the Dockerfile.
+    pub labels: BTreeMap<String, String>,
+    /// Where the result goes; empty is [`Output::Image`].
+    pub outputs: Vec<Output>,
+    /// With `SOURCE_DATE_EPOCH`, files keep modification times that are later than it.
+    pub keep_file_times: bool,
+    /// Pull base images even if the store has them.
+    pub pull: bool,
+    /// Run all steps, even those that are in the cache.
+    pub no_cache: bool,
+    /// The same for these stages only.
+    pub no_cache_stages: Vec<String>,
+    /// Secrets for `RUN --mount=type=secret`, by ID.
+    pub secrets: BTreeMap<String, Secret>,
+    /// Sockets of SSH agents for `RUN --mount=type=ssh`, by ID; `None` is `$SSH_AUTH_SOCK`.
+    pub ssh: BTreeMap<String, Option<PathBuf>>,
+    /// The network of `RUN`; `None` is the default network.
+    pub network: Option<NetworkAttach>,
+    /// Additional lines of /etc/hosts for `RUN`.
+    pub extra_hosts: Vec<ExtraHost>,
+    /// The size of /dev/shm for `RUN`.
+    pub shm_size: Option<ByteSize>,
+    /// Limits for the processes of `RUN`.
+    pub ulimits: Vec<Ulimit>,
+    /// The Dockerfile may use `RUN --network=host`.
+    pub allow_host_network: bool,
+    /// The Dockerfile may use `RUN --security=insecure`.
+    pub allow_privileged: bool,
+}
+
+/// Where the files of a context come from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Source {
+    /// A directory, or a tar archive.
+    Path(PathBuf),
+    /// A tar archive or a Dockerfile on standard input.
+    Stdin,
+    /// A tar archive or a Dockerfile to download.
+    Url(String),
+    /// A Git repository: `URL[#REF[:DIRECTORY]]`.
+    Git(String),
+    /// An image. Only for additional contexts.
+    Image(String),
+}
+
+impl Default for Source {
+    fn default() -> Source {
+        Source::Path(".".into())
+    }
+}
+
+impl Source {
+    /// Parses a context as Docker does. A relative path starts at `directory`.
+    pub fn parse(text: &str, directory: &Path) -> Source {
+        if text == "-" {
+            Source::Stdin
+        } else if let Some(image) = text.strip_prefix("docker-image://") {
+            Source::Image(image.to_owned())
+        } else if dockerfile::is_git_url(text) || text.starts_with("file://") {
+            Source::Git(text.to_owned())
+        } else if text.starts_with("http://") || text.starts_with("https://") {
+            Source::Url(text.to_owned())
+        } else {
+            Source::Path(directory.join(text))
+        }
+    }
+}
+
+/// Where the instructions come from.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Dockerfile {
+    /// `Dockerfile` or `Containerfile` in the context.
+    #[default]
+    Default,
+    /// A file. A relative path starts at the context.
+    Path(PathBuf),
+    /// This text.
+    Text(String),
+}
+
+/// Where the value of a secret comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Secret {
+    /// A file.
+    File(PathBuf),
+    /// An environment variable of this process.
+    Env(String),
+}
+
+/// Where the result of a build goes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Output {
+    /// An image in the store.
+    Image,
+    /// Its files, in a directory.
+    Directory(PathBuf),
+    /// Its files, as a tar archive; `None` is standard output.
+    Tar(Option<PathBuf>),
+    /// The image, as an archive in both Docker's and OCI's format; `None` is standard output.
+    Archive(Option<PathBuf>),
+    /// Only the build cache.
+    CacheOnly,
+}

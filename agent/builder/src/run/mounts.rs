@@ -1,0 +1,249 @@
+//! Prepares what `RUN --mount` asks for, as mounts of the engine.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::os::unix::ffi::OsStringExt;
+use std::os::unix::fs::{PermissionsExt, chown};
+use std::path::{Path, PathBuf};
+
+use dockerfile::{Input, Mount, MountKind, Permissions, Run};
+use engine::BuildWorkspace;
+use spec::mount::{MountSource, MountSpec};
+
+use super::cache_mount;
+use super::ssh::Agent;
+use crate::cache;
+use crate::error::{Error, Result};
+use crate::files::{Query, Selected, Tree, Writer, select};
+use crate::progress::Running;
+use crate::request::Secret;
+use crate::session::Session;
+
+/// The mounts of one command.
+#[derive(Default)]
+pub(super) struct Mounts {
+    pub(super) specs: Vec<MountSpec>,
+    /// Secrets that are variables, and `SSH_AUTH_SOCK`.
+    pub(super) env: Vec<String>,
+    pub(super) agents: Vec<Agent>,
+    /// Cache directories by their names, each with its lock.
+    caches: BTreeMap<String, (PathBuf, File)>,
+}
+
+/// The files of a mount's `source`.
+pub(super) fn query(source: &str) -> Query<'_> {
+    Query {
+        path: source,
+        ..Query::default()
+    }
+}
+
+impl Mounts {
+    pub(super) fn prepare(
+        session: &Session<'_>,
+        run: &Run,
+        workspace: &BuildWorkspace<'_>,
+        step: &Running<'_>,
+    ) -> Result<Mounts> {
+        let mut preparer = Preparer {
+            session,
+            workspace,
+            step,
+            mounts: Mounts::default(),
+        };
+        let mut requested: Vec<_> = run.mounts.iter().zip(&run.mount_inputs).collect();
+        // All commands lock cache directories in the same order, so they can't deadlock.
+        requested.sort_by_key(|(mount, _)| match &mount.kind {
+            MountKind::Cache { id, .. } => Some(id),
+            _ => None,
+        });
+        for (index, (mount, input)) in requested.into_iter().enumerate() {
+            let source = preparer.source(mount, input.as_ref(), &index.to_string())?;
+            if let (Some(source), Some(target)) = (source, &mount.target) {
+                preparer.mounts.add(source, target, mount.read_only);
+            }
+        }
+        let mut mounts = preparer.mounts;
+        if let Some(script) = &run.script {
+            let path = workspace.directory().join("script");
+            fs::write(&path, &script.content)
+                .and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o755)))
+                .map_err(Error::io("write", &path))?;
+            mounts.add(bind(path), &script.path, true);
+        }
+        Ok(mounts)
+    }
+
+    fn add(&mut self, source: MountSource, target: &str, read_only: bool) {
+        self.specs.push(MountSpec {
+            source,
+            target: target.into(),
+            read_only,
+            propagation: None,
+        });
+    }
+}
+
+struct Preparer<'a> {
+    session: &'a Session<'a>,
+    workspace: &'a BuildWorkspace<'a>,
+    step: &'a Running<'a>,
+    mounts: Mounts,
+}
+
+impl Preparer<'_> {
+    /// Prepares one mount, with `name` for its temporary files. `None` for an optional secret or agent that the build doesn't have.
+    fn source(
+        &mut self,
+        mount: &Mount,
+        input: Option<&Input>,
+        name: &str,
+    ) -> Result<Option<MountSource>> {
+        let path = match &mount.kind {
+            MountKind::Tmpfs { size } => {
+                return Ok(Some(MountSource::Tmpfs {
+                    size: *size,
+                    mode: None,
+                    options: vec!["exec".to_owned()],
+                }));
+            }
+            MountKind::Bind { source } => {
+                let path = self.workspace.directory().join(name);
+                self.copy(input.unwrap_or(&Input::Context(None)), source, &path)?;
+                Some(path)
+            }
+            MountKind::Cache {
+                id,
+                sharing,
+                source,
+                permissions,
+            } => {
+                let checksum = |input| self.session.checksum(input, query(source), self.step);
+                let key = cache::key(&(id, permissions, input.map(checksum).transpose()?)).hex();
+                if !self.mounts.caches.contains_key(&key) {
+                    let fill = |path: &Path| {
+                        match input {
+                            Some(input) => self.copy(input, source, path)?,
+                            None => fs::create_dir(path).map_err(Error::io("create", path))?,
+                        }
+                        set_permissions(path, permissions)
+                    };
+                    let (session, step) = (self.session, self.step);
+                    let locked = cache_mount::lock(session, &key, id, *sharing, fill, step)?;
+                    self.mounts.caches.insert(key.clone(), locked);
+                }
+                Some(self.mounts.caches[&key].0.clone())
+            }
+            MountKind::Secret {
+                id,
+                env,
+                required,
+                permissions,
+            } => {
+                let Some(value) = self.secret(id, *required)? else {
+                    return Ok(None);
+                };
+                let text = String::from_utf8_lossy(&value);
+                let variable = env.iter().map(|name| format!("{name}={text}"));
+                self.mounts.env.extend(variable);
+                let path = self.workspace.secrets_directory()?.join(name);
+                fs::write(&path, value).map_err(Error::io("write", &path))?;
+                set_permissions(&path, permissions)?;
+                Some(path)
+            }
+            MountKind::Ssh {
+                id,
+                required,
+                permissions,
+            } => self.agent(mount, id, *required, permissions, name)?,
+        };
+        Ok(path.map(bind))
+    }
+
+    /// Copies a file or directory of an input to the new `path`. So the command can't see ignored files, or change the originals.
+    fn copy(&self, input: &Input, source: &str, path: &Path) -> Result<()> {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let writer = Writer {
+            target: &Tree::of_directory(path.parent().unwrap_or(path))?,
+            owner: None,
+            chmod: None,
+            check: &|| self.step.check(),
+        };
+        self.session.read(input, |tree| {
+            for selected in select(tree, query(source))? {
+                writer.copy(tree, &selected, &name, false)?;
+                // The mount shows the directory itself, not only its content.
+                if let Selected::Directory(_) = selected
+                    && let Some(stat) = tree.stat(&tree.resolve(source)?)?
+                {
+                    let ((uid, gid), mode) = (stat.owner, stat.mode & 0o7777);
+                    set_permissions(path, &Permissions { uid, gid, mode })?;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn secret(&self, id: &str, required: bool) -> Result<Option<Vec<u8>>> {
+        match self.session.request.secrets.get(id) {
+            Some(Secret::File(path)) => {
+                let value = fs::read(path).map_err(Error::io("read the secret", path))?;
+                Ok(Some(value))
+            }
+            Some(Secret::Env(name)) => match std::env::var_os(name) {
+                Some(value) => Ok(Some(value.into_vec())),
+                None => Err(Error::Invalid(format!(
+                    "the variable {name} for the secret {id} is not set; with sudo, use --preserve-env={name}"
+                ))),
+            },
+            None if required => Err(Error::Invalid(format!(
+                "the secret {id} is required; build with --secret id={id},src=FILE"
+            ))),
+            None => Ok(None),
+        }
+    }
+
+    fn agent(
+        &mut self,
+        mount: &Mount,
+        id: &str,
+        required: bool,
+        permissions: &Permissions,
+        name: &str,
+    ) -> Result<Option<PathBuf>> {
+        let socket = match self.session.request.ssh.get(id) {
+            Some(socket) => socket.as_deref(),
+            None if required => {
+                return Err(Error::Invalid(format!(
+                    "the SSH agent {id} is required; build with --ssh {id}"
+                )));
+            }
+            None => return Ok(None),
+        };
+        let directory = self.workspace.secrets_directory()?;
+        if self.mounts.agents.is_empty() {
+            let targets = mount.target.iter();
+            let variable = targets.map(|target| format!("SSH_AUTH_SOCK={target}"));
+            self.mounts.env.extend(variable);
+        }
+        let agent = Agent::listen(socket, &directory, name)?;
+        self.mounts.agents.push(agent);
+        let path = directory.join(name);
+        set_permissions(&path, permissions)?;
+        Ok(Some(path))
+    }
+}
+
+fn bind(source: PathBuf) -> MountSource {
+    MountSource::Bind {
+        source,
+        create: false,
+        recursive: false,
+    }
+}
+
+fn set_permissions(path: &Path, permissions: &Permissions) -> Result<()> {
+    chown(path, Some(permissions.uid), Some(permissions.gid))
+        .and_then(|()| fs::set_permissions(path, fs::Permissions::from_mode(permissions.mode)))
+        .map_err(Error::io("set the permissions of", path))
+}

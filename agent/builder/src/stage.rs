@@ -1,0 +1,143 @@
+//! Builds one stage: takes each step from the cache, or runs it.
+
+use dockerfile::{Action, Stage, Step};
+use images::{CachedStep, Digest, Layer};
+use jiff::Timestamp;
+
+use crate::context::Instructions;
+use crate::copy::{self, Sources};
+use crate::document::Document;
+use crate::error::Result;
+use crate::progress::{Running, Tracker};
+use crate::session::{Session, chain_id};
+use crate::{base, cache, run};
+
+/// Raise it when the same action on the same files begins to give another layer.
+const KEY_VERSION: u32 = 1;
+
+/// Builds a stage. It waits for another stage only at the step that reads it.
+pub(crate) fn build(
+    session: &Session<'_>,
+    stage: &Stage,
+    instructions: &Instructions,
+    tracker: &Tracker<'_>,
+) -> Result<Document> {
+    let base = stage.base.as_ref().map(|base| session.document(base));
+    let mut document = match base.transpose()?.flatten() {
+        Some(base) => base.clone(),
+        None => Document::empty(base::platform(&stage.platform)?),
+    };
+    let request = session.request;
+    let mut uncached = request.no_cache_stages.iter();
+    let use_cache =
+        !request.no_cache && !uncached.any(|name| name.eq_ignore_ascii_case(&stage.name));
+    let epoch = session.epoch.map(|epoch| epoch.to_string());
+    let total = stage.steps.iter().flat_map(|step| &step.action).count();
+    let mut number = 0;
+    for step in &stage.steps {
+        let Some(action) = &step.action else {
+            document.add(&step.history, None, epoch.clone());
+            continue;
+        };
+        for input in action.inputs() {
+            session.document(input)?;
+        }
+        number += 1;
+        let title = format!("[{} {number}/{total}] {}", stage.name, step.text);
+        let made = tracker.step(&title, |running| {
+            let builder = StepBuilder {
+                session,
+                below: &document,
+                step,
+                running,
+                use_cache,
+            };
+            builder.build(action)
+        });
+        let made = made.map_err(|error| instructions.blame(Some(step.lines), error))?;
+        let time = epoch.clone().unwrap_or(made.created);
+        document.add(&step.history, Some(made.layer), Some(time));
+    }
+    document.finish(stage, epoch);
+    Ok(document)
+}
+
+struct StepBuilder<'a> {
+    session: &'a Session<'a>,
+    /// The image before the step.
+    below: &'a Document,
+    step: &'a Step,
+    running: &'a Running<'a>,
+    use_cache: bool,
+}
+
+impl StepBuilder<'_> {
+    fn build(&self, action: &Action) -> Result<CachedStep> {
+        let (session, running) = (self.session, self.running);
+        let layers = &self.below.layers[..];
+        match action {
+            Action::MakeDirectory { path, owner } => self.cached(
+                || Ok(self.key(layers, action, ())),
+                || copy::make_directory(session, layers, path, owner.as_deref()),
+            ),
+            Action::Run(command) => {
+                let hosts = &session.request.extra_hosts;
+                let checksums = || run::checksums(session, command, running);
+                self.cached(
+                    || Ok(self.key(layers, action, (checksums()?, hosts))),
+                    || run::run(session, self.below, command, running),
+                )
+            }
+            Action::Copy(files) => {
+                let sources = Sources::new(session, files, running);
+                let owner = copy::owner(session, layers, files.chown.as_deref())?;
+                let parents = if files.link { &[] } else { layers };
+                let mut made = self.cached(
+                    || Ok(self.key(parents, action, (sources.checksums()?, owner))),
+                    || session.write_layer(parents, |tree| sources.copy_to(tree, owner)),
+                )?;
+                if files.link {
+                    made.layer = session
+                        .store
+                        .stack_layer(&made.layer, layers, &session.lease)?;
+                }
+                Ok(made)
+            }
+        }
+    }
+
+    /// The key depends on the content of the layers below, not on how they were made.
+    fn key(&self, below: &[Layer], action: &Action, inputs: impl serde::Serialize) -> Digest {
+        let latest_time = self.session.layer_options().latest_time;
+        cache::key(&(KEY_VERSION, chain_id(below), action, inputs, latest_time))
+    }
+
+    /// Takes the step's layer from the cache, or makes it and puts it there.
+    fn cached(
+        &self,
+        key: impl Fn() -> Result<Digest>,
+        make: impl FnOnce() -> Result<Layer>,
+    ) -> Result<CachedStep> {
+        let Session { store, lease, .. } = self.session;
+        let before = key()?;
+        // If another build runs the same step, this one waits and uses the result.
+        let mut _lock = None;
+        if self.use_cache {
+            _lock = Some(self.session.cache.lock_step(&before, self.running)?);
+            if let Some(cached) = store.cached_step(&before, lease)? {
+                self.running.mark_cached();
+                return Ok(cached);
+            }
+        }
+        let made = CachedStep {
+            layer: make()?,
+            created: Timestamp::now().to_string(),
+            instruction: self.step.text.clone(),
+        };
+        // If a file was edited meanwhile, the layer may not be what the key says.
+        if key().is_ok_and(|after| after == before) {
+            store.cache_step(&before, &made)?;
+        }
+        Ok(made)
+    }
+}

@@ -1,0 +1,52 @@
+//! `minictl builder`: builds and the build cache, one file per verb.
+
+mod du;
+mod prune;
+
+use builder::{CacheItem, CacheKind};
+use clap::Subcommand;
+use jiff::Timestamp;
+
+use crate::context::Context;
+use crate::failure::Outcome;
+use crate::image::build;
+use crate::output::size::decimal;
+use crate::output::table::Table;
+use crate::output::{age, ellipsis, short_id};
+
+/// `minictl builder ...`
+#[derive(Debug, Subcommand)]
+pub(crate) enum BuilderCommand {
+    Build(Box<build::Args>),
+    Du(du::Args),
+    Prune(prune::Args),
+}
+
+pub(crate) fn perform(command: BuilderCommand, context: &Context) -> Outcome {
+    match command {
+        BuilderCommand::Build(args) => build::build(*args, context),
+        BuilderCommand::Du(_) => du::usage(context),
+        BuilderCommand::Prune(args) => prune::prune(args, context),
+    }
+}
+
+/// A table of items, each with a remark in the column `heading`.
+fn table<'a>(heading: &str, items: impl Iterator<Item = (&'a CacheItem, String)>) -> String {
+    let now = Timestamp::now();
+    let mut table = Table::new(["ID", "DESCRIPTION", "SIZE", "LAST USED", heading]);
+    for (item, remark) in items {
+        let description = match item.kind {
+            CacheKind::Step => item.description.clone(),
+            CacheKind::Mount => format!("cache mount {}", item.description),
+        };
+        let words: Vec<&str> = description.split_whitespace().collect();
+        table.row([
+            short_id(&item.id, false).to_owned(),
+            ellipsis(&words.join(" "), 50),
+            decimal(item.size),
+            age::ago(item.last_used.try_into().unwrap_or(now), now),
+            remark,
+        ]);
+    }
+    table.to_string()
+}

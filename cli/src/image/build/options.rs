@@ -1,0 +1,318 @@
+//! The options of `minictl build`, and the request that they make.
+
+use std::collections::BTreeMap;
+use std::io::{self, IsTerminal};
+use std::path::{Path, PathBuf};
+
+use builder::{Dockerfile, Output, Request, Secret, Source};
+use clap::ValueEnum;
+use spec::fields::{fields, flag, needed};
+use spec::limit::Ulimit;
+use spec::network::{ExtraHost, NetworkAttach};
+use spec::size::ByteSize;
+
+use super::progress::ProgressMode;
+use crate::failure::Failure;
+use crate::output::pairs;
+
+/// Build an image from a Dockerfile
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  minictl build -t web:1 .
+  minictl build --target test --build-arg VERSION=2 -f docker/Dockerfile .
+  minictl build --secret id=npmrc,src=.npmrc -o type=local,dest=dist .")]
+pub(crate) struct Args {
+    /// Name the image: NAME[:TAG]
+    #[arg(short, long = "tag", value_name = "NAME")]
+    tags: Vec<String>,
+    /// Read the Dockerfile from this file, or from standard input with - [default: PATH/Dockerfile]
+    #[arg(short, long, value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// Build this stage instead of the last one
+    #[arg(long, value_name = "STAGE")]
+    target: Option<String>,
+    /// Set a variable that the Dockerfile declares with ARG; without a value, take it from the environment
+    #[arg(long = "build-arg", value_name = "NAME[=VALUE]")]
+    args: Vec<String>,
+    /// Add a context for FROM and --from: a directory, a URL or docker-image://IMAGE
+    #[arg(long = "build-context", value_name = "NAME=SOURCE")]
+    contexts: Vec<String>,
+    /// Set a label on the image
+    #[arg(long = "label", value_name = "KEY=VALUE")]
+    labels: Vec<String>,
+    /// Build for this platform, such as linux/arm64
+    #[arg(long, value_name = "OS/ARCH[/VARIANT]")]
+    platform: Option<String>,
+    /// Pull base images even if they are on this host
+    #[arg(long)]
+    pull: bool,
+    /// Run all steps, even those that are in the build cache
+    #[arg(long)]
+    no_cache: bool,
+    /// Run all steps of these stages
+    #[arg(long, value_name = "STAGES", value_delimiter = ',')]
+    no_cache_filter: Vec<String>,
+    /// Provide a secret for RUN --mount=type=secret: id=ID[,src=FILE|,env=NAME]
+    #[arg(long = "secret", value_name = "SECRET")]
+    secrets: Vec<String>,
+    /// Provide an SSH agent for RUN --mount=type=ssh: default, or ID=SOCKET
+    #[arg(long, value_name = "AGENT")]
+    ssh: Vec<String>,
+    /// Connect RUN to this network: default, none, host or a name
+    #[arg(long, value_name = "NETWORK")]
+    network: Option<NetworkAttach>,
+    /// Add a line to /etc/hosts for RUN
+    #[arg(long = "add-host", value_name = "NAME:ADDRESS")]
+    extra_hosts: Vec<ExtraHost>,
+    /// Set the size of /dev/shm for RUN
+    #[arg(long, value_name = "SIZE")]
+    shm_size: Option<ByteSize>,
+    /// Limit a resource of each process of RUN
+    #[arg(long = "ulimit", value_name = "NAME=SOFT[:HARD]")]
+    ulimits: Vec<Ulimit>,
+    /// Allow RUN --network=host or RUN --security=insecure
+    #[arg(long, value_name = "PRIVILEGE", value_delimiter = ',')]
+    allow: Vec<Privilege>,
+    /// Write the result elsewhere: a directory, or type=local|tar|oci|docker,dest=PATH
+    #[arg(short, long = "output", value_name = "OUTPUT")]
+    outputs: Vec<String>,
+    /// Store the image on this host, which is the default without --output
+    #[arg(long)]
+    load: bool,
+    /// Push the image to the registries of its names
+    #[arg(long)]
+    pub(super) push: bool,
+    /// Write the ID of the image to this file
+    #[arg(long, value_name = "FILE")]
+    pub(super) iidfile: Option<PathBuf>,
+    /// Set how progress is shown
+    #[arg(long, value_name = "MODE", default_value = "auto")]
+    progress: ProgressMode,
+    /// Print only the ID of the image
+    #[arg(short, long)]
+    pub(super) quiet: bool,
+    // Scripts for Docker's older builder have these. The containers of steps are always removed.
+    #[arg(long = "rm", alias = "force-rm", hide = true)]
+    _remove: bool,
+    /// Build context: a directory, a tar archive, a URL, a Git repository, or - for standard input
+    #[arg(value_name = "PATH")]
+    context: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Privilege {
+    #[value(name = "network.host")]
+    HostNetwork,
+    #[value(name = "security.insecure")]
+    Insecure,
+}
+
+impl Args {
+    pub(super) fn progress_mode(&self) -> ProgressMode {
+        match self.quiet {
+            true => ProgressMode::Quiet,
+            false => self.progress,
+        }
+    }
+
+    pub(super) fn request(&self) -> Result<Request, Failure> {
+        let from_environment = |name: &str| std::env::var(name).ok();
+        let given = [&["SOURCE_DATE_EPOCH".to_owned()], &self.args[..]].concat();
+        let args = spec::environment::resolve(&given, &from_environment).map_err(String::from)?;
+        let context = Source::parse(&self.context, Path::new(""));
+        let secret = |text: &String| {
+            secret(text, |name| std::env::var_os(name).is_some())
+                .map_err(|why| format!("invalid --secret {text}: {why}"))
+        };
+        let mut request = Request {
+            dockerfile: self.dockerfile(&context)?,
+            context,
+            contexts: contexts(&self.contexts)?,
+            args: pairs(&args),
+            target: self.target.clone(),
+            platform: self.platform.clone(),
+            tags: self.tags.clone(),
+            labels: spec::environment::labels(&self.labels).map_err(String::from)?,
+            outputs: Vec::new(),
+            keep_file_times: false,
+            pull: self.pull,
+            no_cache: self.no_cache,
+            no_cache_stages: self.no_cache_filter.clone(),
+            secrets: self.secrets.iter().map(secret).collect::<Result<_, _>>()?,
+            ssh: self.ssh.iter().map(|text| agent(text)).collect(),
+            network: self.network.clone(),
+            extra_hosts: self.extra_hosts.clone(),
+            shm_size: self.shm_size,
+            ulimits: self.ulimits.clone(),
+            allow_host_network: self.allow.contains(&Privilege::HostNetwork),
+            allow_privileged: self.allow.contains(&Privilege::Insecure),
+        };
+        for text in &self.outputs {
+            add_output(text, &mut request)
+                .map_err(|why| format!("invalid --output {text}: {why}"))?;
+        }
+        if (self.load || self.push) && !request.outputs.contains(&Output::Image) {
+            request.outputs.push(Output::Image);
+        }
+        if self.push && request.tags.is_empty() {
+            return Err(Failure::new(
+                "--push needs a name for the image; add -t REGISTRY/NAME:TAG",
+            ));
+        }
+        if writes_to_stdout(&request) && io::stdout().is_terminal() {
+            return Err(Failure::new(
+                "refusing to write an archive to a terminal; add dest=FILE, or redirect the output",
+            ));
+        }
+        Ok(request)
+    }
+
+    /// As with Docker, the path starts at the current directory, unless the context is not a directory.
+    fn dockerfile(&self, context: &Source) -> Result<Dockerfile, Failure> {
+        Ok(match (&self.file, context) {
+            (None, _) => Dockerfile::Default,
+            (Some(file), Source::Stdin) if file == "-" => {
+                return Err(Failure::new(
+                    "the context and the Dockerfile can't both be on standard input; put the Dockerfile into the archive",
+                ));
+            }
+            (Some(file), _) if file == "-" => Dockerfile::Text(io::read_to_string(io::stdin())?),
+            (Some(file), Source::Path(path)) if path.is_dir() => {
+                Dockerfile::Path(std::path::absolute(file)?)
+            }
+            (Some(file), _) => Dockerfile::Path(file.clone()),
+        })
+    }
+}
+
+pub(super) fn writes_to_stdout(request: &Request) -> bool {
+    let mut outputs = request.outputs.iter();
+    outputs.any(|output| matches!(output, Output::Tar(None) | Output::Archive(None)))
+}
+
+fn contexts(texts: &[String]) -> Result<BTreeMap<String, Source>, String> {
+    let context = |text: &String| match text.split_once('=') {
+        Some((name, source)) if !name.is_empty() && !source.is_empty() => {
+            Ok((name.to_owned(), Source::parse(source, Path::new(""))))
+        }
+        _ => Err(format!(
+            "invalid --build-context {text}: use NAME=SOURCE, such as docs=../docs"
+        )),
+    };
+    texts.iter().map(context).collect()
+}
+
+fn agent(text: &str) -> (String, Option<PathBuf>) {
+    match text.split_once('=') {
+        Some((id, socket)) => (id.to_owned(), Some(socket.into())),
+        None => (text.to_owned(), None),
+    }
+}
+
+/// With only an ID, the secret is the variable of that name if it `is_set`, and else the file.
+fn secret(text: &str, is_set: impl Fn(&str) -> bool) -> Result<(String, Secret), String> {
+    let (mut id, mut kind, mut source, mut env) = (None, None, None, None);
+    for (key, value) in fields(text)? {
+        let field = match key.as_str() {
+            "id" => &mut id,
+            "type" => &mut kind,
+            "src" | "source" => &mut source,
+            "env" => &mut env,
+            _ => return Err(format!("unknown option {key}; use id, src or env")),
+        };
+        *field = Some(needed(&key, value)?);
+    }
+    let id = id.ok_or("it has no ID; add id=NAME")?;
+    let secret = match (kind.as_deref(), source, env) {
+        (None | Some("env"), None, Some(name)) => Secret::Env(name),
+        (Some("env"), name, None) => Secret::Env(name.unwrap_or(id.clone())),
+        (None, None, None) if is_set(&id) => Secret::Env(id.clone()),
+        (None | Some("file"), path, None) => Secret::File(path.unwrap_or(id.clone()).into()),
+        _ => return Err("use either src=FILE or env=NAME".to_owned()),
+    };
+    Ok((id, secret))
+}
+
+fn add_output(text: &str, request: &mut Request) -> Result<(), String> {
+    let (mut kind, mut destination) = (None, None);
+    match text {
+        "-" => kind = Some("tar".to_owned()),
+        _ if !text.contains('=') => (kind, destination) = (Some("local".into()), Some(text.into())),
+        _ => {
+            for (key, value) in fields(text)? {
+                match key.as_str() {
+                    "type" => kind = Some(needed(&key, value)?),
+                    "dest" => destination = Some(PathBuf::from(needed(&key, value)?)),
+                    "name" => {
+                        let names = needed(&key, value)?;
+                        request.tags.extend(names.split(',').map(str::to_owned));
+                    }
+                    "push" => return Err("use --push instead of push=true".to_owned()),
+                    "rewrite-timestamp" => request.keep_file_times = !flag(&key, value.as_deref())?,
+                    _ => {
+                        return Err(format!(
+                            "unknown option {key}; use type, dest, name or rewrite-timestamp"
+                        ));
+                    }
+                }
+            }
+        }
+    }
+    let file = destination.clone().filter(|path| path != "-");
+    request.outputs.push(match (kind.as_deref(), destination) {
+        (Some("local"), _) => Output::Directory(file.ok_or("add dest=DIRECTORY")?),
+        (Some("tar"), _) => Output::Tar(file),
+        (Some("image" | "docker"), None) => Output::Image,
+        (Some("oci" | "docker"), _) => Output::Archive(file),
+        (Some("cacheonly"), None) => Output::CacheOnly,
+        _ => {
+            return Err(
+                "use type=local, tar, oci or docker with dest=PATH, or type=image or cacheonly"
+                    .to_owned(),
+            );
+        }
+    });
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_files_or_variables() {
+        let file = |path: &str| Some(Secret::File(path.into()));
+        let variable = |name: &str| Some(Secret::Env(name.to_owned()));
+        for (text, expected) in [
+            ("id=a,src=f", file("f")),
+            ("id=a", file("a")),
+            ("id=SET", variable("SET")),
+            ("id=a,env=B", variable("B")),
+            ("type=env,id=a,src=B", variable("B")),
+            ("src=f", None),
+            ("id=a,src=f,env=B", None),
+        ] {
+            let parsed = secret(text, |name| name == "SET");
+            assert_eq!(parsed.ok().map(|(_, secret)| secret), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn outputs_are_written_as_for_docker() {
+        for (text, expected) in [
+            ("out", Some(Output::Directory("out".into()))),
+            ("-", Some(Output::Tar(None))),
+            ("type=tar,dest=a", Some(Output::Tar(Some("a".into())))),
+            ("type=oci", Some(Output::Archive(None))),
+            ("type=docker", Some(Output::Image)),
+            ("type=docker,dest=-", Some(Output::Archive(None))),
+            ("type=local", None),
+            ("dest=out", None),
+        ] {
+            let mut request = Request::default();
+            let added = add_output(text, &mut request);
+            assert_eq!(added.is_ok(), expected.is_some(), "{text}");
+            assert_eq!(request.outputs.pop(), expected, "{text}");
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Where the files of a build come from, and where its result goes.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+
+use tests::host::Host;
+use tests::image::digest;
+
+use super::{context, inside};
+
+/// Serves `content` at every path of the host's 127.0.0.1:8000, except /absent. Only /dated has a time.
+fn serve(host: &Host, content: Vec<u8>) {
+    let bind = || TcpListener::bind("127.0.0.1:8000").expect("a free port");
+    let listener = host.namespaces().enter(bind);
+    std::thread::spawn(move || {
+        for mut client in listener.incoming().flatten() {
+            let lines = BufReader::new(&client).lines().map_while(Result::ok);
+            let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+            let status = match head[0].split(' ').nth(1) {
+                Some("/absent") => "404 Not Found",
+                Some("/dated") => "200 OK\r\nLast-Modified: Sun, 09 Sep 2001 01:46:40 GMT",
+                _ => "200 OK",
+            };
+            let _ = write!(client, "HTTP/1.0 {status}\r\n\r\n");
+            let _ = client.write_all(&content);
+        }
+    });
+}
+
+/// Runs a script in the host's directory, with `minictl` as a command.
+fn shell(host: &Host, script: &str) -> tests::command::Output {
+    let minictl = tests::host::binary("minictl");
+    host.sh(&format!(
+        "cd {}; minictl() {{ {} \"$@\"; }}; {script}",
+        host.directory().display(),
+        minictl.display()
+    ))
+}
+
+#[test]
+fn a_context_is_a_directory_an_archive_a_url_or_a_repository() {
+    let host = tests::host!();
+    host.write_file("context/Dockerfile", "FROM scratch\nCOPY . /\n");
+    host.write_file("context/.dockerignore", "*ockerfile*\n.dockerignore\nb\n");
+    host.write_file("context/other.Dockerfile", "FROM scratch\nCOPY ? /\n");
+    host.write_file("context/other.Dockerfile.dockerignore", "a");
+    host.write_file("context/a", "a");
+    host.write_file("context/b", "b");
+    shell(
+        &host,
+        "tar -C context -czf context.tgz .; mkdir repository; cp -r context repository/sub; cd repository
+        git init -q -b work; git add .; git -c user.name=a -c user.email=a@b commit -qm first",
+    )
+    .ok();
+    serve(&host, std::fs::read(host.path("context.tgz")).unwrap());
+    for (source, expected) in [
+        ("context", "a"),
+        ("-f context/other.Dockerfile context", "b"),
+        ("-f - context < context/Dockerfile", "a"),
+        ("context.tgz", "a"),
+        ("-f other.Dockerfile - < context.tgz", "b"),
+        ("- < context/Dockerfile", ""),
+        ("http://127.0.0.1:8000/context.tgz", "a"),
+        ("file://$PWD/repository#work:sub", "a"),
+    ] {
+        let script = format!("minictl build -q -o type=tar,dest=out.tar {source}; tar -tf out.tar");
+        shell(&host, &script).ok().prints(expected);
+    }
+    shell(&host, "minictl build repository").refused(1, &["has no Dockerfile"]);
+    shell(&host, "minictl build context/Dockerfile").refused(1, &["use -f"]);
+    host.minictl("images -q").ok().prints("");
+}
+
+#[test]
+fn files_come_from_urls_repositories_images_and_named_contexts() {
+    let mut host = tests::host!();
+    let checksum = digest(b"remote");
+    let path = context(
+        &mut host,
+        &format!(
+            "FROM replaced AS base
+FROM base AS absent
+ADD http://127.0.0.1:8000/absent /
+FROM base AS wrong
+ADD --checksum={} http://127.0.0.1:8000/a /
+FROM base
+ADD --checksum={checksum} http://127.0.0.1:8000/dated http://127.0.0.1:8000/d/plain?query /o/
+ADD https://example.test/repository.git /o/git
+COPY --from=docs page /o/
+COPY --from=BASE /srv/data/seed /o/
+",
+            digest(b"other")
+        ),
+    );
+    serve(&host, b"remote".to_vec());
+    host.write_file("docs/page", "page");
+    host.write_file("repository.git/tracked", "tracked");
+    shell(
+        &host,
+        "cd repository.git; git init -q; git add .; git -c user.name=a -c user.email=a@b commit -qm first",
+    )
+    .ok();
+    let rewrite = format!("url.{}/.insteadOf", host.directory().display());
+    host.set_env("GIT_CONFIG_COUNT", "1");
+    host.set_env("GIT_CONFIG_KEY_0", rewrite);
+    host.set_env("GIT_CONFIG_VALUE_0", "https://example.test/");
+    let base = host.busybox();
+    let build = format!(
+        "build -t app --build-context replaced=docker-image://{base} --build-context docs={} {path}",
+        host.path("docs").display()
+    );
+    host.minictl(&*build).ok();
+    let script = "cd /o; stat -c '%n %a %Y' dated plain; ls -A git; cat page seed";
+    inside(&host, "app", script)
+        .prints("dated 600 1000000000\nplain 600 0\ntracked\npagefrom the image");
+    host.minictl(format!("{build} --target absent"))
+        .refused(1, &["Dockerfile:3", "404"]);
+    host.minictl(format!("{build} --target wrong"))
+        .refused(1, &[&checksum, "change --checksum"]);
+}
+
+#[test]
+fn the_result_is_written_to_a_directory_an_archive_or_a_registry() {
+    let mut host = tests::host!();
+    host.write_file(
+        "context/Dockerfile",
+        "FROM scratch\nCOPY f /d/\nCMD [\"x\"]\n",
+    );
+    host.write_file("context/f", "content");
+    shell(&host, "minictl build -o out context; cat out/d/f")
+        .ok()
+        .prints("content");
+    shell(&host, "minictl build -qo - context | tar -xO d/f")
+        .ok()
+        .prints("content");
+    for (kind, transport) in [("oci", "oci-archive"), ("docker", "docker-archive")] {
+        let script = format!(
+            "minictl build -t app:1 -o type={kind},dest=image.tar context; skopeo inspect --config {transport}:image.tar"
+        );
+        assert_eq!(shell(&host, &script).ok().json()["config"]["Cmd"][0], "x");
+    }
+    host.minictl("images -q").ok().prints("");
+
+    let name = format!("{}/app:1", host.registry().address());
+    let script = format!(
+        "minictl build --push -t {name} context >&2; skopeo copy -q --src-tls-verify=false docker://{name} oci:copy"
+    );
+    shell(&host, &script).ok();
+}
