@@ -306,8 +306,8 @@ mod tests {
             1,
         );
         check(
-            "minictl up stack",
-            "minictl has no command \"up\": use `minictl stack up` to deploy a compose file",
+            "minictl deploy stack",
+            "minictl has no command \"deploy\": use `minictl up` to run a compose file on this host, or `minictl stack up` to deploy it to a cluster",
             1,
         );
         check(

@@ -5,6 +5,7 @@ use clap::{ArgAction, Parser, Subcommand};
 use crate::build_cache::{self, BuilderCommand};
 use crate::cluster::{self, ClusterCommand};
 use crate::completion;
+use crate::compose;
 use crate::config::{self, ConfigCommand};
 use crate::container::{self, ContainerCommand};
 use crate::context::{Context, Global};
@@ -33,6 +34,11 @@ const HELP: &str = "\
 Run containers without a daemon, and manage clusters of hosts that run minid
 
 Usage: minictl [OPTIONS] COMMAND
+
+Compose files:
+  up          Create and start the services of a compose file on this host
+  down        Stop and remove them
+  compose     Manage them: ps, logs, exec, run, restart, watch and more
 
 Containers:
   run         Create a container from an image and start it
@@ -101,6 +107,7 @@ Options:
 {options}
 
 Examples:
+  minictl up -d
   minictl run -it --rm debian bash
   minictl run -d --name web -p 8080:80 nginx
   minictl logs -f web
@@ -135,6 +142,9 @@ pub(crate) struct CommandLine {
 /// Every verb that stands alone, and the nouns.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    Up(Box<compose::up::AtTop>),
+    Down(compose::down::AtTop),
+    Compose(Box<compose::Args>),
     Run(Box<container::run::Args>),
     Create(Box<container::create::Args>),
     Start(container::start::Args),
@@ -258,6 +268,9 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Commit(args) => C::Commit(args),
         Command::Container(command) => command,
         Command::Import(args) => return image::import::import(args, context),
+        Command::Up(top) => return compose::up::up(&top.args, &top.project, context),
+        Command::Down(top) => return compose::down::down(top.args, &top.project, context),
+        Command::Compose(args) => return compose::perform(*args, context),
         Command::Inspect(args) => return inspect::inspect(args, context),
         Command::Build(args) => return image::build::build(*args, context),
         Command::Builder(command) => return build_cache::perform(command, context),

@@ -9,6 +9,8 @@ mod build_cache;
 mod cluster;
 mod command;
 mod completion;
+mod compose;
+mod compose_files;
 mod config;
 mod container;
 mod context;

@@ -5,6 +5,7 @@
 mod build;
 mod caller;
 mod commit;
+mod compose;
 mod copy;
 mod events;
 mod exec;

@@ -62,9 +62,13 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     ("compose", &["model", "spec"]),
     (
+        "project",
+        &["compose", "engine", "model", "orchestrator", "spec"],
+    ),
+    (
         "cli",
         &[
-            "api", "builder", "compose", "engine", "identity", "lab", "model", "spec",
+            "api", "builder", "compose", "engine", "identity", "lab", "model", "project", "spec",
         ],
     ),
     (

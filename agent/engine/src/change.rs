@@ -9,6 +9,7 @@ use crate::connect;
 use crate::container::Record;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::handover;
 use crate::json;
 use crate::lock::Lock;
 use crate::records;
@@ -19,6 +20,8 @@ use crate::update;
 pub(crate) enum Change {
     /// The container is being connected to this network, or disconnected from it. If that is interrupted, it is disconnected.
     Network(String),
+    /// It takes over from the container with this ID. If that is interrupted, it is done again.
+    TakeOver(String),
     /// Its limits are being changed. If that is interrupted, it is done again.
     Limits {
         /// All limits as they were.
@@ -60,6 +63,7 @@ pub(crate) fn resume(engine: &Engine, id: &str) -> Result<()> {
     };
     match change {
         Change::Network(network) => connect::detach(engine, record, &network),
+        Change::TakeOver(predecessor) => handover::complete(engine, record, &predecessor),
         Change::Limits { before, requested } => {
             record.spec.container.resources = *before;
             match update::apply(engine, &record, &requested) {

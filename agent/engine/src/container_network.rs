@@ -130,15 +130,14 @@ pub(crate) fn join(
     ifname: &str,
     ports: Vec<PortMapping>,
 ) -> Result<Attachment> {
-    let mut aliases = vec![short(&record.id).to_owned()];
-    aliases.extend(endpoint.aliases.iter().cloned());
+    let is_on_standby = record.spec.replaces.is_some();
     let attachment = engine.networks.connect(&EndpointSpec {
         id: &record.id,
         netns: namespace,
         network: &endpoint.network,
         ifname,
         hostname: record.name.clone(),
-        aliases,
+        aliases: aliases(record, endpoint),
         dns: record
             .spec
             .container
@@ -148,12 +147,21 @@ pub(crate) fn join(
             .collect(),
         ip: endpoint.ip,
         mac: endpoint.mac.map(|mac| mac.0),
-        ports,
+        ports: if is_on_standby { Vec::new() } else { ports },
         of_cluster: record.spec.of_cluster,
     });
     let attachment = attachment.map_err(|error| conflicts::of_network(engine, error))?;
     engine.record_event(Event::endpoint("connect", &attachment.endpoint));
     Ok(attachment)
+}
+
+/// The names of a container on a network beside its own. On standby, that is only its short ID.
+pub(crate) fn aliases(record: &Record, endpoint: &NetworkEndpoint) -> Vec<String> {
+    let mut aliases = vec![short(&record.id).to_owned()];
+    if record.spec.replaces.is_none() {
+        aliases.extend(endpoint.aliases.iter().cloned());
+    }
+    aliases
 }
 
 /// Reserves the published ports: the sockets go to the monitor, which keeps them as long as the container lives. Notes them for
@@ -163,15 +171,22 @@ fn reserve(
     record: &Record,
     inherited: &mut Vec<OwnedFd>,
 ) -> Result<Vec<PortMapping>> {
+    let held: Vec<PortMapping> = match &record.spec.replaces {
+        Some(predecessor) => json::read(&engine.layout.ports(predecessor))?.unwrap_or_default(),
+        None => Vec::new(),
+    };
     let mut ports = Vec::new();
     for publish in published(record) {
         let (sockets, mappings) = match publish {
             Publish::All(mappings) => engine
                 .networks
-                .reserve_ports(&mappings)
+                .reserve_ports_beside(&mappings, &held)
                 .map_err(|error| conflicts::of_network(engine, error))?,
-            Publish::Any(choices) => any_of(engine, &choices)?,
+            Publish::Any(choices) => any_of(engine, &choices, &held)?,
         };
+        if record.spec.replaceable {
+            network::allow_successor(&sockets)?;
+        }
         inherited.extend(sockets);
         ports.extend(mappings);
     }
@@ -181,10 +196,17 @@ fn reserve(
     Ok(ports)
 }
 
-fn any_of(engine: &Engine, choices: &[PortMapping]) -> Result<(Vec<OwnedFd>, Vec<PortMapping>)> {
+fn any_of(
+    engine: &Engine,
+    choices: &[PortMapping],
+    held: &[PortMapping],
+) -> Result<(Vec<OwnedFd>, Vec<PortMapping>)> {
     let mut last = None;
     for choice in choices {
-        match engine.networks.reserve_ports(std::slice::from_ref(choice)) {
+        match engine
+            .networks
+            .reserve_ports_beside(std::slice::from_ref(choice), held)
+        {
             Err(error @ network::Error::PortTaken { .. }) => last = Some(error),
             other => return Ok(other?),
         }

@@ -31,6 +31,7 @@ mod events;
 mod exec;
 mod external_runtime;
 mod files;
+mod handover;
 mod heal;
 mod health;
 mod host;
@@ -98,7 +99,10 @@ pub use images::{
     search,
 };
 pub use logs::{LogEntry, LogStream};
-pub use network::{Driver, Endpoint, Network, NetworkSpec, OverlaySpec, PortMapping, Protocol};
+pub use network::resolver::TTL as NAME_TTL_SECONDS;
+pub use network::{
+    Driver, Endpoint, Listeners, Network, NetworkSpec, OverlaySpec, PortMapping, Protocol,
+};
 pub use private::private_directory;
 pub use prune::{PruneReport, PruneSpec};
 pub use request::{ExecSpec, LogOptions, RunSpec, Stdio};

@@ -51,6 +51,11 @@ pub struct RunSpec {
     pub ports: Vec<PortSpec>,
     /// Publish every exposed port on a free one.
     pub publish_all: bool,
+    /// Whether a successor may reserve its ports while it still runs.
+    pub replaceable: bool,
+    /// The ID of the container that it succeeds. Until [`Engine::take_over`](crate::Engine::take_over) it is on standby: its aliases and
+    /// published ports don't lead to it.
+    pub replaces: Option<String>,
     /// Exposed ports beside the image's.
     pub expose: Vec<ExposedPort>,
     /// Rules of the device cgroup, such as `c 42:* rmw`.

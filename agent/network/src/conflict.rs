@@ -84,15 +84,15 @@ fn tables(protocol: Protocol) -> [&'static str; 2] {
 }
 
 const TIME_WAIT: u8 = 6;
-const LISTEN: u8 = 10;
+pub(crate) const LISTEN: u8 = 10;
 const UNCONNECTED: u8 = 7;
 
 #[derive(Debug, PartialEq, Eq)]
-struct Socket {
+pub(crate) struct Socket {
     /// `None` for an IPv6 socket.
-    address: Option<Ipv4Addr>,
-    port: u16,
-    state: u8,
+    pub(crate) address: Option<Ipv4Addr>,
+    pub(crate) port: u16,
+    pub(crate) state: u8,
     inode: u64,
 }
 
@@ -109,7 +109,7 @@ impl Socket {
 }
 
 /// A line of `/proc/net/tcp` and its like (`proc_pid_net(5)`): `sl local remote state ... inode`.
-fn read_socket(line: &str) -> Option<Socket> {
+pub(crate) fn read_socket(line: &str) -> Option<Socket> {
     let fields: Vec<&str> = line.split_whitespace().collect();
     let (address, port) = fields.get(1)?.split_once(':')?;
     let address = (address.len() == 8)

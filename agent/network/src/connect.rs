@@ -219,7 +219,7 @@ impl Networks {
     }
 
     /// The table as it is to be, and the endpoints that it is for.
-    fn table(&self) -> Result<(Table, Vec<Endpoint>)> {
+    pub(crate) fn table(&self) -> Result<(Table, Vec<Endpoint>)> {
         let (networks, endpoints) = self.occupied()?;
         Ok((Ruleset::of(&networks, &endpoints), endpoints))
     }
@@ -396,7 +396,7 @@ fn mac_of(spec: &EndpointSpec<'_>, ip: Ipv4Addr) -> MacAddr {
 }
 
 /// Forgets the flows to published UDP ports that others answer: a client that goes on to send would be sent there for as long.
-fn forget_misdirected(endpoints: &[Endpoint]) -> Result<()> {
+pub(crate) fn forget_misdirected(endpoints: &[Endpoint]) -> Result<()> {
     let published = endpoints.iter().flat_map(|endpoint| {
         let udp = |port: &&PortMapping| port.protocol == Protocol::Udp;
         let ports = endpoint.ports.iter().filter(udp);

@@ -24,6 +24,7 @@ mod connect;
 pub mod conntrack;
 mod error;
 mod firewall;
+mod handover;
 mod heal;
 mod ipam;
 mod linger;
@@ -50,6 +51,7 @@ mod lab;
 
 pub use error::{Error, ErrorKind, Holder, Result};
 pub use firewall::FirewallProblems;
+pub use handover::{Handover, Listeners, allow_successor};
 pub use heal::HealReport;
 pub use ipnet::Ipv4Net;
 pub use model::{

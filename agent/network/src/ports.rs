@@ -23,6 +23,15 @@ impl Networks {
     /// the same order with every host port filled in. Keep the descriptors (close-on-exec) as long as the endpoint,
     /// and forward the clients of those that have a [`forward_target`].
     pub fn reserve_ports(&self, ports: &[PortMapping]) -> Result<(Vec<OwnedFd>, Vec<PortMapping>)> {
+        self.reserve_ports_beside(ports, &[])
+    }
+
+    /// The same for a successor: it shares the ports that its predecessor holds, which has [allowed](crate::allow_successor) that.
+    pub fn reserve_ports_beside(
+        &self,
+        ports: &[PortMapping],
+        of_predecessor: &[PortMapping],
+    ) -> Result<(Vec<OwnedFd>, Vec<PortMapping>)> {
         let mut sockets = Vec::with_capacity(ports.len());
         let mut chosen = Vec::with_capacity(ports.len());
         for mapping in ports {
@@ -42,7 +51,12 @@ impl Networks {
                 Some(_) => Ipv6Clients::Refused,
                 None => Ipv6Clients::Forwarded,
             };
-            let (reserved, mapping) = self.reserve(mapping, clients)?;
+            let is_held = |held| conflict::collide(held, mapping);
+            let reuse = match of_predecessor.iter().any(is_held) {
+                true => Reuse::Shared,
+                false => Reuse::No,
+            };
+            let (reserved, mapping) = self.reserve(mapping, reuse, clients)?;
             sockets.extend(match self.rootless {
                 Some(_) => rootless::share_with_uplink(reserved, mapping.protocol)?,
                 None => reserved,
@@ -60,7 +74,7 @@ impl Networks {
             container_port: port,
             protocol,
         };
-        Ok(self.reserve(&mapping, Ipv6Clients::Refused)?.0)
+        Ok(self.reserve(&mapping, Reuse::No, Ipv6Clients::Refused)?.0)
     }
 
     /// Whether somebody on this host waits at a port to be spoken to, be it the calling process. One whose end of a
@@ -72,9 +86,10 @@ impl Networks {
     fn reserve(
         &self,
         mapping: &PortMapping,
+        reuse: Reuse,
         clients: Ipv6Clients,
     ) -> Result<(Vec<OwnedFd>, PortMapping)> {
-        let errno = match bound(mapping, false, clients) {
+        let errno = match bound(mapping, reuse, clients) {
             Ok(reserved) => return Ok(reserved),
             Err(errno) => errno,
         };
@@ -86,7 +101,7 @@ impl Networks {
                 PortUse::By(Holder::Process { .. }) | PortUse::Unknown
                     if self.rootless.is_some()
                         && protocol == Protocol::Tcp
-                        && let Ok(reserved) = bound(mapping, true, clients) =>
+                        && let Ok(reserved) = bound(mapping, Reuse::PastClosed, clients) =>
                 {
                     Ok(reserved)
                 }
@@ -96,7 +111,9 @@ impl Networks {
                     protocol,
                     holder: Some(holder),
                 }),
-                PortUse::TimeWait if let Ok(reserved) = bound(mapping, true, clients) => {
+                PortUse::TimeWait
+                    if let Ok(reserved) = bound(mapping, Reuse::PastClosed, clients) =>
+                {
                     Ok(reserved)
                 }
                 PortUse::TimeWait | PortUse::Unknown => Err(Error::PortTaken {
@@ -149,11 +166,20 @@ pub fn forward_target(socket: &OwnedFd) -> Option<SocketAddrV4> {
     takes_clients.then(|| SocketAddrV4::new(loopback_for(address.ip()), address.port()))
 }
 
-/// Bound sockets, and the mapping as they have it. `past_closed` binds over connections that are closed already; not for every bind,
-/// since a process that does the same could then take the port from us.
+/// What else may have a port that is bound. Usually nothing, since a process that allows the same could then take the port from us.
+#[derive(Clone, Copy)]
+enum Reuse {
+    No,
+    /// Connections that are closed already.
+    PastClosed,
+    /// The reservation of a predecessor.
+    Shared,
+}
+
+/// Bound sockets, and the mapping as they have it.
 fn bound(
     mapping: &PortMapping,
-    past_closed: bool,
+    reuse: Reuse,
     clients: Ipv6Clients,
 ) -> Result<(Vec<OwnedFd>, PortMapping), Errno> {
     let at = |host_ip, host_port| PortMapping {
@@ -163,7 +189,7 @@ fn bound(
     };
     let ipv6 = |address, port| {
         let address = SocketAddrV6::new(address, port, 0, 0);
-        bound_ipv6(mapping.protocol, address, past_closed, clients)
+        bound_ipv6(mapping.protocol, address, reuse, clients)
     };
     if let Some(IpAddr::V6(address)) = mapping.host_ip {
         let socket = ipv6(address, mapping.host_port)?;
@@ -172,7 +198,7 @@ fn bound(
     }
     let mut chosen = 0;
     loop {
-        let (ipv4, port) = bound_ipv4(mapping, past_closed)?;
+        let (ipv4, port) = bound_ipv4(mapping, reuse)?;
         if mapping.host_ip.is_some() {
             return Ok((vec![ipv4], at(mapping.host_ip, port)));
         }
@@ -186,8 +212,8 @@ fn bound(
     }
 }
 
-fn bound_ipv4(mapping: &PortMapping, past_closed: bool) -> Result<(OwnedFd, u16), Errno> {
-    let socket = unbound(AddressFamily::Inet, mapping.protocol, past_closed)?;
+fn bound_ipv4(mapping: &PortMapping, reuse: Reuse) -> Result<(OwnedFd, u16), Errno> {
+    let socket = unbound(AddressFamily::Inet, mapping.protocol, reuse)?;
     let address = mapping.host().unwrap_or(Ipv4Addr::UNSPECIFIED);
     bind(
         socket.as_raw_fd(),
@@ -200,12 +226,15 @@ fn bound_ipv4(mapping: &PortMapping, past_closed: bool) -> Result<(OwnedFd, u16)
 fn bound_ipv6(
     protocol: Protocol,
     address: SocketAddrV6,
-    past_closed: bool,
+    reuse: Reuse,
     clients: Ipv6Clients,
 ) -> Result<OwnedFd, Errno> {
     // Nobody can take the port from a listener. Its connections inherit the option, so that they don't block the next one.
     let listens = protocol == Protocol::Tcp && clients == Ipv6Clients::Forwarded;
-    let socket = unbound(AddressFamily::Inet6, protocol, past_closed || listens)?;
+    let socket = unbound(AddressFamily::Inet6, protocol, reuse)?;
+    if listens {
+        setsockopt(&socket, sockopt::ReuseAddr, &true)?;
+    }
     setsockopt(&socket, sockopt::Ipv6V6Only, &true)?;
     bind(socket.as_raw_fd(), &SockaddrIn6::from(address))?;
     if listens {
@@ -219,14 +248,16 @@ fn bound_ipv6(
     Ok(socket)
 }
 
-fn unbound(family: AddressFamily, protocol: Protocol, past_closed: bool) -> Result<OwnedFd, Errno> {
+fn unbound(family: AddressFamily, protocol: Protocol, reuse: Reuse) -> Result<OwnedFd, Errno> {
     let kind = match protocol {
         Protocol::Tcp => SockType::Stream,
         Protocol::Udp => SockType::Datagram,
     };
     let socket = socket(family, kind, SockFlag::SOCK_CLOEXEC, None)?;
-    if past_closed {
-        setsockopt(&socket, sockopt::ReuseAddr, &true)?;
+    match reuse {
+        Reuse::No => {}
+        Reuse::PastClosed => setsockopt(&socket, sockopt::ReuseAddr, &true)?,
+        Reuse::Shared => setsockopt(&socket, sockopt::ReusePort, &true)?,
     }
     Ok(socket)
 }

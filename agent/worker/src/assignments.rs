@@ -14,7 +14,7 @@ use crate::assigned_task::{AssignedTask, is_named, is_of_every_node};
 use crate::fabric::AssignedState;
 
 /// The default time for which a draining task keeps its connections.
-const USUAL_DRAIN: Duration = Duration::from_secs(10);
+const USUAL_DRAIN: Duration = Duration::from_millis(model::EndpointSpec::DEFAULT_DRAIN_MS);
 
 /// What the managers have assigned to this node.
 #[derive(Debug, Default)]

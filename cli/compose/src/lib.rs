@@ -1,8 +1,8 @@
 #![forbid(unsafe_code)]
-//! Compose files: read, filled in, laid over each other, checked, and turned into what the cluster deploys.
+//! Compose files: read, filled in, laid over each other, checked, and turned into what a cluster deploys or one host runs.
 //!
 //! The files become trees whose every node knows its place (`read`), short forms become long ones (`canonical`), several
-//! files one (`project`), and that a [`StackSpec`] (`convert`). Nothing of a file is left unread: an unsupported key is
+//! files one (`project`), and that a [`StackSpec`] or a [`Project`] (`convert`). Nothing of a file is left unread: an unsupported key is
 //! a [`Warning`], an unknown one an [`Error`]. The crate reads files and never writes one, and knows no cluster.
 
 mod canonical;
@@ -11,6 +11,7 @@ mod dotenv;
 mod environment;
 mod error;
 mod extends;
+mod host;
 mod include;
 mod interpolate;
 mod location;
@@ -32,12 +33,16 @@ use std::path::PathBuf;
 use model::StackSpec;
 
 pub use error::{Error, Location, Warning};
+pub use host::{
+    Build, BuildSecret, HostOptions, Network, Owner, Project, Service, Volume, WatchAction,
+    WatchRule,
+};
 use spec::suggest;
 pub use suggest::edits;
 
 use error::{Fault, Result as Outcome};
 use location::{Notes, Path};
-use project::Project;
+use project::Merged;
 use tree::Node;
 
 /// A request to load files.
@@ -55,6 +60,10 @@ pub struct Request {
     pub profiles: Vec<String>,
     /// The base for relative paths of this request, and of files from standard input.
     pub directory: PathBuf,
+    /// The base for relative paths in the files, instead of the directory of the first one.
+    pub project_directory: Option<PathBuf>,
+    /// Services that were asked for by name. Their profiles are enabled.
+    pub services: Vec<String>,
 }
 
 /// A compose file.
@@ -98,7 +107,57 @@ pub fn render(request: &Request) -> Result<String, Error> {
     rendered.map_err(|fault| fault.into_error(&notes))
 }
 
+/// Loads files for one host. The project has the name in the request, in `COMPOSE_PROJECT_NAME`, in the files, or else that of its
+/// directory. Returns the first error.
+pub fn load_project(request: &Request) -> Result<(Project, Vec<Warning>), Error> {
+    let (project, _, warnings) = for_host(request)?;
+    Ok((project, warnings))
+}
+
+/// The same as [`render`], for one host.
+pub fn render_project(request: &Request) -> Result<String, Error> {
+    let (project, root, _) = for_host(request)?;
+    Ok(render::render(Some(&project.name), &root))
+}
+
+/// The name of the project, as [`load_project`] finds it. Only the form of the files is checked.
+pub fn project_name(request: &Request) -> Result<String, Error> {
+    let notes = Notes::for_host();
+    let found = match request.stack.as_str() {
+        "" => project::load_all(request, &notes).map(|merged| merged.project_name()),
+        given => Ok(given.to_owned()),
+    };
+    let checked = found.and_then(|text| name(&text, "project").map_err(Fault::bare));
+    checked.map_err(|fault| fault.into_error(&notes))
+}
+
+fn for_host(request: &Request) -> Result<(Project, Node, Vec<Warning>), Error> {
+    // The name comes first, because the files may use it as a variable.
+    let request = Request {
+        stack: project_name(request)?,
+        ..request.clone()
+    };
+    let notes = Notes::for_host();
+    let loaded = resolved(&request, &notes).and_then(|resolved| {
+        let (root, environment) = (&resolved.root, &resolved.environment);
+        let project = Project {
+            directory: resolved.directory,
+            files: resolved.files,
+            disabled: resolved.disabled,
+            ..convert::project(&request.stack, root, environment, &notes)?
+        };
+        Ok((project, resolved.root))
+    });
+    let (project, root) = loaded.map_err(|fault| fault.into_error(&notes))?;
+    Ok((project, root, error::warnings(&notes)))
+}
+
 struct Resolved {
+    /// The directory that paths are relative to.
+    directory: PathBuf,
+    files: Vec<PathBuf>,
+    /// Services whose profiles are not enabled.
+    disabled: Vec<String>,
     /// `None` if there is no name.
     stack: Option<String>,
     root: Node,
@@ -123,38 +182,43 @@ impl Resolved {
 }
 
 fn resolved(request: &Request, notes: &Notes) -> Outcome<Resolved> {
-    let Project {
+    let Merged {
+        directory,
+        files,
         mut root,
         environment,
         at,
     } = project::load_all(request, notes)?;
     let stack = match request.stack.is_empty() {
-        false => Some(name(&request.stack).map_err(Fault::bare)?),
+        false => Some(name(&request.stack, "stack").map_err(Fault::bare)?),
         true => match root.given("name") {
             Some(node) => {
                 let fault = |why| Fault::new(node.at, &Path::of("name"), why);
-                Some(name(node.as_text().unwrap_or_default()).map_err(fault)?)
+                Some(name(node.as_text().unwrap_or_default(), "stack").map_err(fault)?)
             }
             None => None,
         },
     };
-    profiles::select(&mut root, &request.profiles, &environment, notes)?;
+    let disabled = profiles::select(&mut root, request, &environment, notes)?;
     resolve::resolve(&mut root, &environment, notes)?;
     Ok(Resolved {
+        directory,
+        files,
+        disabled,
         stack,
         root: Node::map(root, at),
         environment,
     })
 }
 
-/// A name as a stack may have it.
-fn name(text: &str) -> Result<String, String> {
+/// A name as a stack or a project (`what`) may have it.
+fn name(text: &str, what: &str) -> Result<String, String> {
     let fits = |c: char| c.is_ascii_alphanumeric() || "_-".contains(c);
     let begins = text.starts_with(|c: char| c.is_ascii_alphanumeric());
     match begins && text.chars().all(fits) && text.len() <= 63 {
         true => Ok(text.to_owned()),
         false => Err(format!(
-            "`{text}` is not a valid stack name: use at most 63 letters, digits, `_` and `-`, and begin with a letter or a digit"
+            "`{text}` is not a valid {what} name: use at most 63 letters, digits, `_` and `-`, and begin with a letter or a digit"
         )),
     }
 }

@@ -62,12 +62,22 @@ impl File {
 /// All files that were read, and the warnings about them.
 #[derive(Default)]
 pub(crate) struct Notes {
+    /// Whether the files are read for one host, and not for a cluster.
+    pub(crate) on_host: bool,
     files: RefCell<Vec<Rc<File>>>,
     warnings: RefCell<Vec<(TextRange, Path, String)>>,
     unset: RefCell<Vec<(TextRange, String)>>,
 }
 
 impl Notes {
+    /// For files that are to run on one host.
+    pub(crate) fn for_host() -> Notes {
+        Notes {
+            on_host: true,
+            ..Notes::default()
+        }
+    }
+
     pub(crate) fn add(&self, file: File) -> FileId {
         let mut files = self.files.borrow_mut();
         files.push(Rc::new(file));

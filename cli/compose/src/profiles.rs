@@ -2,27 +2,34 @@
 
 use std::collections::BTreeMap;
 
+use crate::Request;
 use crate::environment::Environment;
 use crate::error::{Fault, Result};
 use crate::location::{Notes, Path};
 use crate::tree::{Map, Node, Value};
 
-/// Removes the services whose profiles are not enabled, and optional dependencies on them.
+/// Removes the services whose profiles are not enabled, and optional dependencies on them. Returns their names.
 pub(crate) fn select(
     root: &mut Map,
-    enabled: &[String],
+    request: &Request,
     environment: &Environment,
     notes: &Notes,
-) -> Result<()> {
+) -> Result<Vec<String>> {
     let from_environment = environment.get("COMPOSE_PROFILES").unwrap_or_default();
     let more = from_environment
         .split(',')
         .map(|name| name.trim().to_owned());
-    let enabled: Vec<String> = enabled.iter().cloned().chain(more).collect();
+    let mut enabled: Vec<String> = request.profiles.iter().cloned().chain(more).collect();
     let all = enabled.iter().any(|profile| profile == "*");
     let Some(services) = root.get_mut("services").and_then(Node::as_map_mut) else {
-        return Ok(());
+        return Ok(Vec::new());
     };
+    for (key, service) in &services.0 {
+        if request.services.contains(&key.text) {
+            let path = Path::of("services").key(&key.text).key("profiles");
+            enabled.extend(profiles(service, &path)?);
+        }
+    }
     let mut disabled: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (key, service) in &services.0 {
         let path = Path::of("services").key(&key.text).key("profiles");
@@ -44,7 +51,7 @@ pub(crate) fn select(
             forget(map, &disabled, &path, notes)?;
         }
     }
-    Ok(())
+    Ok(disabled.into_keys().collect())
 }
 
 fn profiles(service: &Node, path: &Path) -> Result<Vec<String>> {

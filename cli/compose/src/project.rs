@@ -15,27 +15,50 @@ use crate::read::read;
 use crate::tree::{Map, Node, Value};
 use crate::{Request, Source};
 
-pub(crate) struct Project {
+/// All files as one document.
+pub(crate) struct Merged {
+    /// The directory that paths are relative to.
+    pub(crate) directory: PathBuf,
+    /// The files of the request, as absolute paths; `-` is standard input.
+    pub(crate) files: Vec<PathBuf>,
     pub(crate) root: Map,
     pub(crate) environment: Environment,
     /// The beginning of the first file.
     pub(crate) at: TextRange,
 }
 
+impl Merged {
+    /// The name in the environment or in the files. Otherwise that of the directory, without the characters that a name can't have.
+    pub(crate) fn project_name(&self) -> String {
+        let variable = self.environment.get("COMPOSE_PROJECT_NAME");
+        let written = self.root.given("name").and_then(Node::as_text);
+        let names = [variable.as_deref(), written];
+        if let Some(name) = names.into_iter().flatten().find(|name| !name.is_empty()) {
+            return name.to_owned();
+        }
+        let directory = self.directory.file_name().unwrap_or_default();
+        let mut name = directory.to_string_lossy().to_lowercase();
+        name.retain(|letter| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_'));
+        name.trim_start_matches(['-', '_']).to_owned()
+    }
+}
+
 /// Larger files are rejected.
 const MAX_FILE_SIZE: usize = 8 << 20;
 
-pub(crate) fn load_all(request: &Request, notes: &Notes) -> Result<Project> {
+pub(crate) fn load_all(request: &Request, notes: &Notes) -> Result<Merged> {
     let working = std::path::absolute(&request.directory)
         .map_err(|error| unreadable_file(&request.directory, None, error))?;
     let Some(first) = request.files.first() else {
         return Err(Fault::bare("no compose file given; use -f"));
     };
     // Paths in all files are relative to the first one, as in Docker.
-    let base = match first {
-        Source::File(path) => parent(&working.join(path)),
-        Source::Stdin(_) => working.clone(),
+    let base = match (&request.project_directory, first) {
+        (Some(directory), _) => clean(&working.join(directory)),
+        (None, Source::File(path)) => parent(&working.join(path)),
+        (None, Source::Stdin(_)) => working.clone(),
     };
+    let mut files = Vec::new();
     let environment = environment(request, &working, &base, notes)?;
     let mut total: Option<Node> = None;
     for source in &request.files {
@@ -56,6 +79,7 @@ pub(crate) fn load_all(request: &Request, notes: &Notes) -> Result<Project> {
                 }
             }
         };
+        files.push(input.path.clone().unwrap_or_else(|| "-".into()));
         let node = load(input, &base, &environment, &[], total.as_ref(), notes)?;
         total = Some(match total {
             None => node,
@@ -66,7 +90,9 @@ pub(crate) fn load_all(request: &Request, notes: &Notes) -> Result<Project> {
     remove_reset(&mut total);
     let at = total.at;
     match total.value {
-        Value::Map(root) => Ok(Project {
+        Value::Map(root) => Ok(Merged {
+            directory: base,
+            files,
             root,
             environment,
             at,

@@ -36,6 +36,8 @@ pub(crate) fn resolve(root: &mut Map, environment: &Environment, notes: &Notes) 
         variables(service, &path, environment, notes)?;
         labels(service, &path, environment, notes)?;
         volumes(service, environment, notes);
+        build(service, environment, notes);
+        watched_paths(service, environment, notes);
         dependencies(service);
         bridge_mode(service, &path, notes);
         if add_default_network(service, at) {
@@ -197,6 +199,53 @@ fn volumes(service: &mut Map, environment: &Environment, notes: &Notes) {
     }
 }
 
+/// Makes the contexts of a build absolute, and gives arguments without a value that of the environment.
+fn build(service: &mut Map, environment: &Environment, notes: &Notes) {
+    let Some(node) = service.get_mut("build") else {
+        return;
+    };
+    let at = node.at;
+    let Some(build) = node.as_map_mut() else {
+        return;
+    };
+    if build.given("context").is_none() {
+        build.put("context", Node::text(".", at));
+    }
+    let resolve = |context: &mut Node| {
+        let is_elsewhere = |text: &str| {
+            text.contains("://") || text.starts_with("git@") || text.starts_with("service:")
+        };
+        if !context.as_text().is_some_and(is_elsewhere) {
+            make_absolute(context, environment, notes);
+        }
+    };
+    build.get_mut("context").into_iter().for_each(resolve);
+    entries(build, "additional_contexts").for_each(|(_, context)| resolve(context));
+    if let Some(args) = build.get_mut("args").and_then(Node::as_map_mut) {
+        args.0.retain_mut(|(key, node)| {
+            if node.is_null()
+                && let Some(value) = environment.get(&key.text)
+            {
+                *node = Node::text(value, node.at);
+            }
+            !node.is_null()
+        });
+    }
+}
+
+fn watched_paths(service: &mut Map, environment: &Environment, notes: &Notes) {
+    let develop = service.get_mut("develop").and_then(Node::as_map_mut);
+    let watch = develop.and_then(|develop| develop.get_mut("watch"));
+    let Some(Value::List(rules)) = watch.map(|node| &mut node.value) else {
+        return;
+    };
+    for rule in rules.iter_mut().filter_map(Node::as_map_mut) {
+        if let Some(path) = rule.get_mut("path") {
+            make_absolute(path, environment, notes);
+        }
+    }
+}
+
 /// A directory that is bound as a volume is relative to the file, as one that is mounted by a service.
 fn device(volume: &mut Node, environment: &Environment, notes: &Notes) {
     let options = volume
@@ -262,6 +311,7 @@ fn bridge_mode(service: &mut Map, path: &Path, notes: &Notes) {
     let mode = service.given("network_mode");
     if let Some((mode, at)) = mode.and_then(|node| Some((node.as_text()?, node.at)))
         && matches!(mode, "bridge" | "default")
+        && !(mode == "bridge" && notes.on_host)
     {
         if mode == "bridge" {
             let why = "the `bridge` network of a node is not available in a cluster: the stack's default network is used instead";

@@ -54,6 +54,11 @@ impl<'a> View<'a> {
         }
     }
 
+    /// Whether the file is read for one host, and not for a cluster.
+    pub(crate) fn on_host(&self) -> bool {
+        self.notes.on_host
+    }
+
     pub(crate) fn warn(&self, why: impl Into<String>) {
         self.notes.warn(self.node.at, &self.path, why);
     }
@@ -87,6 +92,11 @@ impl<'a> View<'a> {
     /// Parses the text in one of Docker's notations.
     pub(crate) fn parse<T: FromStr<Err = ParseError>>(&self) -> Result<T> {
         self.read(str::parse)
+    }
+
+    /// Parses each item of a list.
+    pub(crate) fn parsed<T: FromStr<Err = ParseError>>(&self) -> Result<Vec<T>> {
+        self.items()?.iter().map(View::parse).collect()
     }
 
     /// Texts that are sent as they are written, once it is sure that nodes can read them.

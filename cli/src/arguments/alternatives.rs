@@ -5,13 +5,8 @@ const VERBS: &[(&str, &[&str], &str)] = &[
     // Stacks and services.
     (
         "",
-        &["up", "deploy", "compose"],
-        "use `minictl stack up` to deploy a compose file",
-    ),
-    (
-        "",
-        &["down"],
-        "use `minictl stack down STACK` to remove what a compose file has deployed",
+        &["deploy"],
+        "use `minictl up` to run a compose file on this host, or `minictl stack up` to deploy it to a cluster",
     ),
     ("", &["scale"], "use `minictl service scale SERVICE=NUMBER`"),
     (

@@ -4,7 +4,7 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 
 use clap::ArgAction;
-use engine::ExecSpec;
+use engine::{Engine, ExecSpec};
 
 use crate::container::foreground;
 use crate::container::suggest::explain;
@@ -68,10 +68,23 @@ pub(crate) fn exec(mut args: Args, context: &Context) -> Outcome {
         user: args.user,
         privileged: args.privileged,
     };
-    let engine = context.engine()?;
-    let name = &args.container_and_command[0];
+    become_command(
+        &context.engine()?,
+        &args.container_and_command[0],
+        &spec,
+        context,
+    )
+}
+
+/// Becomes the command in the container; returns only when that fails.
+pub(crate) fn become_command(
+    engine: &Engine,
+    name: &str,
+    spec: &ExecSpec,
+    context: &Context,
+) -> Outcome {
     let mut command = engine
-        .exec_command(name, &spec)
+        .exec_command(name, spec)
         .map_err(explain(context, "exec", name))?;
     let error = command.exec();
     Err(Failure::new(format!(

@@ -83,7 +83,7 @@ fn write_entry(
 }
 
 /// `all`, or a number; a negative one is all, as Docker has it.
-fn tail(text: &str) -> Result<Option<u64>, Failure> {
+pub(crate) fn tail(text: &str) -> Result<Option<u64>, Failure> {
     if text == "all" {
         return Ok(None);
     }

@@ -112,6 +112,8 @@ fn spec(options: Options) -> Result<RunSpec, Failure> {
         networks: all(&network.networks)?,
         of_cluster: false,
         build_step: false,
+        replaceable: false,
+        replaces: None,
         network_aliases: network.aliases,
         ip: network.ip.map(|text| address(&text)).transpose()?,
         mac_address: optional(network.mac_address)?,

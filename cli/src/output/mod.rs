@@ -9,6 +9,9 @@ pub(crate) mod size;
 pub(crate) mod table;
 pub(crate) mod template;
 
+/// Colours of names, one after another: cyan, yellow, green, magenta, blue, and the same brighter.
+pub(crate) const COLOURS: [u8; 10] = [36, 33, 32, 35, 34, 96, 93, 92, 95, 94];
+
 /// The twelve characters by which people name a container or an image; the whole id when `full`.
 pub(crate) fn short_id(id: &str, full: bool) -> &str {
     if full {

@@ -1,7 +1,5 @@
 //! Options that choose the compose files, and loading them.
 
-use std::env;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use api::v1::{DeployStackReply, DeployStackRequest, GetStackRequest};
@@ -9,19 +7,11 @@ use compose::{Request, Source};
 use model::{ServiceSpec, StackSpec};
 use tonic::Code;
 
+use crate::compose_files;
 use crate::context::Context;
 use crate::failure::{Failure, warn};
 use crate::registry::{RegistryArgs, Resolve, resolve};
 use crate::remote::Client;
-use crate::terminal::prompt::announce;
-
-/// Files that are looked for in the working directory, in this order.
-const DEFAULT_FILES: [&str; 4] = [
-    "compose.yaml",
-    "compose.yml",
-    "docker-compose.yaml",
-    "docker-compose.yml",
-];
 
 /// Flags that say what is deployed.
 #[derive(Debug, clap::Args)]
@@ -90,25 +80,11 @@ impl FileArgs {
 
     /// The request for the compose crate.
     fn request(&self) -> Result<Request, Failure> {
-        let here = env::current_dir()
-            .map_err(|error| Failure::new(format!("find the working directory: {error}")))?;
-        let files = match self.compose_files.as_slice() {
-            [] => vec![Source::File(default_file(&here)?)],
-            given => given
-                .iter()
-                .map(|path| source(path))
-                .collect::<Result<_, _>>()?,
-        };
-        let variables = env::vars_os().filter_map(|(name, value)| {
-            Some((name.into_string().ok()?, value.into_string().ok()?))
-        });
         Ok(Request {
             stack: self.stack.clone().unwrap_or_default(),
-            files,
-            env: variables.collect(),
             env_file: self.env_file.clone(),
             profiles: self.profiles.clone(),
-            directory: here,
+            ..compose_files::request(&self.compose_files, None, "-c")?
         })
     }
 
@@ -142,29 +118,6 @@ fn name_of(directory: &Path) -> String {
         .filter(|letter| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_'))
         .collect();
     kept.trim_start_matches(['-', '_']).to_owned()
-}
-
-fn source(path: &Path) -> Result<Source, Failure> {
-    if path != Path::new("-") {
-        return Ok(Source::File(path.to_owned()));
-    }
-    announce("the compose file");
-    let mut text = String::new();
-    std::io::stdin()
-        .lock()
-        .read_to_string(&mut text)
-        .map_err(|error| Failure::new(format!("read standard input: {error}")))?;
-    Ok(Source::Stdin(text))
-}
-
-fn default_file(here: &Path) -> Result<PathBuf, Failure> {
-    let mut known = DEFAULT_FILES.iter().map(|name| here.join(name));
-    known.find(|path| path.is_file()).ok_or_else(|| {
-        Failure::new(format!(
-            "no compose file found in {}; give one with -c, or -c - for standard input",
-            here.display()
-        ))
-    })
 }
 
 impl DeployArgs {
@@ -244,7 +197,7 @@ mod tests {
 
     #[test]
     fn a_stack_is_named_by_the_line_the_file_or_the_directory() {
-        let directory = env::temp_dir().join(format!("minictl-stack-{}", std::process::id()));
+        let directory = std::env::temp_dir().join(format!("minictl-stack-{}", std::process::id()));
         fs::create_dir_all(directory.join("Shop")).unwrap();
         let write = |name: &str, text: &str| {
             let path = directory.join("Shop").join(name);

@@ -1,11 +1,14 @@
 //! The container of a service's tasks, as requested.
 
 mod config;
+mod file;
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
+
+pub use file::{FileKind, MountedFile};
 
 /// A container. Fields that are empty or 0 use the default of the image or the engine.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -130,6 +133,17 @@ pub struct ContainerSpec {
     /// The limit of memory and swap together, in bytes; -1 for unlimited, 0 for the default.
     #[prost(int64, tag = "40")]
     pub memory_swap_bytes: i64,
+}
+
+impl ContainerSpec {
+    /// A mount of data that the container writes and that outlives it. Two containers that have it should not run at the same time.
+    pub fn written_data(&self) -> Option<&MountSpec> {
+        self.mounts.iter().find(|mount| match mount.kind() {
+            MountKind::Bind => !mount.read_only && !mount.source.ends_with(".sock"),
+            MountKind::Volume => !mount.read_only && !mount.source.is_empty(),
+            MountKind::Tmpfs => false,
+        })
+    }
 }
 
 /// A command and its arguments. An empty list is different from none.

@@ -23,7 +23,8 @@ pub mod task;
 pub use cluster::{Cluster, ClusterSpec, JoinTokens, Revocation, RootCa, RootRotation};
 pub use config::{Config, ConfigSpec};
 pub use container::{
-    CommandLine, ContainerSpec, FileReference, HealthCheck, MountKind, MountSpec, RegistryAuth,
+    CommandLine, ContainerSpec, FileKind, FileReference, HealthCheck, MountKind, MountSpec,
+    MountedFile, RegistryAuth,
 };
 pub use endpoint::{
     Endpoint, EndpointAddress, EndpointState, Peer, ServiceEndpoints, ServiceNetwork,

@@ -363,6 +363,16 @@ pub struct EndpointSpec {
     pub addresses: BTreeMap<String, String>,
 }
 
+impl EndpointSpec {
+    /// How long a task may keep its open connections while it drains.
+    pub fn drain_timeout(&self) -> std::time::Duration {
+        std::time::Duration::from_millis(self.drain_ms.unwrap_or(Self::DEFAULT_DRAIN_MS))
+    }
+
+    /// The default of `drain_ms`.
+    pub const DEFAULT_DRAIN_MS: u64 = 10_000;
+}
+
 /// By one address, or by those of its tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]

@@ -22,6 +22,8 @@ pub(crate) mod scene;
 #[cfg(test)]
 mod tests;
 
+pub use condition::{condition_name, required};
+
 /// The default time that a service waits, in milliseconds.
 pub const DEFAULT_TIMEOUT_MS: i64 = 300_000;
 /// How often the time waited is stored, in milliseconds.

@@ -9,7 +9,7 @@ use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 use super::zone::Zone;
 
 /// Seconds that a client may keep an answer: endpoints come and go.
-pub(crate) const TTL: u32 = 2;
+pub const TTL: u32 = 2;
 
 /// What becomes of a question.
 #[derive(Debug, Clone)]

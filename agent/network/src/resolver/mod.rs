@@ -23,6 +23,7 @@ mod tcp;
 mod upstream;
 mod zone;
 
+pub use answer::TTL;
 pub use shared::{NetworkNames, SharedNames};
 pub(crate) use start::ensure;
 pub use start::serve;

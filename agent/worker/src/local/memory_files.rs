@@ -4,18 +4,15 @@
 use std::fs::{self, DirBuilder};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, fchown};
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use model::FileReference;
+use model::{FileKind, FileReference, MountedFile};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use sys::files::{Draft, Durable, if_there, names, remove_tree};
 
 use crate::assigned_task::AssignedTask;
 use crate::failure::Failure;
-
-/// Mode of a file for which none was given.
-const MODE: u32 = 0o444;
 
 /// A file for a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +59,7 @@ impl MemoryFiles {
                 .map_err(Failure::io("write a file in", self.root.display()))?;
             result.push(MemoryFile {
                 source,
-                target: planned.target,
+                target: planned.file.target,
             });
         }
         Ok(result)
@@ -158,11 +155,8 @@ impl MemoryFiles {
 
 /// A file that is to be written.
 struct Planned<'a> {
-    target: PathBuf,
+    file: MountedFile,
     data: &'a [u8],
-    uid: u32,
-    gid: u32,
-    mode: u32,
 }
 
 fn plan(assigned: &AssignedTask) -> Result<Vec<Planned<'_>>, Failure> {
@@ -174,7 +168,7 @@ fn plan(assigned: &AssignedTask) -> Result<Vec<Planned<'_>>, Failure> {
             .iter()
             .find(|secret| secret.spec.name == reference.source);
         let data = secret.map(|secret| secret.spec.data.as_ref());
-        files.push(planned("secret", "/run/secrets", reference, data)?);
+        files.push(planned(FileKind::Secret, reference, data)?);
     }
     for reference in &container.configs {
         let config = assigned
@@ -182,46 +176,21 @@ fn plan(assigned: &AssignedTask) -> Result<Vec<Planned<'_>>, Failure> {
             .iter()
             .find(|config| config.spec.name == reference.source);
         let data = config.map(|config| config.spec.data.as_ref());
-        files.push(planned("config", "/", reference, data)?);
+        files.push(planned(FileKind::Config, reference, data)?);
     }
     Ok(files)
 }
 
 fn planned<'a>(
-    what: &str,
-    below: &str,
+    kind: FileKind,
     reference: &FileReference,
     data: Option<&'a [u8]>,
 ) -> Result<Planned<'a>, Failure> {
     let name = &reference.source;
-    let wanted = match reference.target.as_str() {
-        "" => name,
-        target => target,
-    };
-    let target = Path::new(below).join(wanted);
-    let plain = target
-        .components()
-        .all(|part| matches!(part, Component::RootDir | Component::Normal(_)));
-    if !plain || wanted.ends_with('/') {
-        return Err(Failure::Invalid(format!(
-            "{what} {name}: the target {wanted} is not the path of a file"
-        )));
-    }
-    let number = |role: &str, text: &str| match text {
-        "" => Ok(0),
-        _ => text.parse::<u32>().map_err(|_| {
-            Failure::Invalid(format!(
-                "{what} {name}: the {role} `{text}` must be a number"
-            ))
-        }),
-    };
     Ok(Planned {
-        target,
+        file: reference.mounted(kind).map_err(Failure::Invalid)?,
         data: data
-            .ok_or_else(|| Failure::Invalid(format!("{what} {name} was not sent to this node")))?,
-        uid: number("owner", &reference.uid)?,
-        gid: number("group", &reference.gid)?,
-        mode: reference.mode.unwrap_or(MODE) & 0o7777,
+            .ok_or_else(|| Failure::Invalid(format!("{kind} {name} was not sent to this node")))?,
     })
 }
 
@@ -232,8 +201,8 @@ fn write(path: &Path, planned: &Planned<'_>) -> io::Result<()> {
     }
     let mut draft = Draft::new(path)?;
     draft.write_all(planned.data)?;
-    fchown(&*draft, Some(planned.uid), Some(planned.gid))?;
-    draft.set_permissions(fs::Permissions::from_mode(planned.mode))?;
+    fchown(&*draft, Some(planned.file.uid), Some(planned.file.gid))?;
+    draft.set_permissions(fs::Permissions::from_mode(planned.file.mode))?;
     draft.publish(Durable::No)
 }
 
@@ -278,7 +247,7 @@ mod tests {
         fn check(target: &str, uid: &str, expected: Result<&str, &str>) {
             let assigned = assigned_task(target, uid, None);
             let found = plan(&assigned)
-                .map(|files| files[0].target.display().to_string())
+                .map(|files| files[0].file.target.display().to_string())
                 .map_err(|failure| failure.to_string());
             match (found, expected) {
                 (Ok(found), Ok(expected)) => assert_eq!(found, expected),

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use engine::RunSpec;
-use model::{ContainerSpec, NetworkAttachment, PortProtocol, PublishMode, STACK_LABEL};
+use model::{
+    ContainerSpec, MountedFile, NetworkAttachment, PortProtocol, PublishMode, STACK_LABEL,
+};
 use spec::ParseError;
 use spec::mode::PullPolicy;
-use spec::mount::{MountSource, MountSpec};
+use spec::mount::MountSpec;
 use spec::network::{NetworkAttach, NetworkEndpoint};
 use spec::port::{PortSpec, Protocol};
 
@@ -76,16 +78,7 @@ fn filled_in(
 }
 
 fn memory_file(file: &MemoryFile) -> MountSpec {
-    MountSpec {
-        source: MountSource::Bind {
-            source: file.source.clone(),
-            create: false,
-            recursive: false,
-        },
-        target: file.target.clone(),
-        read_only: true,
-        propagation: None,
-    }
+    MountedFile::mount(file.source.clone(), file.target.clone())
 }
 
 fn labels(assigned: &AssignedTask, node: &NodeInfo, name: &str) -> BTreeMap<String, String> {

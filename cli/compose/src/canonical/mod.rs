@@ -122,7 +122,10 @@ fn service(node: &mut Node, path: &Path, notes: &Notes) -> Result<()> {
     })?;
     each(service, "depends_on", &path.key("depends_on"), depends_on)?;
     each(service, "extra_hosts", &path.key("extra_hosts"), hosts)?;
-    each(service, "ports", &path.key("ports"), ports::long)?;
+    each(service, "ports", &path.key("ports"), |node, path| {
+        ports::long(node, path, notes.on_host)
+    })?;
+    each(service, "build", &path.key("build"), build)?;
     each(service, "volumes", &path.key("volumes"), volumes::long)?;
     each(service, "deploy", &path.key("deploy"), |deploy, path| {
         let deploy = expect_map(deploy, path)?;
@@ -130,6 +133,19 @@ fn service(node: &mut Node, path: &Path, notes: &Notes) -> Result<()> {
     })?;
     merge::unique(service, path, notes);
     Ok(())
+}
+
+fn build(node: &mut Node, path: &Path) -> Result<()> {
+    *node = long(node, "context");
+    let build = expect_map(node, path)?;
+    for key in ["args", "labels", "additional_contexts", "ssh"] {
+        each(build, key, &path.key(key), pairs)?;
+    }
+    each(build, "extra_hosts", &path.key("extra_hosts"), hosts)?;
+    each(build, "secrets", &path.key("secrets"), |node, _| {
+        long_items(node, "source");
+        Ok(())
+    })
 }
 
 /// `- NAME=value` as `NAME: value`; the last of a name counts.

@@ -6,7 +6,8 @@ use crate::error::{Fault, Result};
 use crate::location::Path;
 use crate::tree::{Map, Node, Value};
 
-pub(super) fn long(node: &mut Node, path: &Path) -> Result<()> {
+/// On one host, a range for one container port stays a range: each container takes a free port of it.
+pub(super) fn long(node: &mut Node, path: &Path, on_host: bool) -> Result<()> {
     let Value::List(items) = &mut node.value else {
         let why = format!("must be a list, but is {}", node.kind());
         return Err(Fault::new(node.at, path, why));
@@ -20,14 +21,26 @@ pub(super) fn long(node: &mut Node, path: &Path) -> Result<()> {
         let short: PublishedPorts = text
             .parse()
             .map_err(|why: spec::ParseError| Fault::new(item.at, &path.index(index), why))?;
-        let port = |(published, target)| port(&short, published, target, &item);
+        let (target, last_target) = short.container_ports;
+        if let Some((first, last)) = short.host_ports
+            && on_host
+            && first != last
+            && target == last_target
+        {
+            ports.push(port(&short, Some(format!("{first}-{last}")), target, &item));
+            continue;
+        }
+        let port = |(published, target): (u16, u16)| {
+            let published = (published != 0).then(|| published.to_string());
+            port(&short, published, target, &item)
+        };
         ports.extend(short.pairs().into_iter().map(port));
     }
     *items = ports;
     Ok(())
 }
 
-fn port(short: &PublishedPorts, published: u16, target: u16, item: &Node) -> Node {
+fn port(short: &PublishedPorts, published: Option<String>, target: u16, item: &Node) -> Node {
     let at = item.at;
     let mut map = Map::default();
     if let Some(address) = &short.host_ip {
@@ -35,8 +48,8 @@ fn port(short: &PublishedPorts, published: u16, target: u16, item: &Node) -> Nod
     }
     map.put("mode", Node::plain("ingress", at));
     map.put("protocol", Node::plain(short.protocol.to_string(), at));
-    if published != 0 {
-        map.put("published", Node::text(published.to_string(), at));
+    if let Some(published) = published {
+        map.put("published", Node::text(published, at));
     }
     map.put("target", Node::plain(target.to_string(), at));
     Node::map(map, at)

@@ -15,6 +15,7 @@ use spec::user::User;
 use super::health;
 use super::tables::Tables;
 use crate::error::Result;
+use crate::host::Owner;
 use crate::tree::Value;
 use crate::view::{Fields, View};
 
@@ -74,7 +75,7 @@ pub(super) fn container(fields: &Fields<'_>, tables: &mut Tables<'_>) -> Result<
 }
 
 /// A command line, or its words. No words at all are none, not the image's.
-fn words(view: &View<'_>) -> Result<CommandLine> {
+pub(super) fn words(view: &View<'_>) -> Result<CommandLine> {
     let words = match &view.node.value {
         Value::List(_) => view.strings()?,
         _ => view.read(spec::shell_words::split)?,
@@ -105,7 +106,7 @@ fn sysctls(view: &View<'_>) -> Result<BTreeMap<String, String>> {
     view.pairs()
 }
 
-fn ulimits(view: &View<'_>) -> Result<Vec<String>> {
+pub(super) fn ulimits(view: &View<'_>) -> Result<Vec<String>> {
     let mut limits = Vec::new();
     for (key, entry) in view.entries()? {
         let values = match &entry.node.value {
@@ -166,7 +167,11 @@ fn devices(view: &View<'_>) -> Result<Vec<String>> {
 
 fn namespace(view: &View<'_>, words: &[&'static str]) -> Result<String> {
     let text = view.text()?;
-    if text.starts_with("service:") || text.starts_with("container:") {
+    if Owner::parse(text).is_some() {
+        if view.on_host() {
+            // It is in the options for one host.
+            return Ok(String::new());
+        }
         return Err(view.fault(
             "tasks of a cluster can't share a namespace, because they may run on different nodes",
         ));
@@ -182,9 +187,14 @@ fn logging(view: &View<'_>) -> Result<BTreeMap<String, String>> {
     fields.finish()?;
     if let Some((driver, view)) = driver
         && !matches!(driver.as_str(), "" | "json-file" | "local")
+        && !(driver == "none" && view.on_host())
     {
+        let instead = match view.on_host() {
+            true => "logs stay on this host, and `compose logs` shows them",
+            false => "logs stay on the task's node, and `service logs` shows them",
+        };
         view.warn(format!(
-            "logging driver `{driver}` is not supported: logs stay on the task's node, and `service logs` shows them"
+            "logging driver `{driver}` is not supported: {instead}"
         ));
         return Ok(BTreeMap::new());
     }
@@ -204,7 +214,9 @@ fn pull(view: &View<'_>) -> Result<String> {
         return Ok("always".to_owned());
     }
     if text == "build" {
-        view.warn("images are not built: the image is pulled if the node does not have it");
+        if !view.on_host() {
+            view.warn("images are not built: the image is pulled if the node does not have it");
+        }
         return Ok("missing".to_owned());
     }
     let pull = view.choice(&[

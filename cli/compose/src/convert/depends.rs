@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use model::{Dependency, DependencyCondition, RestartCondition, ServiceSpec};
+use model::{Dependency, DependencyCondition, RestartCondition};
 
 use super::service::Service;
 use super::tables::full;
 use super::{deploy, health};
 use crate::error::{Fault, Result};
+use crate::host;
 use crate::location::{Notes, Path, TextRange};
 use crate::suggest::did_you_mean;
 use crate::tree::Mark;
-use crate::view::{Fields, View};
+use crate::view::{Fields, ValueLocation, View};
 
 /// A dependency as it is written.
 pub(super) struct ServiceDependency {
@@ -24,6 +25,23 @@ pub(super) struct ServiceDependency {
     implied: bool,
     required: bool,
     restart: bool,
+}
+
+impl ServiceDependency {
+    /// Adds that the service `name` must start first, unless there is a dependency on it already.
+    pub(super) fn imply(all: &mut Vec<ServiceDependency>, name: &str, location: ValueLocation) {
+        if all.iter().all(|known| known.name != name) {
+            all.push(ServiceDependency {
+                name: name.to_owned(),
+                at: location.at,
+                path: location.path,
+                condition: DependencyCondition::Started,
+                implied: false,
+                required: true,
+                restart: false,
+            });
+        }
+    }
 }
 
 /// The dependencies of a service.
@@ -68,7 +86,7 @@ pub(super) fn connect(
     stack: &str,
     mut services: Vec<Service>,
     notes: &Notes,
-) -> Result<Vec<ServiceSpec>> {
+) -> Result<Vec<host::Service>> {
     let indexes: BTreeMap<String, usize> = services
         .iter()
         .enumerate()
@@ -89,7 +107,7 @@ pub(super) fn connect(
     for index in restarts_on_failure {
         services[index].spec.task.restart.condition = RestartCondition::OnFailure as i32;
     }
-    let mut specs: Vec<ServiceSpec> = services
+    let mut connected: Vec<host::Service> = services
         .into_iter()
         .map(|service| {
             let mut spec = service.spec;
@@ -105,11 +123,15 @@ pub(super) fn connect(
                 .collect();
             depends_on.sort_by(|a, b| a.service.cmp(&b.service));
             spec.depends_on = depends_on;
-            spec
+            host::Service {
+                name: service.short,
+                spec,
+                host: service.host,
+            }
         })
         .collect();
-    specs.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(specs)
+    connected.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(connected)
 }
 
 /// Drops dependencies on missing optional services.
@@ -144,7 +166,7 @@ fn check(dependency: &ServiceDependency, other: &Service, notes: &Notes) -> Resu
     match dependency.condition {
         DependencyCondition::Started => {
             let has_check = check.is_some_and(|check| !check.test.is_empty() && !disabled);
-            if dependency.implied && has_check {
+            if dependency.implied && has_check && !notes.on_host {
                 hint(format!(
                     "waits until `{name}` has started, although it has a health check; use `condition: service_healthy` to wait until it is healthy"
                 ));

@@ -12,6 +12,7 @@ use sha2::{Digest, Sha256};
 use super::tables::full;
 use crate::environment::{Environment, unreadable_file};
 use crate::error::Result;
+use crate::host::BuildSecret;
 use crate::suggest::did_you_mean;
 use crate::view::{ValueLocation, View};
 
@@ -131,8 +132,17 @@ impl<'a> Files<'a> {
         }
     }
 
-    fn full_name(&mut self, view: &View<'_>, short: &str) -> Result<String> {
-        let (noun, largest) = (self.kind.noun(), self.kind.largest());
+    /// Where a build finds the secret that `source` names.
+    pub(super) fn for_build(&self, source: &View<'_>) -> Result<BuildSecret> {
+        match &self.definition(source, source.text()?)?.content {
+            Content::File(path, _) => Ok(BuildSecret::File(path.into())),
+            Content::Variable(name, _) => Ok(BuildSecret::Variable(name.clone())),
+            _ => Err(source.fault("a secret of a build must have `file` or `environment`")),
+        }
+    }
+
+    fn definition(&self, view: &View<'_>, short: &str) -> Result<&Definition> {
+        let noun = self.kind.noun();
         let Some(definition) = self.known.get(short) else {
             let hint = did_you_mean(short, self.known.keys().map(String::as_str));
             let why = format!(
@@ -143,7 +153,18 @@ impl<'a> Files<'a> {
         if let Some((location, why)) = &definition.refused {
             return Err(location.fault(*why));
         }
+        Ok(definition)
+    }
+
+    fn full_name(&mut self, view: &View<'_>, short: &str) -> Result<String> {
+        let (noun, largest) = (self.kind.noun(), self.kind.largest());
+        let definition = self.definition(view, short)?;
         let data = match &definition.content {
+            Content::External if view.on_host() => {
+                return Err(view.fault(format!(
+                    "only a cluster has external {noun}s: give `{short}` a `file`, or use `stack up`"
+                )));
+            }
             Content::External => {
                 return Ok(definition.name.clone().unwrap_or_else(|| short.to_owned()));
             }

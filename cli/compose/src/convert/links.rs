@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::depends::ServiceDependency;
 use super::service::Service;
 use crate::error::Result;
 use crate::suggest::did_you_mean;
@@ -15,6 +16,15 @@ pub(super) struct ServiceNames {
     links: Vec<(String, String, ValueLocation)>,
     /// What others may call it.
     container: Option<String>,
+}
+
+impl ServiceNames {
+    /// Adds that linked services start first.
+    pub(super) fn imply_dependencies(&self, dependencies: &mut Vec<ServiceDependency>) {
+        for (service, _, location) in &self.links {
+            ServiceDependency::imply(dependencies, service, location.clone());
+        }
+    }
 }
 
 /// Reads them. `links` without an alias change nothing, because services find each other by name anyway.
@@ -79,7 +89,7 @@ fn networks(service: &Service) -> BTreeSet<String> {
     let attachments = service.spec.task.networks.iter();
     let names = attachments.map(|on| on.network.clone());
     names
-        .filter(|name| !matches!(name.as_str(), "host" | "none"))
+        .filter(|name| !matches!(name.as_str(), "host" | "none" | "bridge"))
         .collect()
 }
 

@@ -1,11 +1,14 @@
-//! Converts a merged document to a stack spec.
+//! Converts a merged document to a stack spec, or to a project of one host.
 
+mod build;
 mod container;
 mod depends;
 mod deploy;
+mod develop;
 mod extensions;
 mod files;
 mod health;
+mod host;
 mod links;
 mod mounts;
 mod networks;
@@ -18,10 +21,11 @@ mod unsupported;
 
 use std::collections::BTreeMap;
 
-use model::{EndpointSpec, PublishMode, StackSpec};
+use model::{EndpointSpec, PublishMode, STACK_LABEL, StackSpec};
 
 use crate::environment::Environment;
 use crate::error::{Fault, Result};
+use crate::host::{Project, Service};
 use crate::location::{Notes, Path, TextRange};
 use crate::tree::Node;
 use crate::view::View;
@@ -37,6 +41,63 @@ pub(crate) fn convert(
     environment: &Environment,
     notes: &Notes,
 ) -> Result<StackSpec> {
+    let (services, tables) = read(stack, root, environment, notes)?;
+    Ok(StackSpec {
+        name: stack.to_owned(),
+        services: services.into_iter().map(|service| service.spec).collect(),
+        networks: tables.networks.used(),
+        secrets: tables.secrets.secrets(),
+        configs: tables.configs.configs(),
+        prune: false,
+        allow_dip: false,
+    })
+}
+
+/// The same for one host.
+pub(crate) fn project(
+    name: &str,
+    root: &Node,
+    environment: &Environment,
+    notes: &Notes,
+) -> Result<Project> {
+    let (services, tables) = read(name, root, environment, notes)?;
+    let mut project = Project {
+        name: name.to_owned(),
+        services,
+        networks: tables.networks.of_host(),
+        volumes: tables.volumes.of_host(),
+        secrets: tables.secrets.secrets(),
+        configs: tables.configs.configs(),
+        ..Project::default()
+    };
+    // Tools would take objects with this label for those of a cluster.
+    let services = project.services.iter_mut();
+    let labels = services.map(|service| &mut service.spec.task.container.labels);
+    let labels = labels
+        .chain(
+            project
+                .networks
+                .iter_mut()
+                .map(|network| &mut network.labels),
+        )
+        .chain(
+            project
+                .volumes
+                .iter_mut()
+                .map(|volume| &mut volume.spec.labels),
+        );
+    for labels in labels {
+        labels.remove(STACK_LABEL);
+    }
+    Ok(project)
+}
+
+fn read<'a>(
+    stack: &'a str,
+    root: &Node,
+    environment: &'a Environment,
+    notes: &Notes,
+) -> Result<(Vec<Service>, Tables<'a>)> {
     let fields = View::new(root, Path::default(), notes).fields()?;
     fields.get("version");
     fields.get("name");
@@ -75,16 +136,7 @@ pub(crate) fn convert(
         made.push(service);
     }
     links::connect(&mut made)?;
-    let services = depends::connect(stack, made, notes)?;
-    Ok(StackSpec {
-        name: stack.to_owned(),
-        services,
-        networks: tables.networks.used(),
-        secrets: tables.secrets.secrets(),
-        configs: tables.configs.configs(),
-        prune: false,
-        allow_dip: false,
-    })
+    Ok((depends::connect(stack, made, notes)?, tables))
 }
 
 /// Checks that no two services publish the same port. In mode http they may: hosts and paths distinguish them.

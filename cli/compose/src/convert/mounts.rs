@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use model::{MountKind, MountSpec, StackSpec};
-use spec::volume::VolumeOptions;
+use spec::volume::{VolumeOptions, VolumeSpec};
 
 use super::tables::full;
 use crate::error::{Fault, Result};
+use crate::host;
 use crate::suggest::did_you_mean;
 use crate::view::{ValueLocation, View};
 
@@ -44,6 +45,23 @@ impl Volumes {
         Ok(Volumes(volumes))
     }
 
+    /// The volumes that one host can make, and the external ones.
+    pub(super) fn of_host(self) -> Vec<host::Volume> {
+        let volume = |(key, volume): (String, Volume)| {
+            Some(host::Volume {
+                key,
+                name: volume.name,
+                external: volume.labels.is_empty(),
+                spec: VolumeSpec {
+                    labels: volume.labels,
+                    options: VolumeOptions::new(volume.options).ok()?,
+                },
+            })
+        };
+        let usable = self.0.into_iter().filter(|(_, one)| one.refused.is_none());
+        usable.filter_map(volume).collect()
+    }
+
     pub(super) fn mounts(&self, view: &View<'_>) -> Result<Vec<MountSpec>> {
         view.items()?.iter().map(|item| self.mount(item)).collect()
     }
@@ -61,6 +79,7 @@ impl Volumes {
         let mut mount = MountSpec {
             target,
             read_only: fields.or_default("read_only", View::boolean)?,
+            create_source: kind == Some(MountKind::Bind) && view.on_host(),
             ..MountSpec::default()
         };
         fields.maybe("bind", |view| bind(view, &mut mount))?;
@@ -161,7 +180,9 @@ fn bind(view: &View<'_>, mount: &mut MountSpec) -> Result<(), Fault> {
     if let Some(propagation) = fields.maybe("propagation", |view| view.choice(&choices))? {
         mount.propagation = propagation.to_owned();
     }
-    mount.create_source = fields.or_default("create_host_path", View::boolean)?;
+    if let Some(create) = fields.maybe("create_host_path", View::boolean)? {
+        mount.create_source = create;
+    }
     if let Some(recursive) = fields.get("recursive") {
         let words = ["enabled", "disabled", "writable", "readonly"];
         match recursive.choice(&words.map(|word| (word, word)))? {

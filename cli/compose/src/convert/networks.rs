@@ -2,11 +2,14 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
 use model::{NetworkAttachment, NetworkSpec, StackSpec};
+use spec::network::MacAddress;
 
 use super::tables::{Tables, full};
 use crate::error::Result;
+use crate::host::{self, Owner};
 use crate::resolve::DEFAULT_NETWORK;
 use crate::suggest::did_you_mean;
 use crate::values;
@@ -18,6 +21,8 @@ struct Network {
     name: String,
     /// `None` for an external network.
     spec: Option<NetworkSpec>,
+    /// The address of the host in it. Only one host follows it.
+    gateway: Option<Ipv4Addr>,
     used: Cell<bool>,
     /// Why no service can be attached to it.
     refused: Option<(ValueLocation, String)>,
@@ -34,6 +39,45 @@ impl Networks {
             networks.insert(key.text.clone(), network(&key.text, &view, stack)?);
         }
         Ok(Networks(networks))
+    }
+
+    /// The MAC addresses in the `networks` of a service, by the name of the network.
+    pub(super) fn mac_addresses(&self, view: &View<'_>) -> Result<BTreeMap<String, MacAddress>> {
+        let mut found = BTreeMap::new();
+        for (key, view) in view.entries()? {
+            if let Some(network) = self.0.get(&key.text)
+                && !view.node.is_null()
+                && let Some(address) = view.fields()?.maybe("mac_address", View::parse)?
+            {
+                found.insert(network.name.clone(), address);
+            }
+        }
+        Ok(found)
+    }
+
+    /// The networks that a service uses, except the predefined ones.
+    pub(super) fn of_host(self) -> Vec<host::Network> {
+        let used = self.0.into_iter().filter(|(_, network)| {
+            network.used.get() && !matches!(network.name.as_str(), "host" | "none" | "bridge")
+        });
+        let network = |(key, network): (String, Network)| {
+            let external = network.spec.is_none();
+            let spec = network.spec.unwrap_or_default();
+            host::Network {
+                key,
+                name: network.name,
+                external,
+                internal: spec.internal,
+                subnet: spec
+                    .subnets
+                    .into_iter()
+                    .find(|subnet| !subnet.contains(':')),
+                gateway: network.gateway,
+                labels: spec.labels,
+                options: spec.options,
+            }
+        };
+        used.map(network).collect()
     }
 
     /// The networks that the stack creates and that a service uses.
@@ -107,12 +151,20 @@ pub(super) fn attachments(
 
 fn of_mode(view: &View<'_>) -> Result<Vec<NetworkAttachment>> {
     let text = view.text()?;
-    if text.starts_with("service:") || text.starts_with("container:") {
+    if Owner::parse(text).is_some() {
+        if view.on_host() {
+            // It is in the options for one host.
+            return Ok(Vec::new());
+        }
         return Err(view.fault(
             "tasks of a cluster can't share a network namespace, because they may run on different nodes; connect both services to the same network",
         ));
     }
-    let network = view.choice(&[("host", "host"), ("none", "none")])?;
+    let network = match view.on_host() {
+        // `bridge`, or any other network of the host.
+        true => text,
+        false => view.choice(&[("host", "host"), ("none", "none")])?,
+    };
     Ok(vec![NetworkAttachment {
         network: network.to_owned(),
         aliases: Vec::new(),
@@ -123,17 +175,18 @@ fn of_mode(view: &View<'_>) -> Result<Vec<NetworkAttachment>> {
 fn own_names(view: &View<'_>) -> Result<(Vec<String>, Option<String>)> {
     let fields = view.fields()?;
     let aliases = fields.or_default("aliases", View::strings)?;
-    let address = fields.maybe("ipv4_address", |view| {
-        let text = view.text()?;
-        match text.parse::<std::net::Ipv4Addr>() {
-            Ok(address) => Ok(address.to_string()),
-            Err(_) => Err(view.fault(format!("`{text}` is not an IPv4 address"))),
-        }
-    })?;
+    let address = fields
+        .maybe("ipv4_address", ipv4)?
+        .map(|address| address.to_string());
     const ADDRESS: &str = "only an IPv4 address can be set, with `ipv4_address`; services reach each other by name over IPv6 too";
     fields.refuse(&[("ipv6_address", ADDRESS), ("link_local_ips", ADDRESS)])?;
+    match view.on_host() {
+        true => drop(fields.get("mac_address")),
+        false => {
+            fields.unsupported(&[("mac_address", "MAC addresses are assigned by the cluster")])
+        }
+    }
     fields.unsupported(&[
-        ("mac_address", "MAC addresses are assigned by the cluster"),
         ("driver_opts", "driver options are not supported"),
         ("priority", "the order of networks can't be set"),
         ("gw_priority", "the order of networks can't be set"),
@@ -141,6 +194,13 @@ fn own_names(view: &View<'_>) -> Result<(Vec<String>, Option<String>)> {
     ]);
     fields.finish()?;
     Ok((aliases, address))
+}
+
+fn ipv4(view: &View<'_>) -> Result<Ipv4Addr> {
+    view.read(|text| {
+        text.parse()
+            .map_err(|_| format!("`{text}` is not an IPv4 address"))
+    })
 }
 
 fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
@@ -160,13 +220,14 @@ fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
     let mut labels = fields.or_default("labels", View::pairs)?;
     labels.extend(StackSpec::labels(stack));
     let encrypted = options.remove("encrypted");
+    let (subnets, gateway) = fields.or_default("ipam", ipam)?;
     let spec = NetworkSpec {
         name: name.clone().unwrap_or(plain.name),
         labels,
         internal: fields.or_default("internal", View::boolean)?,
         attachable: fields.or_default("attachable", View::boolean)?,
         ipv6: fields.or_default("enable_ipv6", View::boolean)?,
-        subnets: fields.or_default("ipam", subnets)?,
+        subnets,
         // Unknown values count as true: encryption is the safe choice.
         encrypted: encrypted
             .is_some_and(|text| text.is_empty() || values::boolean(&text) != Ok(false)),
@@ -177,10 +238,13 @@ fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
     {
         ipv4.warn("IPv4 can't be disabled");
     }
+    if spec.ipv6 && view.on_host() {
+        fields.unsupported(&[("enable_ipv6", "networks of one host have only IPv4")]);
+    }
     fields.finish()?;
     if external {
         let name = name.unwrap_or_else(|| short.to_owned());
-        if name == "bridge" {
+        if name == "bridge" && !view.on_host() {
             view.warn("the `bridge` network of a node is not available in a cluster: the stack's default network is used instead");
             return Ok(own(NetworkSpec {
                 name: full(stack, DEFAULT_NETWORK),
@@ -188,24 +252,12 @@ fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
                 ..NetworkSpec::default()
             }));
         }
-        return Ok(Network {
-            name,
-            spec: None,
-            used: Cell::default(),
-            refused: None,
-        });
+        return Ok(existing(name));
     }
     if let Some(driver) = driver {
         match driver.text()? {
             "overlay" => {}
-            text @ ("host" | "none") => {
-                return Ok(Network {
-                    name: text.to_owned(),
-                    spec: None,
-                    used: Cell::default(),
-                    refused: None,
-                });
-            }
+            text @ ("host" | "none") => return Ok(existing(text.to_owned())),
             text @ ("macvlan" | "ipvlan") => {
                 let why = format!(
                     "network driver `{text}` is not supported: services get no addresses in the nodes' own network; publish their `ports`, or use `network_mode: host`"
@@ -215,48 +267,68 @@ fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
                     ..own(spec)
                 });
             }
+            "bridge" if view.on_host() => {}
+            text if view.on_host() => driver.warn(format!(
+                "network driver `{text}` is not supported: the network is created as a bridge"
+            )),
             text => driver.warn(format!(
                 "network driver `{text}` is not supported: the network is created as an overlay network"
             )),
         }
     }
-    Ok(own(spec))
+    Ok(Network {
+        gateway,
+        ..own(spec)
+    })
 }
 
-fn own(spec: NetworkSpec) -> Network {
+/// A network that is there without the stack.
+fn existing(name: String) -> Network {
     Network {
-        name: spec.name.clone(),
-        spec: Some(spec),
+        name,
+        spec: None,
+        gateway: None,
         used: Cell::default(),
         refused: None,
     }
 }
 
-fn subnets(view: &View<'_>) -> Result<Vec<String>> {
+fn own(spec: NetworkSpec) -> Network {
+    let name = spec.name.clone();
+    Network {
+        spec: Some(spec),
+        ..existing(name)
+    }
+}
+
+/// The subnets, and on one host the gateway.
+fn ipam(view: &View<'_>) -> Result<(Vec<String>, Option<Ipv4Addr>)> {
     let fields = view.fields()?;
     if let Some(driver) = fields.get("driver")
         && driver.text()? != "default"
     {
-        driver.warn("addresses are assigned by the cluster");
+        driver.warn("addresses are assigned automatically");
     }
-    fields.unsupported(&[("options", "addresses are assigned by the cluster")]);
-    let mut subnets = Vec::new();
+    fields.unsupported(&[("options", "addresses are assigned automatically")]);
+    let (mut subnets, mut gateway) = (Vec::new(), None);
     for range in fields.or_default("config", View::items)? {
         let fields = range.fields()?;
         if let Some(subnet) = fields.get("subnet") {
             subnets.push(cidr(&subnet)?);
         }
         const GIVEN: &str =
-            "only `subnet` is supported; addresses within it are assigned by the cluster";
-        fields.unsupported(&[
-            ("gateway", GIVEN),
-            ("ip_range", GIVEN),
-            ("aux_addresses", GIVEN),
-        ]);
+            "only `subnet` is supported; addresses within it are assigned automatically";
+        match fields.get("gateway") {
+            Some(view) if view.on_host() && !view.text()?.contains(':') => {
+                gateway = Some(ipv4(&view)?)
+            }
+            _ => fields.unsupported(&[("gateway", GIVEN)]),
+        }
+        fields.unsupported(&[("ip_range", GIVEN), ("aux_addresses", GIVEN)]);
         fields.finish()?;
     }
     fields.finish()?;
-    Ok(subnets)
+    Ok((subnets, gateway))
 }
 
 fn cidr(view: &View<'_>) -> Result<String> {

@@ -33,46 +33,111 @@ pub(super) fn ports(fields: &Fields<'_>, of_node: bool) -> Result<Vec<PortSpec>>
     Ok(ports)
 }
 
-fn long(view: &View<'_>) -> Result<Vec<PortSpec>> {
-    let fields = view.fields()?;
-    let protocols = [
-        ("tcp", PortProtocol::Tcp),
-        ("udp", PortProtocol::Udp),
-        ("sctp", PortProtocol::Sctp),
-    ];
-    let modes = [
-        ("ingress", PublishMode::Ingress),
-        ("host", PublishMode::Host),
-        ("http", PublishMode::Http),
-    ];
-    let name = fields.or_default("name", View::string)?;
-    let protocol = fields.maybe("protocol", |view| view.choice(&protocols))?;
-    let (mode, extension) = (fields.get("mode"), fields.get("x-mode"));
-    let mode = extension
-        .or(mode)
-        .map(|view| view.choice(&modes))
-        .transpose()?;
-    let target = fields.maybe("target", |view| view.read(range))?;
-    let published = fields
-        .get("published")
-        .filter(|view| !matches!(view.node.as_text(), Some("" | "0")));
-    let published = published.map(|view| view.read(range)).transpose()?;
-    let address = fields.get("host_ip");
-    let host_ip = match &address {
-        Some(view) => PortSpec::host_ip_of(view.text()?),
-        None => "",
-    };
-    fields.unsupported(&[("app_protocol", "the application protocol is ignored")]);
-    fields.finish()?;
-    let by_http = mode == Some(PublishMode::Http);
-    if by_http && protocol.is_some_and(|protocol| protocol != PortProtocol::Tcp) {
-        return Err(
-            view.fault("mode http always uses tcp: remove `protocol`, or use another `mode`")
+/// The ports of a service on one host, where all modes mean the same.
+pub(super) fn of_host(fields: &Fields<'_>) -> Result<Vec<spec::port::PortSpec>> {
+    let mut ports = Vec::new();
+    for item in fields.or_default("ports", View::items)? {
+        let entry = Entry::read(&item)?;
+        if entry.mode == Some(PublishMode::Http) {
+            item.warn("only a cluster routes HTTP requests: the port is published as it is");
+        }
+        let text = |(first, last): (u16, u16)| format!("{first}-{last}");
+        let short = format!(
+            "{}:{}:{}/{}",
+            entry.host_ip,
+            entry.published.map(text).unwrap_or_default(),
+            text(entry.target),
+            entry.protocol_name
         );
+        let port = short
+            .parse()
+            .map_err(|why: spec::ParseError| item.fault(why))?;
+        if !ports.contains(&port) {
+            ports.push(port);
+        }
     }
-    let Some(target) = target else {
-        return Err(view.fault("must have `target`, the container port"));
-    };
+    Ok(ports)
+}
+
+/// A port or a range, in long form.
+struct Entry<'a> {
+    name: String,
+    protocol: Option<PortProtocol>,
+    protocol_name: &'a str,
+    mode: Option<PublishMode>,
+    target: (u16, u16),
+    published: Option<(u16, u16)>,
+    /// Empty for all addresses.
+    host_ip: &'a str,
+    address: Option<View<'a>>,
+}
+
+impl<'a> Entry<'a> {
+    fn read(view: &View<'a>) -> Result<Entry<'a>> {
+        let fields = view.fields()?;
+        let protocols = [
+            ("tcp", PortProtocol::Tcp),
+            ("udp", PortProtocol::Udp),
+            ("sctp", PortProtocol::Sctp),
+        ];
+        let modes = [
+            ("ingress", PublishMode::Ingress),
+            ("host", PublishMode::Host),
+            ("http", PublishMode::Http),
+        ];
+        let name = fields.or_default("name", View::string)?;
+        let protocol = fields.maybe("protocol", |view| view.choice(&protocols))?;
+        let protocol_name = fields.maybe("protocol", View::text)?.unwrap_or("tcp");
+        let (mode, extension) = (fields.get("mode"), fields.get("x-mode"));
+        let mode = extension
+            .or(mode)
+            .map(|view| view.choice(&modes))
+            .transpose()?;
+        let target = fields.maybe("target", |view| view.read(range))?;
+        let published = fields
+            .get("published")
+            .filter(|view| !matches!(view.node.as_text(), Some("" | "0")));
+        let published = published.map(|view| view.read(range)).transpose()?;
+        let address = fields.get("host_ip");
+        let host_ip = match &address {
+            Some(view) => PortSpec::host_ip_of(view.text()?),
+            None => "",
+        };
+        fields.unsupported(&[("app_protocol", "the application protocol is ignored")]);
+        fields.finish()?;
+        let by_http = mode == Some(PublishMode::Http);
+        if by_http && protocol.is_some_and(|protocol| protocol != PortProtocol::Tcp) {
+            return Err(
+                view.fault("mode http always uses tcp: remove `protocol`, or use another `mode`")
+            );
+        }
+        let Some(target) = target else {
+            return Err(view.fault("must have `target`, the container port"));
+        };
+        Ok(Entry {
+            name,
+            protocol,
+            protocol_name,
+            mode,
+            target,
+            published,
+            host_ip,
+            address,
+        })
+    }
+}
+
+fn long(view: &View<'_>) -> Result<Vec<PortSpec>> {
+    let Entry {
+        name,
+        protocol,
+        mode,
+        target,
+        published,
+        host_ip,
+        address,
+        ..
+    } = Entry::read(view)?;
     let spec = |target: u16, published: u16| PortSpec {
         name: name.clone(),
         protocol: protocol.unwrap_or(PortProtocol::Tcp) as i32,

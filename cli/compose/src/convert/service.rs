@@ -7,8 +7,11 @@ use model::{Placement, Platform, ServiceSpec, StackSpec, TaskSpec};
 use super::depends::{self, ServiceDependency};
 use super::links::{self, ServiceNames};
 use super::tables::{Tables, full};
-use super::{container, deploy, extensions, networks, ports, resources, restart, unsupported};
+use super::{
+    container, deploy, extensions, host, networks, ports, resources, restart, unsupported,
+};
 use crate::error::{Fault, Result};
+use crate::host::HostOptions;
 use crate::tree::{Key, Map, Node};
 use crate::view::{Fields, View};
 
@@ -16,6 +19,8 @@ use crate::view::{Fields, View};
 pub(super) struct Service {
     pub(super) short: String,
     pub(super) spec: ServiceSpec,
+    /// Empty for a cluster.
+    pub(super) host: HostOptions,
     pub(super) dependencies: Vec<ServiceDependency>,
     pub(super) names: ServiceNames,
     /// Whether the file has a restart condition.
@@ -35,7 +40,7 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     }
     let stack = tables.stack;
     let name = full(stack, &key.text);
-    if name.len() > MAX_NAME_LENGTH {
+    if name.len() > MAX_NAME_LENGTH && !view.on_host() {
         let why = format!(
             "`{name}` is too long for a service name: the maximum is {MAX_NAME_LENGTH} characters"
         );
@@ -54,7 +59,10 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     let resources = resources::resources(&fields, &deploy)?;
     let placement = placement(&fields, &deploy)?;
     let (networks, addresses) = networks::attachments(&fields, &key.text, tables)?;
-    let ports = ports::ports(&fields, networks::is_of_node(&networks))?;
+    let ports = match view.on_host() {
+        true => Vec::new(),
+        false => ports::ports(&fields, networks::is_of_node(&networks))?,
+    };
     let endpoint = deploy::endpoint(&deploy, ports, addresses, &fields)?;
     let mut container = container::container(&fields, tables)?;
     let gate = extensions::gate(&fields, &deploy, &mode)?;
@@ -72,19 +80,21 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     if let (Some(view), true) = (fields.get("labels"), container.labels.keys().any(is_rule)) {
         view.warn("HTTP rules are read from `deploy.labels` and have no effect here");
     }
-    let dependencies = depends::read(&fields)?;
+    let mut dependencies = depends::read(&fields)?;
     fields.get("profiles");
     let names = links::names(&fields)?;
+    let mut host = HostOptions::default();
+    if view.on_host() {
+        host = host::options(&fields, tables, &mut dependencies)?;
+        names.imply_dependencies(&mut dependencies);
+    }
     unsupported::service(&fields)?;
-    deploy.finish()?;
-    fields.finish()?;
 
-    container.image = self::image(image.as_ref(), build.as_ref(), key, view)?;
     container.memory_swap_bytes = resources.swap;
     container.devices.extend(resources.gpus);
     container.labels.extend(StackSpec::labels(stack));
     labels.extend(StackSpec::labels(stack));
-    let spec = ServiceSpec {
+    let mut spec = ServiceSpec {
         name,
         labels,
         task: TaskSpec {
@@ -105,7 +115,23 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
         schedule,
         canary,
     };
+    if view.on_host() {
+        host::adapt(
+            &mut host,
+            &mut spec,
+            &fields,
+            &deploy,
+            has_restart_condition,
+        )?;
+    }
+    deploy.finish()?;
+    fields.finish()?;
+    spec.task.container.image = match (&image, &host.build) {
+        (None, Some(_)) => format!("{stack}-{}", key.text).to_lowercase(),
+        _ => self::image(image.as_ref(), build.as_ref(), key, view)?,
+    };
     Ok(Service {
+        host,
         short: key.text.clone(),
         spec,
         dependencies,
@@ -162,7 +188,7 @@ fn image(
             "`{text}` is not a valid image name: it has capital letters"
         )));
     }
-    if let Some(build) = build {
+    if let Some(build) = build.filter(|build| !build.on_host()) {
         build.warn("is ignored: the image must be in a registry that the nodes can reach");
     }
     Ok(text.to_owned())
@@ -184,7 +210,7 @@ fn platform_of(view: &View<'_>) -> Result<Platform> {
         [architecture] => ("linux", architecture),
         [os, architecture] => (os, architecture),
         [os, architecture, variant] => {
-            if (architecture, variant) != ("arm64", "v8") {
+            if (architecture, variant) != ("arm64", "v8") && !view.on_host() {
                 view.warn(format!(
                     "nodes are chosen by {os}/{architecture}; the variant {variant} is ignored"
                 ));

@@ -19,11 +19,29 @@ pub(super) fn service(fields: &Fields<'_>) -> Result<()> {
             "provider",
             "providers are not supported: name an `image`, or remove the service",
         ),
-        (
-            "volumes_from",
-            "volumes of other services can't be imported: list them under `volumes` here too",
-        ),
     ])?;
+    fields.unsupported(&[
+        ("cpu_count", "use `deploy.resources.limits.cpus`"),
+        ("cpu_percent", "use `deploy.resources.limits.cpus`"),
+        ("credential_spec", "Windows credentials are not supported"),
+        ("isolation", "only the default isolation is supported"),
+        ("models", "models are not supported"),
+        ("pull_refresh_after", "see `pull_policy`"),
+        ("storage_opt", "storage limits are not supported"),
+        ("use_api_socket", "the API socket is not supported"),
+    ]);
+    match fields.view.on_host() {
+        true => Ok(()),
+        false => in_cluster(fields),
+    }
+}
+
+/// The keys that only one host follows.
+fn in_cluster(fields: &Fields<'_>) -> Result<()> {
+    fields.refuse(&[(
+        "volumes_from",
+        "volumes of other services can't be imported: list them under `volumes` here too",
+    )])?;
     if let Some(runtime) = fields.get("runtime") {
         self::runtime(&runtime)?;
     }
@@ -33,6 +51,9 @@ pub(super) fn service(fields: &Fields<'_>) -> Result<()> {
         mode.warn("user namespaces are not supported: the container runs as with `host`");
     }
     fields.unsupported(&[
+        ("cpu_rt_period", "real-time scheduling is not supported"),
+        ("cpu_rt_runtime", "real-time scheduling is not supported"),
+        ("mac_address", "the MAC address follows from the IP address"),
         ("annotations", "annotations are not supported; use `labels`"),
         (
             "attach",
@@ -44,36 +65,28 @@ pub(super) fn service(fields: &Fields<'_>) -> Result<()> {
             "container_name",
             "containers are named after their service, slot and task; on its networks, the service can also be reached by this name",
         ),
-        ("cpu_count", "use `deploy.resources.limits.cpus`"),
-        ("cpu_percent", "use `deploy.resources.limits.cpus`"),
-        ("cpu_rt_period", "real-time scheduling is not supported"),
-        ("cpu_rt_runtime", "real-time scheduling is not supported"),
         (
             "cpu_shares",
             "CPU time is shared according to reservations; use `deploy.resources.reservations.cpus`",
         ),
         ("cpuset", "CPU pinning is not supported"),
-        ("credential_spec", "Windows credentials are not supported"),
         ("develop", "it is for development only"),
         (
             "device_cgroup_rules",
             "only the devices listed under `devices` are allowed",
         ),
-        ("isolation", "only the default isolation is supported"),
-        ("mac_address", "addresses are assigned by the cluster"),
         ("mem_swappiness", "the setting of the node is used"),
-        ("models", "models are not supported"),
         (
             "oom_kill_disable",
             "a task that exceeds its memory limit is killed",
         ),
-        ("pull_refresh_after", "see `pull_policy`"),
-        ("storage_opt", "storage limits are not supported"),
-        ("use_api_socket", "the API socket is not supported"),
         ("uts", "the UTS namespace can't be set"),
     ]);
     Ok(())
 }
+
+/// The names that mean no special runtime.
+pub(super) const DEFAULT_RUNTIMES: [&str; 3] = ["runc", "crun", "io.containerd.runc.v2"];
 
 /// A sandbox is a security measure, so it can't be ignored.
 fn runtime(view: &View<'_>) -> Result<()> {
@@ -84,7 +97,7 @@ fn runtime(view: &View<'_>) -> Result<()> {
             "sandbox `{name}` is not supported: the container would run directly on the node's kernel; remove `runtime` if that is acceptable"
         )));
     }
-    if !matches!(name, "runc" | "crun" | "io.containerd.runc.v2") {
+    if !DEFAULT_RUNTIMES.contains(&name) {
         view.warn(format!(
             "runtime `{name}` is not supported: the container runs as with `runc`"
         ));

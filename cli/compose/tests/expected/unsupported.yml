@@ -34,7 +34,8 @@ services:
   web:
     blkio_config:
       weight: 300
-    build: .
+    build:
+      context: /project
     configs:
       - mode: 440
         source: motd
@@ -99,5 +100,5 @@ configs:
 # unsupported.yml:33:7: services.job.depends_on.web: `web` has no `healthcheck` in this file: its image must have one
 # unsupported.yml:34:7: services.job.depends_on.gone: service `gone` does not exist; it is ignored
 # unsupported.yml:39:13: networks.lan.driver: network driver `bridge` is not supported: the network is created as an overlay network
-# unsupported.yml:40:43: networks.lan.ipam.config[0].gateway: only `subnet` is supported; addresses within it are assigned by the cluster
+# unsupported.yml:40:43: networks.lan.ipam.config[0].gateway: only `subnet` is supported; addresses within it are assigned automatically
 # unsupported.yml:45:1: models: models are not supported

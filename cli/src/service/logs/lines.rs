@@ -5,12 +5,10 @@ use std::collections::BTreeMap;
 use api::v1::LogLine;
 use jiff::Timestamp;
 
-use crate::output::short_id;
+use crate::output::{COLOURS, short_id};
 
 /// A line is shown at the latest when it has so many bytes.
 const MAX_LINE_LENGTH: usize = 64 << 10;
-/// Colours of names, one after another: cyan, yellow, green, magenta, blue, and the same brighter.
-const COLOURS: [u8; 10] = [36, 33, 32, 35, 34, 96, 93, 92, 95, 94];
 
 /// The format of the prefix of a line.
 #[derive(Debug, Clone, Copy, Default)]

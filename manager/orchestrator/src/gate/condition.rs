@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{
-    Dependency, DependencyCondition, Health, NodeState, RestartCondition, RolloutState, Service,
-    ServiceMode, Task, TaskState,
+    Dependency, DependencyCondition, GateSpec, Health, NodeState, RestartCondition, RolloutState,
+    Service, ServiceMode, Task, TaskState,
 };
 use store::View;
 
@@ -199,7 +199,17 @@ pub(crate) fn job_done(service: &Service, tasks: &Slots<'_>) -> u64 {
         .len() as u64
 }
 
-fn condition_name(condition: DependencyCondition) -> &'static str {
+/// How many of a dependency's `replicas` must meet a condition. `gate` is that of the dependency.
+pub fn required(condition: DependencyCondition, gate: &GateSpec, replicas: u64) -> u64 {
+    match (condition, gate.min_healthy) {
+        (DependencyCondition::Started, _) => replicas.min(1),
+        (DependencyCondition::Healthy, enough @ 1..) => replicas.min(enough),
+        _ => replicas,
+    }
+}
+
+/// A condition as compose files write it.
+pub fn condition_name(condition: DependencyCondition) -> &'static str {
     match condition {
         DependencyCondition::Started => "service_started",
         DependencyCondition::Healthy => "service_healthy",
@@ -219,7 +229,11 @@ impl Count {
 }
 
 fn started(view: &View, on: &Service, tasks: &Slots<'_>) -> Count {
-    let want = wanted(view, on, tasks).min(1);
+    let want = required(
+        DependencyCondition::Started,
+        &on.spec.gate,
+        wanted(view, on, tasks),
+    );
     // A completed task counts as started, because it may have ended before anybody looked.
     let lives = |task: &&&Task| {
         is_current(on, task)
@@ -233,11 +247,11 @@ fn started(view: &View, on: &Service, tasks: &Slots<'_>) -> Count {
 }
 
 fn healthy(view: &View, on: &Service, tasks: &Slots<'_>) -> Count {
-    let all = wanted(view, on, tasks);
-    let want = match on.spec.gate.min_healthy {
-        0 => all,
-        enough => enough.min(all),
-    };
+    let want = required(
+        DependencyCondition::Healthy,
+        &on.spec.gate,
+        wanted(view, on, tasks),
+    );
     let is_good = |task: &&&Task| {
         is_current(on, task) && (is_healthy(view, task) || (is_job(on) && has_done(view, on, task)))
     };

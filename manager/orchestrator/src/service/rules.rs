@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{
-    MountKind, Node, RestartPolicy, Revision, RolloutState, Service, ServiceMode, Task, TaskState,
+    Node, RestartPolicy, Revision, RolloutState, Service, ServiceMode, Task, TaskState,
     UpdateConfig, UpdateOrder,
 };
 use store::View;
@@ -237,11 +237,5 @@ fn was_started(task: &Task) -> bool {
 
 /// Whether a task has something exclusive: a host port, or data that it writes.
 fn has_exclusive_resource(revision: &Revision) -> bool {
-    let mounts = &revision.task.container.mounts;
-    !revision.ports.is_empty()
-        || mounts.iter().any(|mount| match mount.kind() {
-            MountKind::Bind => !mount.read_only && !mount.source.ends_with(".sock"),
-            MountKind::Volume => !mount.read_only && !mount.source.is_empty(),
-            MountKind::Tmpfs => false,
-        })
+    !revision.ports.is_empty() || revision.task.container.written_data().is_some()
 }

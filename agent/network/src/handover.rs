@@ -1,0 +1,138 @@
+//! One endpoint takes over the names and published ports of another, while both are connected.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::os::fd::OwnedFd;
+
+use nix::sys::socket::{setsockopt, sockopt};
+
+use crate::conflict::{self, Socket};
+use crate::connect::forget_misdirected;
+use crate::error::{Error, Result};
+use crate::model::PortMapping;
+use crate::networks::Networks;
+
+/// What [`Networks::hand_over`] is asked for.
+#[derive(Debug)]
+pub struct Handover<'a> {
+    /// The ID that loses its names and ports. It need not be connected any more.
+    pub from: &'a str,
+    /// The only name that it keeps.
+    pub last_name: &'a str,
+    /// The ID that gets them.
+    pub to: &'a str,
+    /// Its aliases from now on, by the ID of the network.
+    pub aliases: BTreeMap<String, Vec<String>>,
+    /// The ports that it publishes from now on. They are reserved already.
+    pub ports: Vec<PortMapping>,
+}
+
+impl Networks {
+    /// Sends new connections and name lookups to another ID. The ports change in one transaction, so there is no moment in which they
+    /// are closed. Open TCP connections stay where they are. It can be repeated if it was interrupted.
+    pub fn hand_over(&self, handover: Handover<'_>) -> Result<()> {
+        if let Some(rootless) = &self.rootless {
+            return rootless.inside(|networks| networks.hand_over(handover));
+        }
+        let lock = self.state.lock()?;
+        let (before, _) = self.table()?;
+        let mut successors = self.state.endpoints_of(handover.to)?;
+        successors.sort_by_key(|endpoint| endpoint.connected);
+        let mut ports = Some(handover.ports);
+        for endpoint in &mut successors {
+            // As at a start, ports are published on the first network that is not internal.
+            endpoint.ports = ports.take_if(|_| !endpoint.internal).unwrap_or_default();
+            if let Some(aliases) = handover.aliases.get(&endpoint.network_id) {
+                endpoint.aliases.clone_from(aliases);
+            }
+            self.state.record(endpoint)?;
+        }
+        for mut endpoint in self.state.endpoints_of(handover.from)? {
+            handover.last_name.clone_into(&mut endpoint.hostname);
+            endpoint.aliases.clear();
+            endpoint.ports.clear();
+            self.state.record(&endpoint)?;
+        }
+        let (after, _) = self.table()?;
+        if before != after && self.nft(|nft| nft.change(&before, &after)).is_err() {
+            // The kernel's table was not what the records say.
+            self.rewrite()?;
+        }
+        drop(lock);
+        // An interrupted attempt may have changed only the records.
+        self.mend_table()?;
+        forget_misdirected(&successors)
+    }
+}
+
+/// Lets a successor reserve the same ports as these sockets: see [`Networks::reserve_ports_beside`].
+pub fn allow_successor(reservations: &[OwnedFd]) -> Result<()> {
+    for socket in reservations {
+        // The kernel looks at this option when the next socket is bound, so it can be set after this one was.
+        setsockopt(socket, sockopt::ReusePort, &true)
+            .map_err(Error::system("share", "a reserved port"))?;
+    }
+    Ok(())
+}
+
+/// The TCP sockets of a network namespace that can be reached from outside it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Listeners {
+    /// The ports that are listened on.
+    pub ports: BTreeSet<u16>,
+    /// The number of connections to these ports that can still carry a request or an answer.
+    pub connections: usize,
+}
+
+impl Listeners {
+    /// Those of the namespace of a process; none if it has ended.
+    pub fn of_process(pid: i32) -> Listeners {
+        let read = |name| fs::read_to_string(format!("/proc/{pid}/net/{name}")).unwrap_or_default();
+        Listeners::parse(&(read("tcp") + &read("tcp6")))
+    }
+
+    fn parse(tables: &str) -> Listeners {
+        // ESTABLISHED, SYN_RECV and CLOSE_WAIT of linux/tcp_states.h.
+        const OPEN: [u8; 3] = [1, 3, 8];
+        let sockets: Vec<Socket> = tables
+            .lines()
+            .filter_map(conflict::read_socket)
+            .filter(|socket| !socket.address.is_some_and(|address| address.is_loopback()))
+            .collect();
+        let listening = sockets.iter().filter(|one| one.state == conflict::LISTEN);
+        let ports: BTreeSet<u16> = listening.map(|socket| socket.port).collect();
+        let is_open = |one: &&Socket| OPEN.contains(&one.state) && ports.contains(&one.port);
+        Listeners {
+            connections: sockets.iter().filter(is_open).count(),
+            ports,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    #[test]
+    fn only_connections_from_outside_to_listeners_count() {
+        let line = |address: [u8; 4], port: u16, state: u8| {
+            let address = u32::from_ne_bytes(Ipv4Addr::from(address).octets());
+            format!("0: {address:08X}:{port:04X} 00000000:0000 {state:02X} 0:0 0:0 0 0 0 7\n")
+        };
+        let own = [10, 0, 0, 2];
+        let table = [
+            line([0, 0, 0, 0], 80, conflict::LISTEN),
+            line([127, 0, 0, 1], 9000, conflict::LISTEN),
+            line(own, 80, 1),
+            line(own, 80, 8),
+            // Closed, from inside, and outgoing.
+            line(own, 80, 6),
+            line([127, 0, 0, 1], 80, 1),
+            line(own, 40000, 1),
+        ];
+        let found = Listeners::parse(&table.concat());
+        assert_eq!((found.ports, found.connections), ([80].into(), 2));
+    }
+}

@@ -1,0 +1,271 @@
+//! A project: what compose files describe when they run on one host.
+//!
+//! Its services are the same [`ServiceSpec`]s that a cluster gets, with the settings beside them that only make sense on one host.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use model::{ConfigSpec, DependencyCondition, SecretSpec, ServiceSpec};
+use spec::limit::Ulimit;
+use spec::mode::{CgroupMode, UsernsMode, UtsMode};
+use spec::network::{ExtraHost, MacAddress, NetworkAttach};
+use spec::port::{ExposedPort, PortSpec};
+use spec::resources::Resources;
+use spec::restart::RestartPolicy;
+use spec::size::ByteSize;
+use spec::volume::VolumeSpec;
+
+/// The services of compose files, and what they use.
+#[derive(Clone, Debug, Default)]
+pub struct Project {
+    /// The prefix of the names of its containers, networks and volumes.
+    pub name: String,
+    /// The directory that paths in its files are relative to.
+    pub directory: PathBuf,
+    /// Its compose files, as absolute paths; `-` is standard input.
+    pub files: Vec<PathBuf>,
+    /// The services of the enabled profiles, sorted by name.
+    pub services: Vec<Service>,
+    /// The names of the other services.
+    pub disabled: Vec<String>,
+    /// The networks that services use.
+    pub networks: Vec<Network>,
+    /// The named volumes.
+    pub volumes: Vec<Volume>,
+    /// The secrets that services use, except external ones. Their names end with a digest of the content.
+    pub secrets: Vec<SecretSpec>,
+    /// The configs that services use, likewise.
+    pub configs: Vec<ConfigSpec>,
+}
+
+impl Project {
+    /// Whether a service waits until the service with this name has completed.
+    pub fn is_awaited_job(&self, name: &str) -> bool {
+        let mut dependencies = self.services.iter().flat_map(|one| &one.spec.depends_on);
+        dependencies.any(|on| {
+            self.short_name(&on.service) == name
+                && on.condition() == DependencyCondition::CompletedSuccessfully
+        })
+    }
+
+    /// The name in the files of a service that a dependency refers to: `db` for `shop_db`.
+    pub fn short_name<'a>(&self, full: &'a str) -> &'a str {
+        let rest = full.strip_prefix(self.name.as_str());
+        rest.and_then(|rest| rest.strip_prefix('_')).unwrap_or(full)
+    }
+}
+
+/// A service of a project.
+#[derive(Clone, Debug, Default)]
+pub struct Service {
+    /// Its name in the files.
+    pub name: String,
+    /// What it has in common with a service of a cluster.
+    pub spec: ServiceSpec,
+    /// The rest.
+    pub host: HostOptions,
+}
+
+/// The settings of a service that a cluster doesn't have, or has in another form.
+#[derive(Clone, Debug, Default)]
+pub struct HostOptions {
+    /// The name of its only container.
+    pub container_name: Option<String>,
+    /// When its containers are restarted.
+    pub restart: RestartPolicy,
+    /// Published ports.
+    pub ports: Vec<PortSpec>,
+    /// Exposed ports.
+    pub expose: Vec<ExposedPort>,
+    /// The container whose network namespace it joins.
+    pub network_of: Option<Owner>,
+    /// The container whose PID namespace it joins.
+    pub pid_of: Option<Owner>,
+    /// The container whose IPC namespace it joins.
+    pub ipc_of: Option<Owner>,
+    /// The containers whose volumes it mounts, and whether read-only.
+    pub volumes_from: Vec<(Owner, Option<bool>)>,
+    /// Limits other than `cpus`, `memory`, `memory_swap` and `pids_limit`, which are in the spec.
+    pub resources: Resources,
+    /// UTS namespace.
+    pub uts: UtsMode,
+    /// Cgroup namespace.
+    pub cgroupns: CgroupMode,
+    /// User namespace.
+    pub userns: UsernsMode,
+    /// Another OCI runtime.
+    pub runtime: Option<String>,
+    /// Its MAC address on its first network.
+    pub mac_address: Option<MacAddress>,
+    /// Its MAC addresses, by the name of the network.
+    pub mac_addresses: BTreeMap<String, MacAddress>,
+    /// Whether no log is kept (`logging.driver: none`).
+    pub discard_logs: bool,
+    /// Rules of the device cgroup, such as `c 42:* rmw`.
+    pub device_cgroup_rules: Vec<String>,
+    /// Annotations for the runtime, `KEY=VALUE`.
+    pub annotations: Vec<String>,
+    /// `os/arch[/variant]` of its image.
+    pub platform: Option<String>,
+    /// Whether `up` leaves out its output (`attach: false`).
+    pub is_detached: bool,
+    /// How its image is built.
+    pub build: Option<Build>,
+    /// What `compose watch` does when files change.
+    pub watch: Vec<WatchRule>,
+}
+
+impl HostOptions {
+    /// The containers whose namespaces it joins.
+    pub fn namespace_owners(&self) -> impl Iterator<Item = &Owner> {
+        [&self.network_of, &self.pid_of, &self.ipc_of]
+            .into_iter()
+            .flatten()
+    }
+
+    /// The same, and those whose volumes it mounts.
+    pub fn owners(&self) -> impl Iterator<Item = &Owner> {
+        let of_volumes = self.volumes_from.iter().map(|(owner, _)| owner);
+        self.namespace_owners().chain(of_volumes)
+    }
+}
+
+/// A container that shares a namespace or its volumes.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Owner {
+    /// The first container of this service of the project.
+    Service(String),
+    /// Any container, by name or ID.
+    Container(String),
+}
+
+impl Owner {
+    /// Reads `service:NAME` or `container:NAME`.
+    pub(crate) fn parse(text: &str) -> Option<Owner> {
+        match text.split_once(':')? {
+            ("service", name) => Some(Owner::Service(name.to_owned())),
+            ("container", name) => Some(Owner::Container(name.to_owned())),
+            _ => None,
+        }
+    }
+}
+
+/// A network of a project.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Network {
+    /// Its key in the files.
+    pub key: String,
+    /// Its name on the host.
+    pub name: String,
+    /// Whether it must exist already. The project then neither creates nor removes it.
+    pub external: bool,
+    /// Whether it has no way out.
+    pub internal: bool,
+    /// Its IPv4 range in CIDR notation.
+    pub subnet: Option<String>,
+    /// The host's address in that range.
+    pub gateway: Option<std::net::Ipv4Addr>,
+    /// Labels.
+    pub labels: BTreeMap<String, String>,
+    /// Options of the driver.
+    pub options: BTreeMap<String, String>,
+}
+
+/// A named volume of a project.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Volume {
+    /// Its key in the files.
+    pub key: String,
+    /// Its name on the host.
+    pub name: String,
+    /// Whether it must exist already. The project then neither creates nor removes it.
+    pub external: bool,
+    /// Its labels and options.
+    pub spec: VolumeSpec,
+}
+
+/// `build` of a service.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Build {
+    /// An absolute path, or a URL.
+    pub context: String,
+    /// The Dockerfile, relative to the context.
+    pub dockerfile: Option<PathBuf>,
+    /// The text of the Dockerfile.
+    pub dockerfile_inline: Option<String>,
+    /// Values for `ARG`.
+    pub args: BTreeMap<String, String>,
+    /// The stage to build.
+    pub target: Option<String>,
+    /// Names for the image beside the service's `image`.
+    pub tags: Vec<String>,
+    /// Labels of the image.
+    pub labels: BTreeMap<String, String>,
+    /// The network of `RUN`.
+    pub network: Option<NetworkAttach>,
+    /// Lines for /etc/hosts of `RUN`.
+    pub extra_hosts: Vec<ExtraHost>,
+    /// Size of /dev/shm of `RUN`.
+    pub shm_size: Option<ByteSize>,
+    /// Limits of the processes of `RUN`.
+    pub ulimits: Vec<Ulimit>,
+    /// Secrets for `RUN --mount=type=secret`, by ID.
+    pub secrets: BTreeMap<String, BuildSecret>,
+    /// SSH agents for `RUN --mount=type=ssh`, by ID; `None` is the agent of the caller.
+    pub ssh: BTreeMap<String, Option<PathBuf>>,
+    /// Further contexts by name: absolute paths, URLs, `docker-image://NAME` or `service:NAME`.
+    pub contexts: BTreeMap<String, String>,
+    /// Whether to build without the cache.
+    pub no_cache: bool,
+    /// Whether to pull base images even if they are here.
+    pub pull: bool,
+    /// `os/arch[/variant]`.
+    pub platform: Option<String>,
+    /// Whether `up` builds every time (`pull_policy: build`), not only when the image is missing.
+    pub always: bool,
+    /// Whether the service has no `image`, so that there is nothing to pull.
+    pub is_only_source: bool,
+}
+
+/// Where a secret of a build comes from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BuildSecret {
+    /// A file.
+    File(PathBuf),
+    /// An environment variable.
+    Variable(String),
+}
+
+/// An item of `develop.watch`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WatchRule {
+    /// The file or directory that is watched; absolute.
+    pub path: PathBuf,
+    /// What to do when it changes.
+    pub action: WatchAction,
+    /// Where `path` is in the container, for the actions that copy files.
+    pub target: Option<PathBuf>,
+    /// Patterns as in .dockerignore, relative to `path`, of files whose changes are ignored.
+    pub ignore: Vec<String>,
+    /// If there are any: patterns of the only files whose changes count.
+    pub include: Vec<String>,
+    /// Whether to copy all files when watching begins.
+    pub initial_sync: bool,
+    /// The command of [`WatchAction::SyncExec`].
+    pub exec: Vec<String>,
+}
+
+/// What happens when a watched file changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WatchAction {
+    /// Copy it into the containers.
+    Sync,
+    /// Copy it, then restart the containers.
+    SyncRestart,
+    /// Copy it, then run a command in the containers.
+    SyncExec,
+    /// Restart the containers.
+    Restart,
+    /// Build the image, and replace the containers.
+    Rebuild,
+}

@@ -1,0 +1,313 @@
+//! From the services of a project to the containers that they should have. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use compose::{Owner, Project, Service};
+use engine::RunSpec;
+use model::{Dependency, FileKind, MountedFile, NetworkAttachment, ServiceMode, UpdateOrder};
+use serde_json::{Map, Value};
+use sha2::{Digest, Sha256};
+use spec::mode::{PullPolicy, Sharing};
+use spec::mount::VolumesFrom;
+use spec::network::{DEFAULT_NETWORK, NetworkAttach};
+use spec::port::PortSpec;
+use spec::resources::Resources;
+
+use crate::error::{Error, Result};
+use crate::labels;
+
+/// The services with these names, or all if there are no names. With `dependencies`, also those that they depend on.
+pub fn select<'a>(
+    project: &'a Project,
+    names: &[String],
+    dependencies: bool,
+) -> Result<Vec<&'a Service>> {
+    let mut open: Vec<&str> = names.iter().map(String::as_str).collect();
+    let mut chosen = BTreeSet::new();
+    while let Some(name) = open.pop() {
+        let Some(service) = project.services.iter().find(|one| one.name == name) else {
+            let known: Vec<&str> = project.services.iter().map(|one| &*one.name).collect();
+            return Err(Error::Invalid(format!(
+                "no such service: {name}; the project has {}",
+                known.join(", ")
+            )));
+        };
+        if chosen.insert(name) && dependencies {
+            let needed = service.spec.depends_on.iter();
+            open.extend(needed.map(|on| project.short_name(&on.service)));
+        }
+    }
+    let is_chosen = |service: &&Service| names.is_empty() || chosen.contains(&*service.name);
+    Ok(project.services.iter().filter(is_chosen).collect())
+}
+
+/// The dependencies of a service, with the names that services have in the files.
+pub(crate) fn dependencies(project: &Project, service: &Service) -> Vec<Dependency> {
+    let shortened = |on: &Dependency| Dependency {
+        service: project.short_name(&on.service).to_owned(),
+        ..on.clone()
+    };
+    service.spec.depends_on.iter().map(shortened).collect()
+}
+
+/// How many containers the files ask for. One host is one node, so a global service has one.
+pub(crate) fn replicas(service: &Service) -> u64 {
+    match &service.spec.mode {
+        Some(ServiceMode::Replicated(mode)) => mode.replicas,
+        Some(ServiceMode::ReplicatedJob(mode)) => mode.completions,
+        _ => 1,
+    }
+}
+
+pub(crate) fn container_name(project: &Project, service: &Service, number: u64) -> String {
+    let given = service.host.container_name.clone();
+    given.unwrap_or_else(|| format!("{}-{}-{number}", project.name, service.name))
+}
+
+/// Whether only one container at a time can publish this port.
+pub(crate) fn is_fixed(port: &PortSpec) -> bool {
+    port.host_ports.is_some() && port.choices().is_none()
+}
+
+/// Whether only one container of the service at a time can be on its networks.
+pub(crate) fn has_fixed_address(service: &Service) -> bool {
+    let host = &service.host;
+    host.mac_address.is_some()
+        || !host.mac_addresses.is_empty()
+        || !service.spec.endpoint.addresses.is_empty()
+}
+
+/// A secret or config of a service.
+pub(crate) struct File<'a> {
+    /// Its name in the project's directory. It depends on the content, the owner and the mode.
+    pub(crate) name: String,
+    pub(crate) mounted: MountedFile,
+    pub(crate) data: &'a [u8],
+}
+
+pub(crate) fn files<'a>(project: &'a Project, service: &Service) -> Result<Vec<File<'a>>> {
+    let container = &service.spec.task.container;
+    let secrets = container.secrets.iter().map(|one| (FileKind::Secret, one));
+    let configs = container.configs.iter().map(|one| (FileKind::Config, one));
+    let mut files = Vec::new();
+    for (kind, reference) in secrets.chain(configs) {
+        let source = &reference.source;
+        let secret = project.secrets.iter().find(|one| one.name == *source);
+        let config = project.configs.iter().find(|one| one.name == *source);
+        let data = match kind {
+            FileKind::Secret => secret.map(|secret| secret.data.as_ref()),
+            FileKind::Config => config.map(|config| config.data.as_ref()),
+        };
+        let mounted = reference.mounted(kind).map_err(Error::Invalid)?;
+        let identity = format!("{source} {} {} {}", mounted.uid, mounted.gid, mounted.mode);
+        files.push(File {
+            name: format!("{kind}-{}", &digest(identity.as_bytes())[..24]),
+            data: data.ok_or_else(|| Error::Invalid(format!("{kind} {source} has no content")))?,
+            mounted,
+        });
+    }
+    Ok(files)
+}
+
+/// What the containers of a service depend on besides the compose files.
+pub(crate) struct Template<'a> {
+    pub(crate) project: &'a Project,
+    pub(crate) service: &'a Service,
+    /// The directory with the project's secrets and configs.
+    pub(crate) directory: &'a Path,
+    /// The ID of each container whose namespaces or volumes it uses.
+    pub(crate) owners: BTreeMap<Owner, String>,
+    pub(crate) image_id: String,
+}
+
+impl Template<'_> {
+    /// The container of a replica, with its name and labels. `number` counts from 1.
+    pub(crate) fn replica(&self, number: u64) -> Result<RunSpec> {
+        let (project, service) = (self.project, self.service);
+        let name = container_name(project, service, number);
+        let mut spec = self.configuration(&name)?;
+        if number > 1 {
+            spec.ports.retain(|port| !is_fixed(port));
+        }
+        let hash = hash(&spec);
+        let files = project.files.iter().map(|file| file.display().to_string());
+        let own = [
+            (labels::PROJECT, project.name.clone()),
+            (labels::DIRECTORY, project.directory.display().to_string()),
+            (labels::FILES, files.collect::<Vec<_>>().join(",")),
+            (labels::SERVICE, service.name.clone()),
+            (labels::NUMBER, number.to_string()),
+            (labels::ONE_OFF, "False".to_owned()),
+            (labels::IMAGE, self.image_id.clone()),
+            (labels::HASH, hash),
+        ];
+        let of_dependencies = labels::of_dependencies(&dependencies(project, service));
+        for (label, value) in own.into_iter().chain(of_dependencies) {
+            spec.container.labels.insert(label.to_owned(), value);
+        }
+        spec.name = Some(name);
+        Ok(spec)
+    }
+
+    /// Everything whose change needs a new container, except the content of the image.
+    fn configuration(&self, name: &str) -> Result<RunSpec> {
+        let (task, host) = (&self.service.spec.task, &self.service.host);
+        let id_of = |owner: &Owner| self.owners.get(owner).cloned().unwrap_or_default();
+        let mut container = (task.container.config(&task.resources)).map_err(Error::Invalid)?;
+        let shared = container.resources;
+        container.resources = Resources {
+            cpus: shared.cpus,
+            memory: shared.memory,
+            memory_swap: shared.memory_swap,
+            pids_limit: shared.pids_limit,
+            ..host.resources.clone()
+        };
+        for file in files(self.project, self.service)? {
+            let mount = MountedFile::mount(self.directory.join(file.name), file.mounted.target);
+            container.mounts.push(mount);
+        }
+        if let Some(owner) = &host.pid_of {
+            container.pid.0 = Sharing::Container(id_of(owner));
+        }
+        if let Some(owner) = &host.ipc_of {
+            container.ipc.0 = Sharing::Container(id_of(owner));
+        }
+        let networks = match &host.network_of {
+            Some(owner) => vec![NetworkAttach::Container(id_of(owner))],
+            None => (task.networks.iter())
+                .map(|attachment| self.network(attachment, name))
+                .collect::<Result<_>>()?,
+        };
+        let volumes_from = host
+            .volumes_from
+            .iter()
+            .map(|(owner, read_only)| VolumesFrom {
+                container: id_of(owner),
+                read_only: *read_only,
+            });
+        Ok(RunSpec {
+            container,
+            // The caller has pulled or built it.
+            pull: PullPolicy::Never,
+            platform: host.platform.clone(),
+            restart: host.restart,
+            networks,
+            volumes_from: volumes_from.collect(),
+            ports: host.ports.clone(),
+            replaceable: true,
+            expose: match host.network_of {
+                Some(_) => Vec::new(),
+                None => host.expose.clone(),
+            },
+            uts: host.uts.clone(),
+            cgroupns: host.cgroupns.clone(),
+            userns: host.userns,
+            runtime: host.runtime.clone(),
+            mac_address: host.mac_address,
+            discard_logs: host.discard_logs,
+            device_cgroup_rules: host.device_cgroup_rules.clone(),
+            annotations: host.annotations.clone(),
+            ..RunSpec::default()
+        })
+    }
+
+    fn network(&self, attachment: &NetworkAttachment, name: &str) -> Result<NetworkAttach> {
+        let mut attach = attachment.network.parse().map_err(engine::Error::Parse)?;
+        if let NetworkAttach::Network(endpoint) = &mut attach
+            && endpoint.network != DEFAULT_NETWORK
+        {
+            endpoint.aliases = attachment.aliases.clone();
+            // A successor has a temporary name until its predecessor is removed.
+            if !endpoint.aliases.iter().any(|alias| alias == name) {
+                endpoint.aliases.push(name.to_owned());
+            }
+            let address = self
+                .service
+                .spec
+                .endpoint
+                .addresses
+                .get(&attachment.network);
+            endpoint.mac = self
+                .service
+                .host
+                .mac_addresses
+                .get(&attachment.network)
+                .copied();
+            endpoint.ip = address.and_then(|address| address.parse().ok());
+        }
+        Ok(attach)
+    }
+}
+
+/// SHA-256 in hexadecimal.
+pub(crate) fn digest(bytes: &[u8]) -> String {
+    let digest = Sha256::digest(bytes);
+    digest.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Settings with their default value don't count, so a new version with more settings doesn't replace all containers.
+fn hash(spec: &RunSpec) -> String {
+    let value = |spec: &RunSpec| serde_json::to_value(spec).unwrap_or_default();
+    let given = without_defaults(value(spec), &value(&RunSpec::default()));
+    digest(given.to_string().as_bytes())
+}
+
+fn without_defaults(value: Value, defaults: &Value) -> Value {
+    match value {
+        Value::Object(fields) => {
+            let given = fields
+                .into_iter()
+                .filter(|(name, field)| !field.is_null() && *field != defaults[name])
+                .map(|(name, field)| {
+                    let field = without_defaults(field, &defaults[&name]);
+                    (name, field)
+                });
+            Value::Object(given.collect::<Map<_, _>>())
+        }
+        Value::Array(items) => {
+            let items = items.into_iter();
+            items
+                .map(|item| without_defaults(item, &Value::Null))
+                .collect()
+        }
+        other => other,
+    }
+}
+
+/// Why the old container of a service must stop before the new one starts; `None` if both may run for a while.
+/// `has_anonymous_volumes` says whether the new one inherits any.
+pub(crate) fn why_stop_first(
+    project: &Project,
+    service: &Service,
+    has_anonymous_volumes: bool,
+) -> Option<String> {
+    let (spec, host) = (&service.spec, &service.host);
+    let this = Owner::Service(service.name.clone());
+    let is_shared = |other: &Service| other.host.namespace_owners().any(|owner| *owner == this);
+    let is_job = matches!(
+        spec.mode,
+        Some(ServiceMode::ReplicatedJob(_) | ServiceMode::GlobalJob(_))
+    );
+    let reason = match spec.update.unwrap_or_default().order() {
+        UpdateOrder::StopFirst => "its update order is stop-first",
+        _ if has_fixed_address(service) => "it has a fixed address",
+        _ if is_job || project.is_awaited_job(&service.name) => "it is a job",
+        UpdateOrder::StartFirst => return None,
+        _ if spec.task.networks.iter().any(|on| on.network == "host") => {
+            "it uses the host's network"
+        }
+        _ if host.namespace_owners().next().is_some() || project.services.iter().any(is_shared) => {
+            "it shares a namespace with another container"
+        }
+        _ if has_anonymous_volumes || !host.volumes_from.is_empty() => "it writes to a volume",
+        UpdateOrder::Auto => {
+            let mount = spec.task.container.written_data()?;
+            return Some(format!("it writes to {}", mount.source));
+        }
+    };
+    Some(reason.to_owned())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,139 @@
+use compose::{Request, Source};
+
+use super::*;
+
+/// A project `shop` whose service `web` has these further keys, in flow style.
+fn project(keys: &str) -> Project {
+    let text = format!(
+        "services:\n  db: {{image: db}}\n  web: {{image: web, {keys}}}\n\
+         volumes: {{data: {{}}}}\nsecrets: {{key: {{environment: KEY}}}}\n"
+    );
+    let request = Request {
+        stack: "shop".to_owned(),
+        files: vec![Source::Stdin(text)],
+        env: [("KEY".to_owned(), "secret".to_owned())].into(),
+        directory: "/shop".into(),
+        ..Request::default()
+    };
+    let loaded = compose::load_project(&request);
+    loaded.unwrap_or_else(|error| panic!("{error}")).0
+}
+
+fn replica(keys: &str, number: u64) -> RunSpec {
+    let project = project(keys);
+    let template = Template {
+        project: &project,
+        service: &project.services[1],
+        directory: Path::new("/files"),
+        owners: [(Owner::Service("db".to_owned()), "1d".to_owned())].into(),
+        image_id: "sha256:1".to_owned(),
+    };
+    template.replica(number).expect("a container")
+}
+
+#[test]
+fn a_replica_has_the_names_and_labels_of_docker_compose() {
+    let spec = replica("depends_on: [db], secrets: [key], cpu_shares: 512", 2);
+    assert_eq!(spec.name.as_deref(), Some("shop-web-2"));
+    let network = "name=shop_default,alias=web,alias=shop-web-2";
+    assert_eq!(spec.networks, [network.parse().unwrap()]);
+    let container = &spec.container;
+    assert_eq!(container.labels[labels::NUMBER], "2");
+    assert_eq!(
+        container.labels[labels::DEPENDS_ON],
+        "db:service_started:false"
+    );
+    assert!(!container.labels.contains_key(model::STACK_LABEL));
+    assert_eq!(container.mounts[0].target, Path::new("/run/secrets/key"));
+    assert_eq!(container.resources.cpu_shares, "512".parse().ok());
+}
+
+#[test]
+fn only_the_first_replica_publishes_a_fixed_port() {
+    let keys = "ports: ['127.0.0.1:8080:80', '81', '9000-9009:82']";
+    let targets = |number| -> Vec<u16> {
+        let ports = replica(keys, number).ports;
+        ports.iter().map(|port| port.container_ports.0).collect()
+    };
+    assert_eq!((targets(1), targets(2)), (vec![80, 81, 82], vec![81, 82]));
+}
+
+#[test]
+fn namespaces_and_volumes_of_services_are_those_of_their_containers() {
+    let spec = replica(
+        "network_mode: 'service:db', pid: 'service:db', volumes_from: ['db:ro']",
+        1,
+    );
+    assert_eq!(spec.networks, [NetworkAttach::Container("1d".to_owned())]);
+    assert_eq!(spec.container.pid.0, Sharing::Container("1d".to_owned()));
+    assert_eq!(spec.volumes_from, ["1d:ro".parse().unwrap()]);
+    assert_eq!(
+        spec.container.labels[labels::DEPENDS_ON],
+        "db:service_started:false"
+    );
+}
+
+#[test]
+fn the_hash_changes_only_with_what_needs_a_new_container() {
+    let hash = |keys| replica(keys, 1).container.labels[labels::HASH].clone();
+    for (keys, changes) in [
+        ("depends_on: [db]", false),
+        ("scale: 3", false),
+        ("deploy: {update_config: {order: stop-first}}", false),
+        ("restart: 'no'", false),
+        ("restart: always", true),
+        ("environment: {A: ''}", true),
+        ("labels: {a: ''}", true),
+        ("entrypoint: []", true),
+        ("mem_limit: 64m", true),
+        ("secrets: [key]", true),
+        ("ports: ['80']", true),
+        ("container_name: other", true),
+    ] {
+        assert_eq!(hash(keys) != hash(""), changes, "{keys}");
+    }
+}
+
+#[test]
+fn two_containers_overlap_only_where_that_does_no_harm() {
+    let start_first = "deploy: {update_config: {order: start-first}}";
+    for (keys, expected) in [
+        ("ports: ['8080:80']", None),
+        (
+            "volumes: ['data:/data:ro', './site:/site:ro', '/run/a.sock:/a.sock']",
+            None,
+        ),
+        ("volumes: ['data:/data']", Some("it writes to shop_data")),
+        ("volumes: ['./db:/data']", Some("it writes to /shop/db")),
+        (&format!("volumes: ['data:/data'], {start_first}"), None),
+        ("network_mode: host", Some("it uses the host's network")),
+        (
+            "pid: 'service:db'",
+            Some("it shares a namespace with another container"),
+        ),
+        ("deploy: {mode: replicated-job}", Some("it is a job")),
+        (
+            &format!("networks: {{default: {{ipv4_address: 10.0.0.5}}}}, {start_first}"),
+            Some("it has a fixed address"),
+        ),
+    ] {
+        let project = project(keys);
+        let reason = why_stop_first(&project, &project.services[1], false);
+        assert_eq!(reason.as_deref(), expected, "{keys}");
+    }
+    let plain = project("");
+    assert!(why_stop_first(&plain, &plain.services[1], true).is_some());
+}
+
+#[test]
+fn named_services_bring_their_dependencies() {
+    let project = project("links: ['db:database']");
+    let names = |name: &str, dependencies| -> Result<Vec<String>> {
+        let chosen = select(&project, &[name.to_owned()], dependencies)?;
+        Ok(chosen.iter().map(|service| service.name.clone()).collect())
+    };
+    assert_eq!(names("web", true).unwrap(), ["db", "web"]);
+    assert_eq!(names("web", false).unwrap(), ["web"]);
+    let error = names("wbe", true).unwrap_err().to_string();
+    assert_eq!(error, "no such service: wbe; the project has db, web");
+}

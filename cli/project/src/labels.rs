@@ -1,0 +1,112 @@
+//! The labels by which the objects of a project are found. They are those of Docker Compose, so that other tools can read them.
+
+use engine::Container;
+use model::{Dependency, DependencyCondition};
+use orchestrator::gate::condition_name;
+
+/// The name of the project. Containers, networks and volumes have it.
+pub const PROJECT: &str = "com.docker.compose.project";
+/// The directory of the project.
+pub const DIRECTORY: &str = "com.docker.compose.project.working_dir";
+/// The compose files, separated by commas.
+pub const FILES: &str = "com.docker.compose.project.config_files";
+pub(crate) const SERVICE: &str = "com.docker.compose.service";
+pub(crate) const NUMBER: &str = "com.docker.compose.container-number";
+/// `True` for a container of `compose run`, else `False`.
+pub(crate) const ONE_OFF: &str = "com.docker.compose.oneoff";
+/// The hash of the configuration that a container or network was created with.
+pub(crate) const HASH: &str = "com.docker.compose.config-hash";
+/// The ID of the image.
+pub(crate) const IMAGE: &str = "com.docker.compose.image";
+/// `SERVICE:CONDITION:RESTART`, separated by commas.
+pub(crate) const DEPENDS_ON: &str = "com.docker.compose.depends_on";
+/// The ID of the container that this one was created to replace.
+pub const REPLACES: &str = "com.docker.compose.replace";
+/// The key of a network in the files.
+pub(crate) const NETWORK: &str = "com.docker.compose.network";
+/// The key of a volume in the files.
+pub(crate) const VOLUME: &str = "com.docker.compose.volume";
+/// The dependencies with `required: false`, separated by commas. Docker Compose has no label for that.
+pub(crate) const OPTIONAL: &str = "mini.compose.optional";
+
+/// The value of a label; empty if the container doesn't have it.
+pub fn get<'a>(container: &'a Container, label: &str) -> &'a str {
+    let value = container.record.labels.get(label);
+    value.map_or("", String::as_str)
+}
+
+/// The name of the container's service.
+pub fn service(container: &Container) -> &str {
+    get(container, SERVICE)
+}
+
+/// Which replica of its service the container is, from 1; 0 if it is none.
+pub fn number(container: &Container) -> u64 {
+    get(container, NUMBER).parse().unwrap_or(0)
+}
+
+/// Whether `compose run` created the container.
+pub fn is_one_off(container: &Container) -> bool {
+    get(container, ONE_OFF) == "True"
+}
+
+/// The labels for dependencies, which have the short names of services.
+pub(crate) fn of_dependencies(dependencies: &[Dependency]) -> Vec<(&'static str, String)> {
+    let entry = |on: &Dependency| {
+        let condition = condition_name(on.condition());
+        format!("{}:{condition}:{}", on.service, on.restart)
+    };
+    let all: Vec<String> = dependencies.iter().map(entry).collect();
+    let optional = dependencies.iter().filter(|on| on.optional);
+    let optional: Vec<&str> = optional.map(|on| on.service.as_str()).collect();
+    let mut labels = vec![(DEPENDS_ON, all.join(","))];
+    if !optional.is_empty() {
+        labels.push((OPTIONAL, optional.join(",")));
+    }
+    labels
+}
+
+/// The dependencies that a container was created with.
+pub(crate) fn dependencies(container: &Container) -> Vec<Dependency> {
+    parse_dependencies(get(container, DEPENDS_ON), get(container, OPTIONAL))
+}
+
+fn parse_dependencies(all: &str, optional: &str) -> Vec<Dependency> {
+    let conditions = [
+        DependencyCondition::Started,
+        DependencyCondition::Healthy,
+        DependencyCondition::CompletedSuccessfully,
+    ];
+    let parse = |entry: &str| {
+        let mut parts = entry.split(':');
+        let (service, name) = (parts.next()?, parts.next()?);
+        let is_named = |condition: &DependencyCondition| condition_name(*condition) == name;
+        Some(Dependency {
+            service: service.to_owned(),
+            condition: conditions.into_iter().find(is_named)?.into(),
+            optional: optional.split(',').any(|other| other == service),
+            restart: parts.next() == Some("true"),
+        })
+    };
+    all.split(',').filter_map(parse).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dependencies_are_read_as_they_were_written() {
+        let text = "db:service_healthy:true,setup:service_completed_successfully:false";
+        let read = parse_dependencies(text, "setup");
+        assert_eq!(read[0].condition(), DependencyCondition::Healthy);
+        assert_eq!(
+            of_dependencies(&read),
+            [
+                (DEPENDS_ON, text.to_owned()),
+                (OPTIONAL, "setup".to_owned())
+            ]
+        );
+        assert_eq!(parse_dependencies("", ""), []);
+    }
+}

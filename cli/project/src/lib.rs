@@ -1,0 +1,26 @@
+#![forbid(unsafe_code)]
+//! Runs the services of compose files as containers of one host, without a daemon.
+//!
+//! A project has no record of its own. Its containers, networks and volumes have Docker Compose's names and labels, and they are all its
+//! state. So a command that is killed leaves nothing that the next one can't read.
+//!
+//! Pure functions decide: what a container should be (`desired`), the next step for one replica (`step`), and whether something is ready
+//! (`readiness`). A [`Runner`] carries that out, with one thread for each service. The rules for dependencies and updates that a cluster
+//! has too come from `orchestrator` and `model`.
+
+mod desired;
+mod error;
+pub mod labels;
+mod lifecycle;
+mod readiness;
+mod replica;
+mod resources;
+mod runner;
+mod step;
+mod up;
+
+pub use desired::select;
+pub use error::{Error, Result};
+pub use lifecycle::DownOptions;
+pub use runner::{Event, Runner, is_active};
+pub use up::{Recreate, UpOptions};

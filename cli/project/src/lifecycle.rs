@@ -1,0 +1,261 @@
+//! Stops, starts and removes the containers that a project has. The order comes from their labels, so no compose file is needed.
+
+use std::collections::BTreeMap;
+
+use compose::Project;
+use engine::{Container, ErrorKind};
+use model::{GateSpec, ServiceSpec};
+use spec::network::NetworkAttach;
+
+use crate::error::Result;
+use crate::labels;
+use crate::runner::{Runner, ignore_missing, is_active, try_in_parallel};
+
+/// Options of [`Runner::down`].
+#[derive(Clone, Debug, Default)]
+pub struct DownOptions {
+    /// Only these services; empty for all.
+    pub services: Vec<String>,
+    /// Also remove anonymous volumes, and the named volumes that the project has created.
+    pub volumes: bool,
+    /// Also remove the containers of services that are not in the files.
+    pub remove_orphans: bool,
+    /// Seconds between the stop signal and SIGKILL; `None` for those of each container.
+    pub stop_timeout: Option<i64>,
+}
+
+impl Runner<'_> {
+    /// Stops and removes the containers of the project, then its networks. Without its `files`, no container counts as an orphan.
+    pub fn down(&self, files: Option<&Project>, options: &DownOptions) -> Result<()> {
+        let _lock = self.lock()?;
+        let mut containers = self.containers()?;
+        if !options.services.is_empty() {
+            containers.retain(|one| {
+                options
+                    .services
+                    .iter()
+                    .any(|name| name == labels::service(one))
+            });
+        } else if let Some(project) = files
+            && !options.remove_orphans
+        {
+            self.orphans(project, &containers, false);
+            containers.retain(|container| !is_orphan(project, container));
+        }
+        self.stop(&containers, options.stop_timeout)?;
+        self.remove_all(&containers, options.volumes)?;
+        self.remove_unused_files()?;
+        if options.services.is_empty() {
+            self.remove_networks(&self.containers()?)?;
+        }
+        if options.volumes {
+            self.remove_volumes(files, &options.services)?;
+        }
+        Ok(())
+    }
+
+    /// Stops containers: those that depend on others first, and independent ones at the same time.
+    pub fn stop(&self, containers: &[Container], timeout: Option<i64>) -> Result<()> {
+        for wave in waves(containers).into_iter().rev() {
+            try_in_parallel(wave.into_iter().filter(|one| is_active(one)), |container| {
+                ignore_missing(self.engine.stop(container.id(), timeout))?;
+                self.tell("Container", container.name(), "Stopped");
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Starts containers. Each waits for the conditions of those of its dependencies that are among them.
+    pub fn start(&self, containers: &[Container]) -> Result<()> {
+        let _lock = self.lock()?;
+        self.start_in_order(containers)
+    }
+
+    /// Stops containers and starts them again. With `dependents`, also those that depend on them with `restart: true`.
+    pub fn restart(
+        &self,
+        services: &[String],
+        dependents: bool,
+        timeout: Option<i64>,
+    ) -> Result<()> {
+        let _lock = self.lock()?;
+        let mut containers = self.replicas(&[])?;
+        let is_named = |name: &str| services.is_empty() || services.iter().any(|one| one == name);
+        containers.retain(|container| {
+            let dependencies = labels::dependencies(container);
+            let follows = dependencies
+                .iter()
+                .any(|on| on.restart && is_named(&on.service));
+            is_named(labels::service(container)) || (dependents && follows)
+        });
+        self.stop(&containers, timeout)?;
+        self.start_in_order(&containers)
+    }
+
+    fn start_in_order(&self, containers: &[Container]) -> Result<()> {
+        for wave in waves(containers) {
+            try_in_parallel(wave, |container| {
+                let service = labels::service(container);
+                let started = self.start_after_dependencies(container, containers);
+                started.map_err(|error| error.of_service(service))
+            })?;
+        }
+        Ok(())
+    }
+
+    fn start_after_dependencies(&self, container: &Container, all: &[Container]) -> Result<()> {
+        if self.engine.container(container.id())?.is_alive() {
+            return Ok(());
+        }
+        for on in labels::dependencies(container) {
+            let others = all.iter().filter(|one| labels::service(one) == on.service);
+            let others: Vec<Container> = others.cloned().collect();
+            let other = (others.as_slice(), &GateSpec::default());
+            self.wait_for_dependency(labels::service(container), &on, other, None)?;
+        }
+        self.start_container(container.id())?;
+        self.tell("Container", container.name(), "Started");
+        Ok(())
+    }
+
+    /// Removes containers at the same time, and with `volumes` their anonymous volumes.
+    pub fn remove_all(&self, containers: &[Container], volumes: bool) -> Result<()> {
+        let of_all = containers.iter().filter(|_| volumes);
+        let anonymous: Vec<_> = of_all.flat_map(|one| self.anonymous_volumes(one)).collect();
+        try_in_parallel(containers, |container| {
+            self.remove(container, None, volumes)
+        })?;
+        // The engine doesn't know that inherited volumes are anonymous.
+        for (name, _) in anonymous {
+            self.unless_in_use(self.engine.remove_volume(&name, true))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn remove(
+        &self,
+        container: &Container,
+        timeout: Option<i64>,
+        volumes: bool,
+    ) -> Result<()> {
+        self.remove_container(container.id(), timeout, volumes)?;
+        self.tell("Container", container.name(), "Removed");
+        Ok(())
+    }
+
+    /// With `remove`, returns the containers whose services are not in the files. Otherwise warns about them.
+    pub(crate) fn orphans<'c>(
+        &self,
+        project: &Project,
+        containers: &'c [Container],
+        remove: bool,
+    ) -> Vec<&'c Container> {
+        let orphans = containers.iter().filter(|one| is_orphan(project, one));
+        if remove {
+            return orphans.collect();
+        }
+        let names: Vec<&str> = orphans.map(Container::name).collect();
+        if !names.is_empty() {
+            self.warn(&format!(
+                "the compose files have no service for {}; use --remove-orphans to remove such containers",
+                names.join(", ")
+            ));
+        }
+        Vec::new()
+    }
+
+    /// Keeps the networks that the `left` containers need at their next start.
+    fn remove_networks(&self, left: &[Container]) -> Result<()> {
+        for network in self.engine.networks()? {
+            let mut attached = left.iter().flat_map(|one| &one.record.spec.networks);
+            let is_needed = attached.any(
+                |attach| matches!(attach, NetworkAttach::Network(on) if on.network == network.name),
+            );
+            if self.owns(&network.labels)
+                && !is_needed
+                && self.unless_in_use(self.engine.remove_network(&network.name))?
+            {
+                self.tell("Network", &network.name, "Removed");
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the volumes that the project has created. With files, only those that they declare and that are not external; with
+    /// `services`, only those that these mount.
+    fn remove_volumes(&self, files: Option<&Project>, services: &[String]) -> Result<()> {
+        let is_meant = |name: &str| {
+            let Some(project) = files else {
+                return services.is_empty();
+            };
+            let named = project
+                .services
+                .iter()
+                .filter(|one| services.contains(&one.name));
+            let mut mounts = named.flat_map(|one| &one.spec.task.container.mounts);
+            project
+                .volumes
+                .iter()
+                .any(|volume| volume.name == name && !volume.external)
+                && (services.is_empty() || mounts.any(|mount| mount.source == name))
+        };
+        for volume in self.engine.volumes()? {
+            if self.owns(&volume.labels)
+                && is_meant(&volume.name)
+                && self.unless_in_use(self.engine.remove_volume(&volume.name, true))?
+            {
+                self.tell("Volume", &volume.name, "Removed");
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether something was removed. It is only a warning that other containers still use it.
+    fn unless_in_use(&self, removed: engine::Result<()>) -> Result<bool> {
+        match removed {
+            Err(error) if error.kind() == ErrorKind::Conflict => {
+                self.warn(&error.to_string());
+                Ok(false)
+            }
+            other => Ok(other.map(|()| true)?),
+        }
+    }
+}
+
+fn is_orphan(project: &Project, container: &Container) -> bool {
+    let name = labels::service(container);
+    let enabled = project.services.iter().map(|service| &service.name);
+    enabled.chain(&project.disabled).all(|known| known != name)
+}
+
+/// Groups containers so that each depends only on those of earlier groups. Labels of different times can form a cycle; then there is one
+/// group.
+fn waves(containers: &[Container]) -> Vec<Vec<&Container>> {
+    let mut by_service: BTreeMap<&str, Vec<&Container>> = BTreeMap::new();
+    for container in containers {
+        by_service
+            .entry(labels::service(container))
+            .or_default()
+            .push(container);
+    }
+    let spec = |(name, own): (&&str, &Vec<&Container>)| ServiceSpec {
+        name: (*name).to_owned(),
+        depends_on: own
+            .iter()
+            .flat_map(|one| labels::dependencies(one))
+            .collect(),
+        ..ServiceSpec::default()
+    };
+    let specs: Vec<ServiceSpec> = by_service.iter().map(spec).collect();
+    let Ok(waves) = orchestrator::stack::waves(&specs) else {
+        return vec![containers.iter().collect()];
+    };
+    let members = |wave: Vec<usize>| {
+        let services = wave
+            .into_iter()
+            .map(|index| &by_service[&*specs[index].name]);
+        services.flatten().copied().collect()
+    };
+    waves.into_iter().map(members).collect()
+}

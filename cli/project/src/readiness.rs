@@ -1,0 +1,233 @@
+//! Whether containers are in the state that something waits for. Pure.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use engine::{HealthStatus, State, Status};
+use model::DependencyCondition;
+
+/// A container that has been restarted this often is not waited for any longer. With the back-off, that takes about half a minute.
+const MAX_RESTARTS: u32 = 8;
+
+/// The result of one look.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Ready,
+    /// It may still get there. The text says what is missing: `is not healthy yet`.
+    Waiting(String),
+    /// It will not get there by itself. The text says why: `exited with code 1`.
+    Failed(String),
+}
+
+/// Whether one container meets a condition of `depends_on`. As in a cluster, one without a health check is healthy while it runs.
+pub(crate) fn of_condition(condition: DependencyCondition, state: &State) -> Verdict {
+    use DependencyCondition::{CompletedSuccessfully, Started};
+    match (condition, state.status) {
+        (_, Status::Created) => Verdict::Failed("was not started".to_owned()),
+        (Started, _) if state.started_at.is_some() => Verdict::Ready,
+        (CompletedSuccessfully, Status::Exited) if state.exit_code == Some(0) => Verdict::Ready,
+        (_, Status::Exited) => Verdict::Failed(exit(state)),
+        (_, Status::Restarting) if state.restart_count() >= MAX_RESTARTS => {
+            Verdict::Failed(format!("keeps being restarted: it {}", exit(state)))
+        }
+        (_, Status::Restarting) => Verdict::Waiting("is being restarted".to_owned()),
+        (CompletedSuccessfully, _) => Verdict::Waiting("has not completed yet".to_owned()),
+        _ => health(state).unwrap_or(Verdict::Ready),
+    }
+}
+
+/// For `up --wait`: a container is healthy, or has exited with 0.
+pub(crate) fn of_result(state: &State) -> Verdict {
+    match (state.status, state.exit_code) {
+        (Status::Exited, Some(0)) => Verdict::Ready,
+        _ => of_condition(DependencyCondition::Healthy, state),
+    }
+}
+
+/// Combines the verdicts of named containers, of which `required` must be ready. The text begins with the name.
+pub(crate) fn of_service(verdicts: &[(&str, Verdict)], required: u64) -> Verdict {
+    let (mut ready, mut waiting, mut failed) = (0, Vec::new(), Vec::new());
+    for (name, verdict) in verdicts {
+        match verdict {
+            Verdict::Ready => ready += 1,
+            Verdict::Waiting(text) => waiting.push(format!("{name} {text}")),
+            Verdict::Failed(text) => failed.push(format!("{name} {text}")),
+        }
+    }
+    if ready >= required {
+        Verdict::Ready
+    } else if ready + waiting.len() as u64 >= required {
+        Verdict::Waiting(waiting.join(", "))
+    } else {
+        Verdict::Failed(failed.join("; "))
+    }
+}
+
+/// What a new container must show before it takes over.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Expectation {
+    /// The TCP ports that its predecessor listens on.
+    pub(crate) old_ports: BTreeSet<u16>,
+    /// The TCP ports that it publishes.
+    pub(crate) published: BTreeSet<u16>,
+    /// How long it must run if nothing else shows that it works.
+    pub(crate) monitor: Duration,
+}
+
+/// Whether a new container that has run for `age`, and listens on `ports`, may take over.
+///
+/// Its health check decides. Without one, it must listen where its predecessor does. If it listens elsewhere, or neither of them listens
+/// at all, it must have run for the monitor time.
+pub(crate) fn of_successor(
+    expected: &Expectation,
+    state: &State,
+    ports: &BTreeSet<u16>,
+    age: Duration,
+) -> Verdict {
+    if state.status != Status::Running || state.restart_count() > 0 {
+        return Verdict::Failed(exit(state));
+    }
+    if let Some(verdict) = health(state) {
+        return verdict;
+    }
+    let missing: Vec<u16> = expected.old_ports.difference(ports).copied().collect();
+    let is_needed = |port: &&u16| ports.is_empty() || expected.published.contains(port);
+    if let Some(port) = missing.iter().find(is_needed) {
+        return Verdict::Waiting(format!("does not listen on port {port}"));
+    }
+    let listens = missing.is_empty() && !ports.is_empty() && expected.published.is_subset(ports);
+    match listens || age >= expected.monitor {
+        true => Verdict::Ready,
+        false => Verdict::Waiting("has only just started".to_owned()),
+    }
+}
+
+fn health(state: &State) -> Option<Verdict> {
+    let health = state.health.as_ref()?;
+    let output = health.log.last().map_or("", |last| last.output.trim());
+    Some(match (health.status, output.lines().last()) {
+        (HealthStatus::Healthy, _) => Verdict::Ready,
+        (HealthStatus::Starting, _) => Verdict::Waiting("is not healthy yet".to_owned()),
+        (HealthStatus::Unhealthy, None) => Verdict::Failed("is unhealthy".to_owned()),
+        (HealthStatus::Unhealthy, Some(line)) => {
+            Verdict::Failed(format!("is unhealthy: its health check said {line:?}"))
+        }
+    })
+}
+
+fn exit(state: &State) -> String {
+    match (&state.error, state.exit_code) {
+        (Some(error), _) => format!("failed: {error}"),
+        _ if state.oom_killed => "ran out of memory".to_owned(),
+        (None, Some(code)) => format!("exited with code {code}"),
+        (None, None) => "exited".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Reads `running`, `running healthy`, `exited 1`, or `restarting 1 8` with the number of restarts.
+    fn state(text: &str) -> State {
+        let words: Vec<&str> = text.split(' ').collect();
+        let number = |index: usize| words.get(index).and_then(|word| word.parse::<u32>().ok());
+        let health = words.get(1).filter(|_| words[0] == "running");
+        let state = json!({
+            "status": words[0],
+            "oom_killed": false,
+            "exit_code": number(1),
+            "backoff": number(2).map(|count| json!({
+                "count": count,
+                "delay": Duration::ZERO,
+                "due": "2026-01-01T00:00:00Z",
+                "exit": {"exit_code": 1},
+            })),
+            "started_at": (words[0] != "created").then_some("2026-01-01T00:00:00Z"),
+            "health": health.map(|status| json!({"status": status, "failing_streak": 0, "log": []})),
+        });
+        serde_json::from_value(state).expect("a state")
+    }
+
+    fn letter(verdict: &Verdict) -> char {
+        match verdict {
+            Verdict::Ready => 'R',
+            Verdict::Waiting(_) => 'W',
+            Verdict::Failed(_) => 'F',
+        }
+    }
+
+    #[test]
+    fn conditions_are_ready_waiting_or_failed() {
+        use DependencyCondition::{CompletedSuccessfully, Healthy, Started};
+        // For started, healthy, completed, and `up --wait`.
+        for (text, expected) in [
+            ("created", "FFFF"),
+            ("running", "RRWR"),
+            ("running starting", "RWWW"),
+            ("running healthy", "RRWR"),
+            ("running unhealthy", "RFWF"),
+            ("exited 0", "RFRR"),
+            ("exited 1", "RFFF"),
+            ("restarting 1 2", "RWWW"),
+            ("restarting 1 8", "RFFF"),
+        ] {
+            let state = state(text);
+            let verdicts = [Started, Healthy, CompletedSuccessfully]
+                .map(|condition| of_condition(condition, &state));
+            let result = of_result(&state);
+            let letters: String = verdicts.iter().chain([&result]).map(letter).collect();
+            assert_eq!(letters, expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_service_fails_when_too_few_replicas_can_get_ready() {
+        let verdicts = [
+            ("a", Verdict::Ready),
+            ("b", Verdict::Waiting("is slow".to_owned())),
+            ("c", Verdict::Failed("exited".to_owned())),
+        ];
+        assert_eq!(of_service(&verdicts, 1), Verdict::Ready);
+        assert_eq!(
+            of_service(&verdicts, 2),
+            Verdict::Waiting("b is slow".to_owned())
+        );
+        assert_eq!(
+            of_service(&verdicts, 3),
+            Verdict::Failed("c exited".to_owned())
+        );
+    }
+
+    #[test]
+    fn a_successor_takes_over_when_it_is_healthy_or_listens() {
+        type Ports = &'static [u16];
+        // Its state, the ports of the old one, the published ones, its own; verdicts before and after the monitor time.
+        let table: [(&str, Ports, Ports, Ports, &str); 10] = [
+            ("running healthy", &[80], &[80], &[], "RR"),
+            ("running starting", &[80], &[80], &[80], "WW"),
+            ("running unhealthy", &[80], &[80], &[80], "FF"),
+            ("exited 0", &[], &[], &[], "FF"),
+            ("running", &[80], &[80], &[80], "RR"),
+            ("running", &[80], &[], &[], "WW"),
+            ("running", &[80, 90], &[80], &[90], "WW"),
+            ("running", &[80], &[81], &[81], "WR"),
+            ("running", &[80], &[80, 443], &[80], "WR"),
+            ("running", &[], &[], &[], "WR"),
+        ];
+        for (text, old, published, own, expected) in table {
+            let set = |ports: Ports| ports.iter().copied().collect();
+            let expectation = Expectation {
+                old_ports: set(old),
+                published: set(published),
+                monitor: Duration::from_secs(5),
+            };
+            let verdict = |age| of_successor(&expectation, &state(text), &set(own), age);
+            let verdicts = [1, 5].map(Duration::from_secs).map(verdict);
+            let letters: String = verdicts.iter().map(letter).collect();
+            assert_eq!(letters, expected, "{text} {old:?} {published:?} {own:?}");
+        }
+    }
+}

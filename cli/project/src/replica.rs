@@ -1,0 +1,347 @@
+//! Carries out the steps for one replica of a service.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use engine::{Container, NAME_TTL_SECONDS, RunSpec};
+use spec::mount::{MountSource, MountSpec};
+use spec::port::Protocol;
+
+use crate::desired::{self, Template};
+use crate::error::{Error, Result};
+use crate::labels;
+use crate::readiness::{self, Expectation, Verdict};
+use crate::runner::{Runner, is_active};
+use crate::step::{self, Goal, Observed, Step};
+
+/// How long a new container without a health check has to begin to listen, unless `x-gate-timeout` is set.
+const LISTEN_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time in which a connection that was begun just before the switch reaches the old container.
+const IN_FLIGHT: Duration = Duration::from_millis(50);
+
+/// What `up` asks of the replicas of one service.
+pub(crate) struct Rules<'a> {
+    pub(crate) template: Template<'a>,
+    /// The paths that the image declares as volumes.
+    pub(crate) image_volumes: Vec<PathBuf>,
+    /// Whether a container counts as current, given whether its configuration and image are.
+    pub(crate) is_current: &'a (dyn Fn(&Container, bool) -> bool + Sync),
+    /// Whether a running container must be restarted. It waits until the dependencies have been brought up.
+    pub(crate) needs_restart: &'a (dyn Fn(&Container) -> bool + Sync),
+    /// Waits for the conditions of the dependencies.
+    pub(crate) pass_gate: &'a (dyn Fn() -> Result<()> + Sync),
+    pub(crate) start: bool,
+    pub(crate) keeps_anonymous_volumes: bool,
+    /// Seconds between the stop signal and SIGKILL; `None` for those of the container.
+    pub(crate) stop_timeout: Option<i64>,
+}
+
+/// One replica on its way to the wanted state.
+pub(crate) struct Replica<'a> {
+    runner: &'a Runner<'a>,
+    rules: &'a Rules<'a>,
+    spec: RunSpec,
+    name: String,
+    /// Its containers, the oldest first.
+    containers: Vec<Container>,
+    /// Whether this command has started it. A container that exits at once is not started twice.
+    is_started: bool,
+}
+
+impl<'a> Replica<'a> {
+    /// The replica with this number. `existing` are the containers of the service, the oldest first.
+    pub(crate) fn new(
+        runner: &'a Runner<'a>,
+        rules: &'a Rules<'a>,
+        number: u64,
+        existing: &[Container],
+    ) -> Result<Self> {
+        let spec = rules.template.replica(number)?;
+        let own = existing.iter().filter(|one| labels::number(one) == number);
+        let mut containers: Vec<Container> = own.cloned().collect();
+        // The clock may have been set back between the two.
+        if let [first, second] = containers.as_mut_slice()
+            && labels::get(first, labels::REPLACES) == second.id()
+        {
+            std::mem::swap(first, second);
+        }
+        Ok(Replica {
+            runner,
+            rules,
+            name: spec.name.clone().unwrap_or_default(),
+            spec,
+            containers,
+            is_started: false,
+        })
+    }
+
+    /// Whether a container that serves now has to be replaced.
+    pub(crate) fn needs_update(&self) -> bool {
+        let is_outdated = |one: &Container| is_active(one) && !self.is_current(one);
+        self.containers.iter().any(is_outdated)
+    }
+
+    /// Takes steps until there is none left. Returns the container.
+    pub(crate) fn converge(mut self) -> Result<Container> {
+        let mut has_changed = false;
+        loop {
+            self.runner.check_cancelled()?;
+            let step = self.next_step()?;
+            if step == Step::Done {
+                let only = self.containers.swap_remove(0);
+                if !has_changed && is_active(&only) {
+                    self.tell("Running");
+                }
+                return Ok(only);
+            }
+            if step.starts() {
+                self.pass_gate()?;
+                self.is_started = true;
+            }
+            self.perform(step)?;
+            has_changed = true;
+        }
+    }
+
+    fn next_step(&mut self) -> Result<Step> {
+        for container in &mut self.containers {
+            *container = self.runner.engine.container(container.id())?;
+        }
+        let observe = |container: &Container| Observed {
+            is_current: self.is_current(container),
+            is_active: is_active(container),
+            has_run: container.state.started_at.is_some(),
+            is_on_standby: container.record.spec.replaces.is_some(),
+            is_misnamed: container.name() != self.name,
+            needs_restart: is_active(container) && (self.rules.needs_restart)(container),
+        };
+        let observed: Vec<Observed> = self.containers.iter().map(observe).collect();
+        let goal = Goal {
+            start: self.rules.start && !self.is_started,
+            start_first: self.containers.first().is_some_and(Container::is_alive)
+                && self.why_stop_first().is_none(),
+        };
+        Ok(step::next(&observed, goal))
+    }
+
+    fn is_current(&self, container: &Container) -> bool {
+        let hash = self.spec.container.labels.get(labels::HASH);
+        let matches = container.record.labels.get(labels::HASH) == hash
+            && container.record.image_id == self.rules.template.image_id;
+        (self.rules.is_current)(container, matches)
+    }
+
+    fn why_stop_first(&self) -> Option<String> {
+        let old = self.containers.first()?;
+        let template = &self.rules.template;
+        let inherits = !self.inherited_volumes(old).is_empty();
+        let reason = desired::why_stop_first(template.project, template.service, inherits);
+        let holds_host_ports =
+            old.is_alive() && old.endpoints.is_empty() && !self.spec.ports.is_empty();
+        reason.or_else(|| holds_host_ports.then(|| "it has no network of its own".to_owned()))
+    }
+
+    /// If a dependency fails, a successor that has not run yet is of no use.
+    fn pass_gate(&mut self) -> Result<()> {
+        let passed = (self.rules.pass_gate)();
+        if passed.is_err() && self.containers.len() > 1 {
+            self.discard()?;
+        }
+        passed
+    }
+
+    fn perform(&mut self, step: Step) -> Result<()> {
+        let engine = self.runner.engine;
+        let first = self.containers.first().map(|one| one.id().to_owned());
+        let id = first.as_deref().unwrap_or_default();
+        match step {
+            Step::Create => {
+                self.containers.push(engine.create(&self.spec)?);
+                self.tell("Created");
+            }
+            Step::CreateSuccessor { on_standby } => self.create_successor(on_standby)?,
+            Step::Switch => self.switch()?,
+            Step::Swap => self.swap()?,
+            Step::Retire => self.retire()?,
+            Step::Discard => self.discard()?,
+            Step::TakeOver => engine.take_over(id)?,
+            Step::Rename => {
+                engine.rename(id, &self.name)?;
+                self.tell("Recreated");
+            }
+            Step::Start => {
+                self.runner.start_container(id)?;
+                self.tell("Started");
+            }
+            Step::Restart => {
+                engine.restart(id, self.rules.stop_timeout)?;
+                self.tell("Restarted");
+            }
+            Step::Done => {}
+        }
+        Ok(())
+    }
+
+    fn create_successor(&mut self, on_standby: bool) -> Result<()> {
+        let old = &self.containers[0];
+        let mut spec = self.spec.clone();
+        spec.name = Some(format!("{}_{}", old.short_id(), self.name));
+        spec.replaces = on_standby.then(|| old.id().to_owned());
+        let labels = &mut spec.container.labels;
+        labels.insert(labels::REPLACES.to_owned(), old.id().to_owned());
+        for inherited in self.inherited_volumes(old) {
+            let mounts = &mut spec.container.mounts;
+            mounts.retain(|mount| mount.target != inherited.target);
+            mounts.push(inherited);
+        }
+        self.containers.push(self.runner.engine.create(&spec)?);
+        Ok(())
+    }
+
+    /// The anonymous volumes of the old container for whose paths the new one would get empty ones.
+    fn inherited_volumes(&self, old: &Container) -> Vec<MountSpec> {
+        if !self.rules.keeps_anonymous_volumes {
+            return Vec::new();
+        }
+        let inherited = |(_, mount): (String, MountSpec)| {
+            let mut wanted = self.spec.container.mounts.iter();
+            let Some(wanted) = wanted.find(|wanted| wanted.target == mount.target) else {
+                return self
+                    .rules
+                    .image_volumes
+                    .contains(&mount.target)
+                    .then_some(mount);
+            };
+            let read_only = wanted.read_only;
+            matches!(wanted.source, MountSource::Volume { name: None, .. })
+                .then_some(MountSpec { read_only, ..mount })
+        };
+        let volumes = self.runner.anonymous_volumes(old);
+        volumes.into_iter().filter_map(inherited).collect()
+    }
+
+    fn switch(&mut self) -> Result<()> {
+        self.tell("Replacing: the new container starts first");
+        let new = self.containers[1].id().to_owned();
+        let ready = (self.runner.start_container(&new)).and_then(|()| self.wait_for_successor());
+        if let Err(error) = ready {
+            self.discard()?;
+            return Err(self.not_replaced(error));
+        }
+        Ok(self.runner.engine.take_over(&new)?)
+    }
+
+    fn wait_for_successor(&self) -> Result<()> {
+        let (old, new) = (&self.containers[0], &self.containers[1]);
+        let service = &self.rules.template.service.spec;
+        let monitor_ms = orchestrator::rollout::monitor_ms(&service.update.unwrap_or_default());
+        let tcp = self
+            .spec
+            .ports
+            .iter()
+            .filter(|port| port.protocol == Protocol::Tcp);
+        let expected = Expectation {
+            old_ports: old.listeners().ports,
+            published: tcp
+                .flat_map(|port| port.pairs().map(|(_, own)| own))
+                .collect(),
+            monitor: Duration::from_millis(monitor_ms.unsigned_abs()),
+        };
+        let is_checked = new
+            .record
+            .health
+            .as_ref()
+            .is_some_and(|check| check.command().is_some());
+        let timeout = match service.gate.timeout_ms {
+            // A health check ends the wait by itself.
+            0 if is_checked => None,
+            0 => Some(LISTEN_TIMEOUT.max(expected.monitor)),
+            given => Some(Duration::from_millis(given)),
+        };
+        let result = self.runner.wait("Container", &self.name, timeout, |age| {
+            let now = self.runner.engine.container(new.id())?;
+            let ports = now.listeners().ports;
+            let verdict = readiness::of_successor(&expected, &now.state, &ports, age);
+            Ok(readiness::of_service(&[("the new container", verdict)], 1))
+        });
+        result.map_err(|error| self.runner.with_log(error, new))
+    }
+
+    fn swap(&mut self) -> Result<()> {
+        let reason = self.why_stop_first().map(|why| format!(", because {why}"));
+        let reason = reason.unwrap_or_default();
+        self.tell(&format!("Replacing: the old container stops first{reason}"));
+        let (old, new) = (self.containers[0].id().to_owned(), self.containers[1].id());
+        self.runner.engine.stop(&old, self.rules.stop_timeout)?;
+        if let Err(error) = self.runner.start_container(new) {
+            self.discard()?;
+            self.runner.start_container(&old)?;
+            return Err(self.not_replaced(error));
+        }
+        Ok(())
+    }
+
+    fn not_replaced(&self, error: Error) -> Error {
+        match error {
+            Error::Cancelled => error,
+            other => Error::NotReplaced {
+                old: self.containers[0].name().to_owned(),
+                source: Box::new(other),
+            },
+        }
+    }
+
+    fn retire(&mut self) -> Result<()> {
+        let old = self.containers.remove(0);
+        if is_active(&self.containers[0]) && !old.listeners().ports.is_empty() {
+            self.drain(&old)?;
+        }
+        self.runner
+            .remove_container(old.id(), self.rules.stop_timeout, false)
+    }
+
+    /// Waits until the old container has no connections, or the drain timeout has passed.
+    fn drain(&self, old: &Container) -> Result<()> {
+        let timeout = self.rules.template.service.spec.endpoint.drain_timeout();
+        let begun = Instant::now();
+        // Other containers may have looked up its address just before the switch.
+        let at_least = match self.has_neighbours(old)? {
+            true => Duration::from_secs(NAME_TTL_SECONDS.into()),
+            false => IN_FLIGHT,
+        };
+        self.runner.wait("Container", &self.name, None, |_| {
+            let (open, waited) = (old.listeners().connections, begun.elapsed());
+            Ok(
+                match waited >= timeout || (open == 0 && waited >= at_least) {
+                    true => Verdict::Ready,
+                    false => Verdict::Waiting("the old container is draining".to_owned()),
+                },
+            )
+        })
+    }
+
+    /// Whether containers of other services are on its networks.
+    fn has_neighbours(&self, old: &Container) -> Result<bool> {
+        let networks: BTreeSet<&str> = old.endpoints.iter().map(|on| &*on.network_id).collect();
+        let is_sibling = |other: &Container| {
+            self.runner.owns(&other.record.labels) && labels::service(other) == labels::service(old)
+        };
+        let running = self.runner.engine.containers(false)?;
+        let others = running.iter().filter(|other| !is_sibling(other));
+        let mut endpoints = others.flat_map(|other| &other.endpoints);
+        Ok(endpoints.any(|on| networks.contains(&*on.network_id)))
+    }
+
+    /// Removes the newest container, with the anonymous volumes that were created for it.
+    fn discard(&mut self) -> Result<()> {
+        match self.containers.pop() {
+            Some(new) => self.runner.remove_container(new.id(), Some(0), true),
+            None => Ok(()),
+        }
+    }
+
+    fn tell(&self, text: &str) {
+        self.runner.tell("Container", &self.name, text);
+    }
+}

@@ -1,0 +1,193 @@
+//! What the containers of a project need: networks, volumes, and files for secrets and configs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::{PermissionsExt, fchown};
+use std::path::Path;
+
+use compose::{Project, Service};
+use engine::{Container, ErrorKind, MountKind, NetworkSpec};
+use spec::mount::{MountSource, MountSpec};
+use spec::volume::VolumeSpec;
+use sys::files::{Draft, Durable};
+
+use crate::desired::{self, File};
+use crate::error::{Error, Result};
+use crate::labels;
+use crate::runner::Runner;
+
+/// The driver options that a bridge has.
+const NETWORK_OPTIONS: [&str; 2] = ["mtu", "com.docker.network.driver.mtu"];
+
+impl Runner<'_> {
+    /// Creates what these services need, unless it exists.
+    pub(crate) fn prepare(&self, project: &Project, services: &[&Service]) -> Result<()> {
+        let tasks = || services.iter().map(|service| &service.spec.task);
+        for network in &project.networks {
+            let mut attachments = tasks().flat_map(|task| &task.networks);
+            if attachments.any(|attachment| attachment.network == network.name) {
+                self.ensure_network(network)?;
+            }
+        }
+        for volume in &project.volumes {
+            let mut mounts = tasks().flat_map(|task| &task.container.mounts);
+            if mounts.any(|mount| mount.source == volume.name) {
+                self.ensure_volume(volume)?;
+            }
+        }
+        let directory = self.directory();
+        for service in services {
+            for file in desired::files(project, service)? {
+                let path = directory.join(&file.name);
+                write(&directory, &path, &file).map_err(Error::io("write", &path))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn ensure_network(&self, network: &compose::Network) -> Result<()> {
+        let name = &network.name;
+        let mut options = network.options.clone();
+        options.retain(|option, _| NETWORK_OPTIONS.contains(&option.as_str()));
+        let settings = (network.internal, &network.subnet, network.gateway, &options);
+        let hash = desired::digest(serde_json::json!(settings).to_string().as_bytes());
+        let networks = self.engine.networks()?;
+        if let Some(existing) = networks.iter().find(|other| other.name == *name) {
+            let is_changed = existing.labels.get(labels::HASH) != Some(&hash);
+            if !network.external && self.owns(&existing.labels) && is_changed {
+                self.warn(&format!(
+                    "network {name} keeps its former settings; run `minictl down` to create it again"
+                ));
+            }
+            return Ok(());
+        }
+        if network.external {
+            return Err(Error::Invalid(format!(
+                "the external network {name} does not exist; create it with `minictl network create {name}`"
+            )));
+        }
+        for option in network
+            .options
+            .keys()
+            .filter(|key| !options.contains_key(*key))
+        {
+            self.warn(&format!(
+                "network {name}: the driver option {option} is ignored"
+            ));
+        }
+        let subnet = network.subnet.as_ref().map(|text| {
+            let invalid = |_| Error::Invalid(format!("network {name}: invalid subnet {text}"));
+            text.parse().map_err(invalid)
+        });
+        let mut labels = self.labelled(&network.labels, labels::NETWORK, &network.key);
+        labels.insert(labels::HASH.to_owned(), hash);
+        self.engine.create_network(&NetworkSpec {
+            name: name.clone(),
+            subnet: subnet.transpose()?,
+            gateway: network.gateway,
+            internal: network.internal,
+            labels,
+            options,
+        })?;
+        self.tell("Network", name, "Created");
+        Ok(())
+    }
+
+    fn ensure_volume(&self, volume: &compose::Volume) -> Result<()> {
+        let name = &volume.name;
+        match self.engine.volume(name) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            other => return Ok(other.map(drop)?),
+        }
+        if volume.external {
+            return Err(Error::Invalid(format!(
+                "the external volume {name} does not exist; create it with `minictl volume create {name}`"
+            )));
+        }
+        let spec = VolumeSpec {
+            labels: self.labelled(&volume.spec.labels, labels::VOLUME, &volume.key),
+            options: volume.spec.options.clone(),
+        };
+        self.engine.create_volume(Some(name), &spec)?;
+        self.tell("Volume", name, "Created");
+        Ok(())
+    }
+
+    fn labelled(&self, given: &Labels, label: &str, key: &str) -> Labels {
+        let mut labels = given.clone();
+        labels.insert(labels::PROJECT.to_owned(), self.name.to_owned());
+        labels.insert(label.to_owned(), key.to_owned());
+        labels
+    }
+
+    /// Whether the project has created the network or volume with these labels.
+    pub(crate) fn owns(&self, labels: &Labels) -> bool {
+        labels
+            .get(labels::PROJECT)
+            .is_some_and(|name| name == self.name)
+    }
+
+    /// The mounts of a container's anonymous volumes, also of those that it has inherited from its predecessor.
+    pub(crate) fn anonymous_volumes(&self, container: &Container) -> Vec<(String, MountSpec)> {
+        let mount = |mount: &engine::Mount| {
+            let MountKind::Volume { name, .. } = &mount.kind else {
+                return None;
+            };
+            self.engine.volume(name).ok()?.anonymous_of?;
+            let spec = MountSpec {
+                source: MountSource::Volume {
+                    name: Some(name.clone()),
+                    nocopy: false,
+                    made: VolumeSpec::default(),
+                },
+                target: mount.target.clone(),
+                read_only: mount.read_only,
+                propagation: None,
+            };
+            Some((name.clone(), spec))
+        };
+        container.record.mounts.iter().filter_map(mount).collect()
+    }
+
+    /// Removes the secrets and configs that no container of the project mounts.
+    pub(crate) fn remove_unused_files(&self) -> Result<()> {
+        let directory = self.directory();
+        if !directory.exists() {
+            return Ok(());
+        }
+        let containers = self.containers()?;
+        let mounts = containers.iter().flat_map(|one| &one.record.mounts);
+        let used: BTreeSet<&Path> = mounts
+            .filter_map(|mount| match &mount.kind {
+                MountKind::Bind { source, .. } => Some(source.as_path()),
+                _ => None,
+            })
+            .collect();
+        for name in sys::files::names(&directory).map_err(Error::io("list", &directory))? {
+            let path = directory.join(name);
+            if !used.contains(path.as_path()) {
+                sys::files::remove(&path).map_err(Error::io("remove", &path))?;
+            }
+        }
+        // This fails if files are left.
+        let _ = fs::remove_dir(&directory);
+        Ok(())
+    }
+}
+
+type Labels = BTreeMap<String, String>;
+
+/// Writes a file to the disk, because a container that is restarted after a reboot needs it. Other users can't enter its directory.
+fn write(directory: &Path, path: &Path, file: &File<'_>) -> io::Result<()> {
+    if path.exists() {
+        return Ok(());
+    }
+    engine::private_directory(directory.parent().unwrap_or(directory))?;
+    engine::private_directory(directory)?;
+    let mut draft = Draft::new(path)?;
+    draft.write_all(file.data)?;
+    fchown(&*draft, Some(file.mounted.uid), Some(file.mounted.gid))?;
+    draft.set_permissions(Permissions::from_mode(file.mounted.mode))?;
+    draft.publish(Durable::Name)
+}

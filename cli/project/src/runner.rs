@@ -1,0 +1,300 @@
+//! What all commands on a project need: its containers, its lock, waiting, and reports.
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use engine::{Container, Engine, ErrorKind, LogOptions, State, Status, Stdio};
+use model::{Dependency, GateSpec};
+use sys::lock::Lock;
+
+use crate::error::{Error, Result};
+use crate::labels;
+use crate::readiness::{self, Verdict};
+
+/// The shortest and the longest pause between two looks at something that is waited for.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
+/// A wait is reported when it has taken this long.
+const NOTICEABLE: Duration = Duration::from_millis(500);
+/// How many lines of a failed container's log an error shows.
+const LAST_LINES: u64 = 10;
+
+/// Something that a person should be told. Events come from several threads.
+#[derive(Clone, Copy, Debug)]
+pub enum Event<'a> {
+    /// An object has changed, or is waited for.
+    Progress {
+        /// `Container`, `Network`, `Volume`, `Service` or `Project`.
+        kind: &'a str,
+        /// Its name.
+        name: &'a str,
+        /// What happened: `Started`.
+        text: &'a str,
+    },
+    /// Something is not as the files say, but the command goes on.
+    Warning(&'a str),
+}
+
+/// Carries out commands on one project.
+pub struct Runner<'a> {
+    pub(crate) engine: &'a Engine,
+    pub(crate) name: &'a str,
+    report: &'a (dyn Fn(Event<'_>) + Sync),
+    is_cancelled: AtomicBool,
+}
+
+/// Whether a container runs, is paused, or is about to be restarted.
+pub fn is_active(container: &Container) -> bool {
+    !matches!(container.state.status, Status::Created | Status::Exited)
+}
+
+impl<'a> Runner<'a> {
+    /// A runner for the project with this name, which need not exist.
+    pub fn new(engine: &'a Engine, name: &'a str, report: &'a (dyn Fn(Event<'_>) + Sync)) -> Self {
+        Runner {
+            engine,
+            name,
+            report,
+            is_cancelled: AtomicBool::new(false),
+        }
+    }
+
+    /// The name of the project.
+    pub fn name(&self) -> &str {
+        self.name
+    }
+
+    /// Makes `up` and `start` in other threads end after their current step, with [`Error::Cancelled`].
+    pub fn cancel(&self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
+
+    /// The containers of the project, also stopped ones and those of `compose run`; sorted by service, number and age.
+    pub fn containers(&self) -> Result<Vec<Container>> {
+        let mut all = self.engine.containers(true)?;
+        all.retain(|container| labels::get(container, labels::PROJECT) == self.name);
+        all.sort_by_cached_key(|one| {
+            let service = labels::service(one).to_owned();
+            (service, labels::number(one), one.record.created)
+        });
+        Ok(all)
+    }
+
+    /// The containers of these services, or of all, without those of `compose run`.
+    pub fn replicas(&self, services: &[String]) -> Result<Vec<Container>> {
+        let mut all = self.containers()?;
+        all.retain(|one| {
+            let is_named = services.iter().any(|name| name == labels::service(one));
+            !labels::is_one_off(one) && (services.is_empty() || is_named)
+        });
+        Ok(all)
+    }
+
+    /// Whether a command is changing the project.
+    pub fn is_locked(&self) -> bool {
+        sys::lock::is_held(&self.lock_path()).unwrap_or(false)
+    }
+
+    /// Waits until no other command changes the project.
+    pub(crate) fn lock(&self) -> Result<Lock> {
+        let path = self.lock_path();
+        let directory = path.parent().unwrap_or(&path);
+        engine::private_directory(directory).map_err(Error::io("create", directory))?;
+        let mut taken = None;
+        self.wait("Project", self.name, None, |_| {
+            let attempt = sys::lock::open(&path).and_then(Lock::attempt);
+            taken = attempt.map_err(Error::io("lock", &path))?;
+            Ok(match taken {
+                Some(_) => Verdict::Ready,
+                None => Verdict::Waiting("another command is changing it".to_owned()),
+            })
+        })?;
+        Ok(taken.expect("the wait ends when the lock is taken"))
+    }
+
+    fn lock_path(&self) -> PathBuf {
+        let directory = self.engine.config().run_root.join("projects");
+        directory.join(format!("{}.lock", self.name))
+    }
+
+    /// The directory with the secrets and configs of the project.
+    pub(crate) fn directory(&self) -> PathBuf {
+        let projects = self.engine.config().data_root.join("projects");
+        projects.join(self.name)
+    }
+
+    pub(crate) fn tell(&self, kind: &str, name: &str, text: &str) {
+        (self.report)(Event::Progress { kind, name, text });
+    }
+
+    pub(crate) fn warn(&self, text: &str) {
+        (self.report)(Event::Warning(text));
+    }
+
+    pub(crate) fn check_cancelled(&self) -> Result<()> {
+        match self.is_cancelled.load(Ordering::Relaxed) {
+            true => Err(Error::Cancelled),
+            false => Ok(()),
+        }
+    }
+
+    /// Calls `look` with the time that has passed, until it is ready or has failed. The pauses grow with that time, so the end of a
+    /// wait is noticed at most 5 % late.
+    pub(crate) fn wait(
+        &self,
+        kind: &str,
+        name: &str,
+        timeout: Option<Duration>,
+        mut look: impl FnMut(Duration) -> Result<Verdict>,
+    ) -> Result<()> {
+        let begun = Instant::now();
+        let mut is_reported = false;
+        loop {
+            let waited = begun.elapsed();
+            let missing = match look(waited)? {
+                Verdict::Ready => return Ok(()),
+                Verdict::Failed(why) => return Err(Error::NotReady(why)),
+                Verdict::Waiting(missing) => missing,
+            };
+            self.check_cancelled()?;
+            if let Some(timeout) = timeout.filter(|timeout| waited >= *timeout) {
+                return Err(Error::NotReady(format!("{missing} after {timeout:?}")));
+            }
+            if !is_reported && waited >= NOTICEABLE {
+                is_reported = true;
+                self.tell(kind, name, &format!("Waiting: {missing}"));
+            }
+            thread::sleep((waited / 20).clamp(PAUSES.0, PAUSES.1));
+        }
+    }
+
+    /// Makes the service `waiter` wait until `required` of the containers are ready. An error shows the end of the log of one that failed.
+    pub(crate) fn wait_for_containers(
+        &self,
+        waiter: &str,
+        containers: &[Container],
+        required: u64,
+        timeout: Option<Duration>,
+        judge: impl Fn(&State) -> Verdict,
+    ) -> Result<()> {
+        let mut failed = None;
+        let result = self.wait("Service", waiter, timeout, |_| {
+            let mut verdicts = Vec::new();
+            for container in containers {
+                let verdict = judge(&self.engine.container(container.id())?.state);
+                if matches!(verdict, Verdict::Failed(_)) {
+                    failed = Some(container);
+                }
+                verdicts.push((container.name(), verdict));
+            }
+            Ok(readiness::of_service(&verdicts, required))
+        });
+        result.map_err(|error| match failed {
+            Some(container) => self.with_log(error, container),
+            None => error,
+        })
+    }
+
+    /// Makes the service `waiter` wait for the condition of one dependency, which has these containers and this gate.
+    pub(crate) fn wait_for_dependency(
+        &self,
+        waiter: &str,
+        dependency: &Dependency,
+        (containers, gate): (&[Container], &GateSpec),
+        timeout: Option<Duration>,
+    ) -> Result<()> {
+        let condition = dependency.condition();
+        let required = orchestrator::gate::required(condition, gate, containers.len() as u64);
+        let judge = |state: &State| readiness::of_condition(condition, state);
+        match self.wait_for_containers(waiter, containers, required, timeout, judge) {
+            Err(Error::NotReady(why)) => self.dependency_failed(waiter, dependency, &why),
+            other => other,
+        }
+    }
+
+    /// An error, or only a warning if the dependency is optional.
+    pub(crate) fn dependency_failed(&self, waiter: &str, on: &Dependency, why: &str) -> Result<()> {
+        if !on.optional {
+            let service = &on.service;
+            return Err(Error::NotReady(format!(
+                "its dependency {service} failed: {why}"
+            )));
+        }
+        self.warn(&format!("{waiter} starts without {}: {why}", on.service));
+        Ok(())
+    }
+
+    /// Adds the last lines of a container's log to the reason why it is not ready.
+    pub(crate) fn with_log(&self, error: Error, container: &Container) -> Error {
+        let Error::NotReady(why) = error else {
+            return error;
+        };
+        let options = LogOptions {
+            tail: Some(LAST_LINES),
+            ..LogOptions::default()
+        };
+        let mut log = Vec::new();
+        // Without its log, the reason is still worth telling.
+        let _ = self.engine.logs(container.id(), &options, &mut |entry| {
+            log.extend_from_slice(entry.bytes);
+            true
+        });
+        let log = String::from_utf8_lossy(&log);
+        let lines: String = log.lines().map(|line| format!("\n  {line}")).collect();
+        Error::NotReady(match lines.is_empty() {
+            true => why,
+            false => format!("{why}; its last output:{lines}"),
+        })
+    }
+
+    pub(crate) fn start_container(&self, id: &str) -> Result<()> {
+        let started = self.engine.start(id, Stdio::Detached)?;
+        for warning in &started.warnings {
+            self.warn(&format!("{}: {warning}", started.container.name()));
+        }
+        Ok(())
+    }
+
+    /// Stops and removes a container. One that is gone already counts as removed.
+    pub(crate) fn remove_container(
+        &self,
+        id: &str,
+        timeout: Option<i64>,
+        volumes: bool,
+    ) -> Result<()> {
+        ignore_missing(self.engine.stop(id, timeout))?;
+        ignore_missing(self.engine.remove(id, true, volumes))
+    }
+}
+
+pub(crate) fn ignore_missing(result: engine::Result<()>) -> Result<()> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        other => Ok(other?),
+    }
+}
+
+/// Calls `work` for all items at once, each in its own thread. Returns when all have ended, with their results in order.
+pub(crate) fn in_parallel<I: Send, T: Send>(
+    items: impl IntoIterator<Item = I>,
+    work: impl Fn(I) -> T + Sync,
+) -> Vec<T> {
+    thread::scope(|scope| {
+        let work = &work;
+        let spawn = |item| scope.spawn(move || work(item));
+        let threads: Vec<_> = items.into_iter().map(spawn).collect();
+        let results = threads.into_iter().map(|thread| thread.join());
+        results
+            .map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+            .collect()
+    })
+}
+
+/// The same for work that can fail. Returns the first error.
+pub(crate) fn try_in_parallel<I: Send, T: Send>(
+    items: impl IntoIterator<Item = I>,
+    work: impl Fn(I) -> Result<T> + Sync,
+) -> Result<Vec<T>> {
+    in_parallel(items, work).into_iter().collect()
+}

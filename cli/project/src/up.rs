@@ -1,0 +1,409 @@
+//! Brings the services of a project to the state that its files describe. Each service has its own thread, which waits only for the
+//! services that it depends on.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use compose::{Owner, Project, Service};
+use engine::{Container, RunSpec};
+use spec::network::NetworkAttach;
+use spec::restart::RestartPolicy;
+
+use crate::desired::{self, Template};
+use crate::error::{Error, Result};
+use crate::labels;
+use crate::readiness::{self, Verdict};
+use crate::replica::{Replica, Rules};
+use crate::runner::{Runner, in_parallel, try_in_parallel};
+
+/// Options of [`Runner::up`].
+#[derive(Clone, Debug, Default)]
+pub struct UpOptions {
+    /// Numbers of replicas that replace those in the files, by service.
+    pub scale: BTreeMap<String, u64>,
+    /// Which containers are replaced.
+    pub recreate: Recreate,
+    /// Only create the containers.
+    pub no_start: bool,
+    /// Give new containers empty anonymous volumes, not those of their predecessors.
+    pub renew_anonymous_volumes: bool,
+    /// Remove the containers of services that are not in the files.
+    pub remove_orphans: bool,
+    /// Return only when all containers are healthy, run without a health check, or have exited with 0.
+    pub wait: bool,
+    /// The limit for that wait, and for each wait for a dependency.
+    pub wait_timeout: Option<Duration>,
+    /// Seconds between the stop signal and SIGKILL; `None` for those of each container.
+    pub stop_timeout: Option<i64>,
+}
+
+/// Which existing containers are replaced.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Recreate {
+    /// Those whose configuration or image has changed.
+    #[default]
+    Changed,
+    /// Those, and all containers of these services.
+    Also(Vec<String>),
+    /// None.
+    Never,
+}
+
+impl Runner<'_> {
+    /// Creates, replaces, starts and removes containers until `services` of the project are as its files say. Their images must be on
+    /// this host. A service that fails holds up only those that depend on it.
+    ///
+    /// # Errors
+    /// One for each service that failed, or the one that ended the command early.
+    pub fn up(
+        &self,
+        project: &Project,
+        services: &[&Service],
+        options: &UpOptions,
+    ) -> Result<(), Vec<Error>> {
+        let lock = self.lock().map_err(|error| vec![error])?;
+        let existing = self.begin(project, services, options);
+        let run = Run {
+            runner: self,
+            project,
+            options,
+            existing: existing.map_err(|error| vec![error])?,
+            directory: self.directory(),
+            results: services
+                .iter()
+                .map(|one| (&*one.name, OnceLock::new()))
+                .collect(),
+        };
+        let mut results = in_parallel(services, |service| run.service(service));
+        results.push(self.remove_unused_files());
+        drop(lock);
+        if options.wait && results.iter().all(Result::is_ok) {
+            results = in_parallel(services, |service| run.wait_for(service));
+        }
+        let errors: Vec<Error> = results.into_iter().filter_map(Result::err).collect();
+        if errors.is_empty() {
+            Ok(())
+        } else {
+            Err(errors)
+        }
+    }
+
+    /// Checks the request, deals with orphans, and creates networks, volumes and files. Returns the containers that exist.
+    fn begin(
+        &self,
+        project: &Project,
+        services: &[&Service],
+        options: &UpOptions,
+    ) -> Result<Vec<Container>> {
+        desired::select(
+            project,
+            &options.scale.keys().cloned().collect::<Vec<_>>(),
+            false,
+        )?;
+        for service in services {
+            let checked = self.check_replicas(service, options.replicas(service));
+            checked.map_err(|error| error.of_service(&service.name))?;
+        }
+        let existing = self.replicas(&[])?;
+        let orphans = self.orphans(project, &existing, options.remove_orphans);
+        try_in_parallel(orphans, |orphan| {
+            self.remove(orphan, options.stop_timeout, false)
+        })?;
+        self.prepare(project, services)?;
+        Ok(existing)
+    }
+
+    fn check_replicas(&self, service: &Service, replicas: u64) -> Result<()> {
+        let refuse = |key| {
+            let why = format!("it can't have {replicas} containers, because it has {key}");
+            Err(Error::Invalid(why))
+        };
+        if replicas <= 1 {
+            return Ok(());
+        }
+        if service.host.container_name.is_some() {
+            return refuse("a `container_name`");
+        }
+        if desired::has_fixed_address(service) {
+            return refuse("a fixed address");
+        }
+        let fixed = service
+            .host
+            .ports
+            .iter()
+            .filter(|port| desired::is_fixed(port));
+        for (port, _) in fixed.filter_map(|port| port.host_ports) {
+            self.warn(&format!(
+                "port {port} leads only to the first of the {replicas} containers of {}; on its networks, the name leads to all",
+                service.name
+            ));
+        }
+        Ok(())
+    }
+
+    /// Waits until the containers that the dependencies of a service have meet its conditions.
+    pub fn wait_for_dependencies(&self, project: &Project, service: &Service) -> Result<()> {
+        let existing = self.replicas(&[])?;
+        let run = Run {
+            runner: self,
+            project,
+            options: &UpOptions::default(),
+            results: (project.services.iter())
+                .map(|one| (&*one.name, Some(of_service(&existing, &one.name)).into()))
+                .collect(),
+            existing,
+            directory: self.directory(),
+        };
+        run.pass_gate(service)
+            .map_err(|error| error.of_service(&service.name))
+    }
+
+    /// Creates a container for `compose run`, and what it needs. It is a replica of the service with a random name and without a restart
+    /// policy, changed by `adjust`.
+    pub fn create_one_off(
+        &self,
+        project: &Project,
+        service: &Service,
+        adjust: impl FnOnce(&mut RunSpec),
+    ) -> Result<Container> {
+        let _lock = self.lock()?;
+        self.prepare(project, &[service])?;
+        let (directory, existing) = (self.directory(), self.replicas(&[])?);
+        let containers_of = |name: &str| of_service(&existing, name);
+        let (template, _) = self.template(project, service, &directory, containers_of)?;
+        let mut spec = template.replica(1)?;
+        let unique = format!("{:?} {}", SystemTime::now(), std::process::id());
+        let slug = desired::digest(unique.as_bytes());
+        let name = format!("{}-{}-run-{}", project.name, service.name, &slug[..12]);
+        let of_replica = spec.name.replace(name);
+        for network in &mut spec.networks {
+            if let NetworkAttach::Network(endpoint) = network {
+                (endpoint.ip, endpoint.mac) = (None, None);
+                endpoint
+                    .aliases
+                    .retain(|alias| Some(alias) != of_replica.as_ref());
+            }
+        }
+        (spec.restart, spec.replaceable) = (RestartPolicy::No, false);
+        spec.mac_address = None;
+        let labels = &mut spec.container.labels;
+        labels.insert(labels::ONE_OFF.to_owned(), "True".to_owned());
+        labels.remove(labels::NUMBER);
+        adjust(&mut spec);
+        Ok(self.engine.create(&spec)?)
+    }
+
+    /// Looks up the image of a service and the containers that it shares with. Also returns the volumes of the image.
+    fn template<'a>(
+        &self,
+        project: &'a Project,
+        service: &'a Service,
+        directory: &'a Path,
+        containers_of: impl Fn(&str) -> Vec<Container>,
+    ) -> Result<(Template<'a>, Vec<PathBuf>)> {
+        let mut owners = BTreeMap::new();
+        for owner in service.host.owners() {
+            let container = match owner {
+                Owner::Container(name) => self.engine.container(name)?,
+                Owner::Service(name) => {
+                    containers_of(name).into_iter().next().ok_or_else(|| {
+                        Error::NotReady(format!("its dependency {name} has no container"))
+                    })?
+                }
+            };
+            owners.insert(owner.clone(), container.record.id);
+        }
+        let image = self.engine.image(&service.spec.task.container.image)?;
+        let config = image.config.config().as_ref();
+        let volumes = config.and_then(|config| config.volumes().as_ref());
+        let volumes = volumes.into_iter().flatten().map(PathBuf::from).collect();
+        let template = Template {
+            project,
+            service,
+            directory,
+            owners,
+            image_id: image.id.to_string(),
+        };
+        Ok((template, volumes))
+    }
+}
+
+impl UpOptions {
+    fn replicas(&self, service: &Service) -> u64 {
+        let scaled = self.scale.get(&service.name).copied();
+        scaled.unwrap_or_else(|| desired::replicas(service))
+    }
+}
+
+fn of_service(containers: &[Container], name: &str) -> Vec<Container> {
+    let own = containers.iter().filter(|one| labels::service(one) == name);
+    own.cloned().collect()
+}
+
+/// One `up`.
+struct Run<'a> {
+    runner: &'a Runner<'a>,
+    project: &'a Project,
+    options: &'a UpOptions,
+    /// The containers at its beginning.
+    existing: Vec<Container>,
+    directory: PathBuf,
+    /// For each of its services, once that is done: its containers, or `None` if it failed.
+    results: BTreeMap<&'a str, OnceLock<Option<Vec<Container>>>>,
+}
+
+impl Run<'_> {
+    fn service(&self, service: &Service) -> Result<()> {
+        let result = self.converge(service);
+        let containers = result.as_ref().ok().cloned();
+        self.results[&*service.name].get_or_init(|| containers);
+        result
+            .map(drop)
+            .map_err(|error| error.of_service(&service.name))
+    }
+
+    /// The containers of a service; none if it failed. Waits until it is done, if it is part of this `up`.
+    fn containers_of(&self, name: &str) -> Vec<Container> {
+        match self.results.get(name) {
+            Some(result) => result.wait().clone().unwrap_or_default(),
+            None => of_service(&self.existing, name),
+        }
+    }
+
+    fn converge(&self, service: &Service) -> Result<Vec<Container>> {
+        let (runner, options) = (self.runner, self.options);
+        let existing = of_service(&self.existing, &service.name);
+        let containers_of = |name: &str| self.containers_of(name);
+        let (template, image_volumes) =
+            runner.template(self.project, service, &self.directory, containers_of)?;
+        let is_current = |container: &Container, matches: bool| match &options.recreate {
+            Recreate::Never => true,
+            Recreate::Also(names) if names.contains(&service.name) => {
+                existing.iter().all(|old| old.id() != container.id())
+            }
+            _ => matches,
+        };
+        // The first replica that needs it waits for all of them.
+        let is_open = Mutex::new(false);
+        let pass_gate = || {
+            let mut is_open = is_open.lock().unwrap_or_else(PoisonError::into_inner);
+            if !*is_open {
+                self.pass_gate(service)?;
+                *is_open = true;
+            }
+            Ok(())
+        };
+        let rules = Rules {
+            template,
+            image_volumes,
+            is_current: &is_current,
+            needs_restart: &|container| self.needs_restart(service, container),
+            pass_gate: &pass_gate,
+            start: !options.no_start,
+            keeps_anonymous_volumes: !options.renew_anonymous_volumes,
+            stop_timeout: options.stop_timeout,
+        };
+        let numbers = 1..=options.replicas(service);
+        let replicas = numbers
+            .clone()
+            .map(|number| Replica::new(runner, &rules, number, &existing));
+        let mut containers = self.roll_out(service, replicas.collect::<Result<_>>()?)?;
+        containers.sort_by_key(labels::number);
+        let surplus = existing
+            .iter()
+            .filter(|one| !numbers.contains(&labels::number(one)));
+        try_in_parallel(surplus, |one| {
+            runner.remove(one, options.stop_timeout, false)
+        })?;
+        Ok(containers)
+    }
+
+    /// Replicas that serve now are replaced in batches, as `update_config` says. The first batch that fails ends the update.
+    fn roll_out(&self, service: &Service, replicas: Vec<Replica<'_>>) -> Result<Vec<Container>> {
+        let (mut outdated, others): (Vec<_>, Vec<_>) =
+            replicas.into_iter().partition(Replica::needs_update);
+        let mut containers = try_in_parallel(others, Replica::converge)?;
+        let (parallelism, delay) = match service.spec.update {
+            Some(update) => (update.parallelism, Duration::from_millis(update.delay_ms)),
+            None => (1, Duration::ZERO),
+        };
+        while !outdated.is_empty() {
+            let size = match usize::try_from(parallelism) {
+                Ok(size @ 1..) => size.min(outdated.len()),
+                _ => outdated.len(),
+            };
+            containers.extend(try_in_parallel(outdated.drain(..size), Replica::converge)?);
+            self.runner.wait("Service", &service.name, None, |waited| {
+                Ok(match outdated.is_empty() || waited >= delay {
+                    true => Verdict::Ready,
+                    false => Verdict::Waiting("its update has a delay".to_owned()),
+                })
+            })?;
+        }
+        Ok(containers)
+    }
+
+    /// Waits for the conditions of those dependencies that are part of this `up`.
+    fn pass_gate(&self, service: &Service) -> Result<()> {
+        let given = Some(service.spec.gate.timeout_ms).filter(|ms| *ms > 0);
+        let timeout = given
+            .map(Duration::from_millis)
+            .or(self.options.wait_timeout);
+        for on in desired::dependencies(self.project, service) {
+            let other = self
+                .project
+                .services
+                .iter()
+                .find(|one| one.name == on.service);
+            let (Some(other), Some(result)) = (other, self.results.get(&*on.service)) else {
+                continue;
+            };
+            let result = result.wait();
+            self.runner.check_cancelled()?;
+            match result {
+                None => self
+                    .runner
+                    .dependency_failed(&service.name, &on, "it is not up")?,
+                Some(containers) => {
+                    let other = (containers.as_slice(), &other.spec.gate);
+                    self.runner
+                        .wait_for_dependency(&service.name, &on, other, timeout)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a container is older than a dependency with `restart: true`, or than the namespaces that it is to share.
+    fn needs_restart(&self, service: &Service, container: &Container) -> bool {
+        let started = container.state.started_at;
+        let dependencies = desired::dependencies(self.project, service).into_iter();
+        let mut watched = dependencies
+            .filter(|on| on.restart)
+            .flat_map(|on| self.containers_of(&on.service));
+        let mut owners = service
+            .host
+            .namespace_owners()
+            .filter_map(|owner| match owner {
+                Owner::Service(name) => self.containers_of(name).into_iter().next(),
+                Owner::Container(name) => self.runner.engine.container(name).ok(),
+            });
+        watched.any(|other| Some(other.record.created) > started)
+            || owners.any(|owner| owner.state.started_at > started)
+    }
+
+    fn wait_for(&self, service: &Service) -> Result<()> {
+        let (name, containers) = (&service.name, self.containers_of(&service.name));
+        let (all, timeout) = (containers.len() as u64, self.options.wait_timeout);
+        (self
+            .runner
+            .wait_for_containers(name, &containers, all, timeout, readiness::of_result))
+        .map_err(|error| error.of_service(name))?;
+        for checked in containers.iter().filter(|one| one.state.health.is_some()) {
+            self.runner.tell("Container", checked.name(), "Healthy");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,74 @@
+//! `minictl compose ls`.
+
+use std::collections::BTreeMap;
+
+use engine::Container;
+use project::{is_active, labels};
+use serde_json::{Value, json};
+
+use crate::context::Context;
+use crate::failure::{Outcome, print};
+use crate::output::format::{Columns, listing};
+
+/// List the projects on this host
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl compose ls -a")]
+pub(crate) struct Args {
+    /// Also show projects whose containers are all stopped
+    #[arg(short, long)]
+    all: bool,
+    /// Print only names
+    #[arg(short, long)]
+    quiet: bool,
+    /// Format the output: table, json, or a template such as '{{.Name}}'
+    #[arg(long, value_name = "FORMAT")]
+    format: Option<String>,
+}
+
+const COLUMNS: Columns = Columns {
+    all: &[
+        ("Name", "NAME"),
+        ("Status", "STATUS"),
+        ("ConfigFiles", "CONFIG FILES"),
+    ],
+    shown: &["Name", "Status", "ConfigFiles"],
+};
+
+pub(super) fn list(args: &Args, context: &Context) -> Outcome {
+    let containers = context.engine()?.containers(true)?;
+    let mut projects: BTreeMap<&str, Vec<&Container>> = BTreeMap::new();
+    for container in containers.iter().filter(|one| args.all || is_active(one)) {
+        let name = labels::get(container, labels::PROJECT);
+        projects.entry(name).or_default().push(container);
+    }
+    projects.remove("");
+    let rows: Vec<Value> = projects.iter().map(|(name, own)| row(name, own)).collect();
+    let format = match args.quiet {
+        true => Some("{{.Name}}"),
+        false => args.format.as_deref(),
+    };
+    print(&match format {
+        // Docker Compose prints one list here, not one object for each line.
+        Some("json") => format!("{}\n", Value::Array(rows)),
+        format => listing(&rows, &COLUMNS, format)?,
+    })?;
+    Ok(0)
+}
+
+/// `containers` has the newest first.
+fn row(name: &str, containers: &[&Container]) -> Value {
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    for container in containers {
+        *counts
+            .entry(container.state.status.to_string())
+            .or_default() += 1;
+    }
+    let counts = counts
+        .iter()
+        .map(|(status, count)| format!("{status}({count})"));
+    json!({
+        "Name": name,
+        "Status": counts.collect::<Vec<_>>().join(", "),
+        "ConfigFiles": containers.first().map(|newest| labels::get(newest, labels::FILES)),
+    })
+}

@@ -1,0 +1,79 @@
+//! Projects, the services of compose files on this host: one file per verb.
+
+mod config;
+pub(crate) mod down;
+mod exec;
+mod follow;
+mod images;
+mod kill;
+mod logs;
+mod ls;
+mod port;
+mod printer;
+mod ps;
+mod pull;
+mod restart;
+mod rm;
+mod run;
+mod source;
+mod start;
+mod stop;
+pub(crate) mod up;
+
+use clap::Subcommand;
+
+use crate::context::Context;
+use crate::failure::Outcome;
+use source::ProjectArgs;
+
+/// Run the services of compose files on this host
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl compose -f shop.yaml logs -f web")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    project: ProjectArgs,
+    #[command(subcommand)]
+    command: ComposeCommand,
+}
+
+/// `minictl compose ...`
+#[derive(Debug, Subcommand)]
+enum ComposeCommand {
+    Up(up::Args),
+    Down(down::Args),
+    Ps(ps::Args),
+    Logs(logs::Args),
+    Exec(exec::Args),
+    Run(run::Args),
+    Restart(restart::Args),
+    Stop(stop::Args),
+    Start(start::Args),
+    Kill(kill::Args),
+    Rm(rm::Args),
+    Port(port::Args),
+    Pull(pull::Args),
+    Config(config::Args),
+    #[command(visible_alias = "list")]
+    Ls(ls::Args),
+}
+
+pub(crate) fn perform(args: Args, context: &Context) -> Outcome {
+    let project = &args.project;
+    match args.command {
+        ComposeCommand::Up(args) => up::up(&args, project, context),
+        ComposeCommand::Down(args) => down::down(args, project, context),
+        ComposeCommand::Ps(args) => ps::list(&args, project, context),
+        ComposeCommand::Logs(args) => logs::logs(&args, project, context),
+        ComposeCommand::Exec(args) => exec::exec(args, project, context),
+        ComposeCommand::Run(args) => run::run(args, project, context),
+        ComposeCommand::Restart(args) => restart::restart(&args, project, context),
+        ComposeCommand::Stop(args) => stop::stop(&args, project, context),
+        ComposeCommand::Start(args) => start::start(&args, project, context),
+        ComposeCommand::Kill(args) => kill::kill(&args, project, context),
+        ComposeCommand::Rm(args) => rm::remove(&args, project, context),
+        ComposeCommand::Port(args) => port::port(&args, project, context),
+        ComposeCommand::Pull(args) => pull::pull(&args, project, context),
+        ComposeCommand::Config(args) => config::config(&args, project),
+        ComposeCommand::Ls(args) => ls::list(&args, context),
+    }
+}

@@ -1,0 +1,27 @@
+//! `minictl compose restart`.
+
+use super::source::{ProjectArgs, Timeout};
+use crate::context::Context;
+use crate::failure::Outcome;
+
+/// Restart the containers of services; use up to apply changes of the files
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl compose restart web")]
+pub(crate) struct Args {
+    /// Don't restart the services that depend on them with `restart: true`
+    #[arg(long)]
+    no_deps: bool,
+    #[command(flatten)]
+    timeout: Timeout,
+    /// Services (default: all)
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+}
+
+pub(super) fn restart(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
+    let (opened, _) = project.replicas(&args.services, context)?;
+    opened
+        .runner()
+        .restart(&args.services, !args.no_deps, args.timeout.seconds)?;
+    Ok(0)
+}

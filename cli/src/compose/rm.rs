@@ -1,0 +1,43 @@
+//! `minictl compose rm`.
+
+use engine::Container;
+use project::is_active;
+
+use super::source::ProjectArgs;
+use crate::context::Context;
+use crate::failure::{Outcome, print_stderr};
+use crate::terminal::confirmed;
+
+/// Remove the stopped containers of services
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl compose rm -sf worker")]
+pub(crate) struct Args {
+    /// Don't ask for confirmation
+    #[arg(short, long)]
+    force: bool,
+    /// Stop running containers first
+    #[arg(short, long)]
+    stop: bool,
+    /// Also remove their anonymous volumes
+    #[arg(short, long)]
+    volumes: bool,
+    /// Services (default: all)
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+}
+
+pub(super) fn remove(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
+    let (opened, mut containers) = project.replicas(&args.services, context)?;
+    containers.retain(|container| args.stop || !is_active(container));
+    if containers.is_empty() {
+        print_stderr("No stopped containers\n");
+        return Ok(0);
+    }
+    let names: Vec<&str> = containers.iter().map(Container::name).collect();
+    if args.force || confirmed(&format!("This will remove {}.", names.join(", ")))? {
+        let runner = opened.runner();
+        runner.stop(&containers, None)?;
+        runner.remove_all(&containers, args.volumes)?;
+    }
+    Ok(0)
+}

@@ -1,0 +1,144 @@
+//! `minictl compose run`.
+
+use engine::{RunSpec, Stdio};
+use project::{Runner, UpOptions};
+use spec::mount::MountSpec;
+use spec::network::NetworkAttach;
+use spec::port::PortSpec;
+
+use super::exec::ProcessArgs;
+use super::images::ImageArgs;
+use super::source::{ProjectArgs, report, report_all};
+use crate::container::foreground::{self, Foreground};
+use crate::context::Context;
+use crate::failure::{Failure, Outcome, from_start, print_id, warn};
+use crate::output::pairs;
+use crate::terminal::detach::DetachKeys;
+
+/// Run a command in a new container of a service, after starting the services that it depends on
+#[derive(Debug, clap::Args)]
+#[command(
+    override_usage = "minictl compose run [OPTIONS] SERVICE [COMMAND] [ARG...]",
+    after_help = "Example: minictl compose run --rm web ./manage.py migrate"
+)]
+pub(crate) struct Args {
+    /// Remove the container when it exits
+    #[arg(long = "rm")]
+    remove: bool,
+    #[command(flatten)]
+    process: ProcessArgs,
+    /// Set the name of the container
+    #[arg(long)]
+    name: Option<String>,
+    /// Replace the entrypoint of the service
+    #[arg(long, value_name = "COMMAND")]
+    entrypoint: Option<String>,
+    /// Set a label: KEY=VALUE
+    #[arg(short, long = "label", value_name = "LABEL")]
+    labels: Vec<String>,
+    /// Mount a volume or a directory: SOURCE:TARGET[:ro]
+    #[arg(short, long = "volume", value_name = "VOLUME")]
+    volumes: Vec<String>,
+    /// Publish a port: [ADDRESS:][HOST_PORT:]PORT
+    #[arg(short, long, value_name = "PORT", value_parser = str::parse::<PortSpec>)]
+    publish: Vec<PortSpec>,
+    /// Publish the ports of the service
+    #[arg(short = 'P', long, conflicts_with = "publish")]
+    service_ports: bool,
+    /// Let other containers reach it by the names of the service
+    #[arg(long)]
+    use_aliases: bool,
+    /// Don't start the services that it depends on
+    #[arg(long)]
+    no_deps: bool,
+    /// Remove containers of services that are not in the files
+    #[arg(long)]
+    remove_orphans: bool,
+    #[command(flatten)]
+    images: ImageArgs,
+    /// Set the key sequence that detaches from the container
+    #[arg(long, value_name = "KEYS", default_value = "ctrl-p,ctrl-q", value_parser = str::parse::<DetachKeys>)]
+    detach_keys: DetachKeys,
+    /// Service, then the command and its arguments
+    #[arg(required = true, num_args = 1.., trailing_var_arg = true, value_name = "SERVICE", hide = true)]
+    service_and_command: Vec<String>,
+}
+
+/// The exit code is that of the container, if it was waited for.
+pub(super) fn run(args: Args, source: &ProjectArgs, context: &Context) -> Outcome {
+    let name = &args.service_and_command[..1];
+    let project = source.load(name)?;
+    let service = project::select(&project, name, false)?[0];
+    let mut needed = project::select(&project, name, !args.no_deps)?;
+    let change = args.change()?;
+    let engine = context.engine()?;
+    args.images.ensure(&engine, &needed)?;
+    needed.retain(|other| other.name != service.name);
+    let runner = Runner::new(&engine, &project.name, &report);
+    let options = UpOptions {
+        remove_orphans: args.remove_orphans,
+        ..UpOptions::default()
+    };
+    runner.up(&project, &needed, &options).map_err(report_all)?;
+    if !args.no_deps {
+        runner.wait_for_dependencies(&project, service)?;
+    }
+    let container = runner.create_one_off(&project, service, change)?;
+    let id = container.id();
+    if args.process.detach {
+        let started = engine.start(id, Stdio::Detached).map_err(from_start)?;
+        started.warnings.iter().for_each(|warning| warn(warning));
+        print_id(id, &format!("container {id} was started"))?;
+        return Ok(0);
+    }
+    let foreground = Foreground {
+        stdin: args.process.has_stdin(),
+        tty: args.process.has_tty(),
+        detach_keys: args.detach_keys,
+        stdout: true,
+        stderr: true,
+        proxy_signals: true,
+    };
+    foreground::start(&engine, id, foreground)
+}
+
+impl Args {
+    /// Checks the options. Returns the function that applies them to a container of the service.
+    fn change(&self) -> Result<impl FnOnce(&mut RunSpec), Failure> {
+        let here = std::env::current_dir()?;
+        let mounts = self
+            .volumes
+            .iter()
+            .map(|text| MountSpec::parse_volume(text, &here));
+        let mounts: Vec<MountSpec> = mounts.collect::<Result<_, _>>().map_err(String::from)?;
+        let entrypoint = self.entrypoint.as_deref().map(spec::shell_words::split);
+        let entrypoint = entrypoint.transpose()?;
+        Ok(move |spec: &mut RunSpec| {
+            let (container, process) = (&mut spec.container, &self.process);
+            let command = &self.service_and_command[1..];
+            if !command.is_empty() || entrypoint.is_some() {
+                container.command = command.to_vec();
+            }
+            container.entrypoint = entrypoint.or(container.entrypoint.take());
+            container.env.extend(process.env.iter().cloned());
+            container.labels.extend(pairs(&self.labels));
+            container.user = process.user.clone().or(container.user.take());
+            container.workdir = process.workdir.clone().or(container.workdir.take());
+            (container.stdin, container.tty) = (process.has_stdin(), process.has_tty());
+            container
+                .mounts
+                .retain(|own| mounts.iter().all(|given| given.target != own.target));
+            container.mounts.extend(mounts);
+            spec.name = self.name.clone().or(spec.name.take());
+            spec.remove = self.remove;
+            if !self.service_ports {
+                spec.ports.clone_from(&self.publish);
+            }
+            for network in spec.networks.iter_mut().filter(|_| !self.use_aliases) {
+                if let NetworkAttach::Network(endpoint) = network {
+                    endpoint.aliases.clear();
+                }
+            }
+        })
+    }
+}

@@ -1,0 +1,198 @@
+//! The options that choose a project, and opening it.
+
+use std::cell::OnceCell;
+use std::path::PathBuf;
+
+use compose::{Project, Request};
+use engine::{Container, Engine};
+use project::{Event, Runner, labels};
+
+use crate::compose_files;
+use crate::context::Context;
+use crate::failure::{Failure, print_stderr, warn};
+
+/// Options that say which project is meant.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ProjectArgs {
+    /// Read this compose file, or - for standard input; several files are merged (default: compose.yaml)
+    #[arg(short, long = "file", value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Set the name of the project (default: the name in the files, or that of the directory)
+    #[arg(short, long, value_name = "NAME")]
+    project_name: Option<String>,
+    /// Enable the services of this profile; '*' for all
+    #[arg(long = "profile", value_name = "PROFILE")]
+    profiles: Vec<String>,
+    /// Read variables for the compose files from this file of NAME=VALUE lines (default: .env next to them)
+    #[arg(long, value_name = "FILE")]
+    env_file: Option<PathBuf>,
+    /// Resolve paths in the files from this directory (default: that of the first file)
+    #[arg(long, value_name = "DIR")]
+    project_directory: Option<PathBuf>,
+    /// Standard input can be read only once.
+    #[arg(skip)]
+    request: OnceCell<Request>,
+}
+
+impl ProjectArgs {
+    /// The request for the files. The profiles of `services` are enabled.
+    pub(super) fn request(&self, services: &[String]) -> Result<Request, Failure> {
+        let found = match self.request.get() {
+            Some(request) => request,
+            None => {
+                let directory = self.project_directory.as_deref();
+                let request = compose_files::request(&self.files, directory, "-f")?;
+                self.request.get_or_init(|| request)
+            }
+        };
+        Ok(Request {
+            stack: self.project_name.clone().unwrap_or_default(),
+            env_file: self.env_file.clone(),
+            profiles: self.profiles.clone(),
+            services: services.to_vec(),
+            ..found.clone()
+        })
+    }
+
+    /// Loads the files and prints their warnings.
+    pub(super) fn load(&self, services: &[String]) -> Result<Project, Failure> {
+        let loaded = compose::load_project(&self.request(services)?);
+        let (project, warnings) = loaded.map_err(|error| Failure::of(&error))?;
+        warnings
+            .iter()
+            .for_each(|warning| warn(&warning.to_string()));
+        Ok(project)
+    }
+
+    /// The files, for commands that also work without them. `None` if only a name was given, or if they can't be loaded.
+    pub(super) fn load_if_possible(&self) -> Option<Project> {
+        if self.project_name.is_some() && self.files.is_empty() {
+            return None;
+        }
+        let request = Request {
+            profiles: vec!["*".to_owned()],
+            ..self.request(&[]).ok()?
+        };
+        Some(compose::load_project(&request).ok()?.0)
+    }
+
+    /// Opens the project for a command on the containers that it has. With `--project-name`, that needs no files.
+    pub(super) fn open(&self, context: &Context) -> Result<Opened, Failure> {
+        let request = match &self.project_name {
+            Some(name) => Request {
+                stack: name.clone(),
+                ..Request::default()
+            },
+            None => self.request(&[])?,
+        };
+        Ok(Opened {
+            name: compose::project_name(&request).map_err(|error| Failure::of(&error))?,
+            engine: context.engine()?,
+        })
+    }
+
+    /// Refuses names of services that have no container and are not in the files.
+    pub(super) fn check(
+        &self,
+        services: &[String],
+        containers: &[Container],
+    ) -> Result<(), Failure> {
+        let has_container =
+            |name: &String| containers.iter().any(|one| labels::service(one) == name);
+        let others: Vec<String> = services
+            .iter()
+            .filter(|name| !has_container(name))
+            .cloned()
+            .collect();
+        let Some(first) = others.first() else {
+            return Ok(());
+        };
+        match self.load_if_possible() {
+            Some(project) => Ok(project::select(&project, &others, false).map(drop)?),
+            None => Err(Failure::new(format!("service {first} has no container"))),
+        }
+    }
+
+    /// Opens the project, and finds the containers of these services, or of all. Those of `compose run` are left out.
+    pub(super) fn replicas(
+        &self,
+        services: &[String],
+        context: &Context,
+    ) -> Result<(Opened, Vec<Container>), Failure> {
+        let opened = self.open(context)?;
+        let containers = opened.runner().replicas(services)?;
+        self.check(services, &containers)?;
+        Ok((opened, containers))
+    }
+
+    /// Opens the project, and finds the running container of a service that has this number, or else the lowest one.
+    pub(super) fn running(
+        &self,
+        service: &str,
+        index: Option<u64>,
+        context: &Context,
+    ) -> Result<(Opened, Container), Failure> {
+        let (opened, containers) = self.replicas(&[service.to_owned()], context)?;
+        let is_meant = |one: &Container| {
+            one.is_alive() && index.is_none_or(|index| labels::number(one) == index)
+        };
+        let container = containers.into_iter().find(is_meant).ok_or_else(|| {
+            Failure::new(match index {
+                Some(index) => format!("service {service} has no running container number {index}"),
+                None => format!(
+                    "service {service} is not running; start it with `minictl up -d {service}`"
+                ),
+            })
+        })?;
+        Ok((opened, container))
+    }
+}
+
+/// A project of this host.
+pub(super) struct Opened {
+    pub(super) engine: Engine,
+    pub(super) name: String,
+}
+
+impl Opened {
+    pub(super) fn runner(&self) -> Runner<'_> {
+        Runner::new(&self.engine, &self.name, &report)
+    }
+}
+
+/// Prints an event of a project to standard error.
+pub(super) fn report(event: Event<'_>) {
+    match event {
+        Event::Progress { kind, name, text } => print_stderr(&format!(" {kind} {name}  {text}\n")),
+        Event::Warning(text) => warn(text),
+    }
+}
+
+impl From<project::Error> for Failure {
+    fn from(error: project::Error) -> Self {
+        Failure::of(&error)
+    }
+}
+
+/// Prints the errors of `up`; the failure that is left has only the exit code.
+pub(super) fn report_all(errors: Vec<project::Error>) -> Failure {
+    for error in errors {
+        if !matches!(error, project::Error::Cancelled) {
+            Failure::from(error).report();
+        }
+    }
+    Failure::silent(1)
+}
+
+/// How long containers get to stop.
+#[derive(Debug, clap::Args)]
+pub(super) struct Timeout {
+    /// Wait this many seconds before killing a container (default: its stop_grace_period, or 10)
+    #[arg(
+        short = 't',
+        long = "timeout",
+        value_name = "SECONDS",
+        allow_negative_numbers = true
+    )]
+    pub(super) seconds: Option<i64>,
+}

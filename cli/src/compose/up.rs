@@ -1,0 +1,329 @@
+//! `minictl up`, also `minictl compose up`.
+
+use std::os::fd::AsFd;
+use std::sync::OnceLock;
+use std::thread::{self, Scope, ScopedJoinHandle};
+use std::time::Duration;
+
+use compose::{Project, Service};
+use engine::{Container, Engine};
+use jiff::Timestamp;
+use project::{Event, Recreate, Runner, UpOptions, is_active, labels};
+use sys::signals::Signals;
+
+use super::follow::{Followers, Output};
+use super::images::ImageArgs;
+use super::printer::Style;
+use super::source::{ProjectArgs, Timeout, report, report_all};
+use crate::context::Context;
+use crate::failure::{Failure, Outcome, print_stderr};
+
+/// Create and start the services of a compose file on this host
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub(crate) struct AtTop {
+    #[command(flatten)]
+    pub(crate) args: Args,
+    #[command(flatten, next_help_heading = "Project options")]
+    pub(crate) project: ProjectArgs,
+}
+
+/// Create and start the services of a compose file on this host
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Without -d, it shows their logs, and Ctrl-C stops them. Run it again after a change: \
+    only what has changed is replaced.\n\n\
+    Examples:\n  minictl up\n  minictl up -d --wait\n  minictl up -d --scale worker=3 worker\n  \
+    minictl up --exit-code-from tests"
+)]
+pub(crate) struct Args {
+    /// Return when the containers have started, and leave them running
+    #[arg(short, long)]
+    detach: bool,
+    /// Like --detach, but return only when the containers are healthy
+    #[arg(long)]
+    wait: bool,
+    /// Fail if a container is not ready after this many seconds
+    #[arg(long, value_name = "SECONDS")]
+    wait_timeout: Option<u64>,
+    #[command(flatten)]
+    images: ImageArgs,
+    /// Don't start the services that the named ones depend on
+    #[arg(long)]
+    no_deps: bool,
+    /// Replace containers even if nothing has changed
+    #[arg(long)]
+    force_recreate: bool,
+    /// Don't replace containers that exist
+    #[arg(long, conflicts_with_all = ["force_recreate", "renew_anon_volumes"])]
+    no_recreate: bool,
+    /// Create the containers without starting them
+    #[arg(long, conflicts_with = "wait")]
+    no_start: bool,
+    /// Replace containers, and give them empty anonymous volumes
+    #[arg(short = 'V', long)]
+    renew_anon_volumes: bool,
+    /// Remove containers of services that are not in the files
+    #[arg(long)]
+    remove_orphans: bool,
+    /// Run this number of containers of a service
+    #[arg(long, value_name = "SERVICE=NUMBER", value_parser = scale)]
+    scale: Vec<(String, u64)>,
+    /// Stop all containers when one exits
+    #[arg(long, conflicts_with_all = DETACHED)]
+    abort_on_container_exit: bool,
+    /// Stop all containers when one fails
+    #[arg(long, conflicts_with_all = DETACHED)]
+    abort_on_container_failure: bool,
+    /// Stop all containers when one exits, and exit with the code of this service
+    #[arg(long, value_name = "SERVICE", conflicts_with_all = DETACHED)]
+    exit_code_from: Option<String>,
+    /// Also show the logs of the services that the named ones depend on
+    #[arg(long, conflicts_with_all = DETACHED)]
+    attach_dependencies: bool,
+    /// Don't show the logs of this service
+    #[arg(long, value_name = "SERVICE")]
+    no_attach: Vec<String>,
+    /// Show timestamps
+    #[arg(long)]
+    timestamps: bool,
+    #[command(flatten)]
+    style: Style,
+    #[command(flatten)]
+    timeout: Timeout,
+    /// Services, with those that they depend on (default: all)
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+}
+
+/// The options with which no logs are shown.
+const DETACHED: [&str; 3] = ["detach", "wait", "no_start"];
+
+fn scale(text: &str) -> Result<(String, u64), &'static str> {
+    let (service, number) = text.split_once('=').unwrap_or((text, ""));
+    let number = number
+        .parse()
+        .map_err(|_| "use SERVICE=NUMBER, such as web=3")?;
+    Ok((service.to_owned(), number))
+}
+
+pub(crate) fn up(args: &Args, source: &ProjectArgs, context: &Context) -> Outcome {
+    let project = source.load(&args.services)?;
+    let services = project::select(&project, &args.services, !args.no_deps)?;
+    if let Some(name) = &args.exit_code_from
+        && services.iter().all(|service| service.name != *name)
+    {
+        return Err(format!("--exit-code-from {name}: no such service is started").into());
+    }
+    let engine = context.engine()?;
+    args.images.ensure(&engine, &services)?;
+    if args.detach || args.wait || args.no_start {
+        let runner = Runner::new(&engine, &project.name, &report);
+        let options = args.options(&services);
+        runner
+            .up(&project, &services, &options)
+            .map_err(report_all)?;
+        return Ok(0);
+    }
+    in_foreground(args, &engine, &project, &services)
+}
+
+impl Args {
+    fn is_named(&self, service: &Service) -> bool {
+        self.services.is_empty() || self.services.contains(&service.name)
+    }
+
+    fn options(&self, services: &[&Service]) -> UpOptions {
+        let named = services.iter().filter(|service| self.is_named(service));
+        let recreate = match (
+            self.no_recreate,
+            self.force_recreate || self.renew_anon_volumes,
+        ) {
+            (true, _) => Recreate::Never,
+            (_, true) => Recreate::Also(named.map(|service| service.name.clone()).collect()),
+            _ => Recreate::Changed,
+        };
+        UpOptions {
+            scale: self.scale.iter().cloned().collect(),
+            recreate,
+            no_start: self.no_start,
+            renew_anonymous_volumes: self.renew_anon_volumes,
+            remove_orphans: self.remove_orphans,
+            wait: self.wait,
+            wait_timeout: self.wait_timeout.map(Duration::from_secs),
+            stop_timeout: self.timeout.seconds,
+        }
+    }
+
+    fn shows(&self, service: &Service) -> bool {
+        let is_hidden = service.host.is_detached || self.no_attach.contains(&service.name);
+        (self.is_named(service) || self.attach_dependencies) && !is_hidden
+    }
+
+    /// Whether the exit of a container stops the others. A job that others wait for may complete.
+    fn aborts(&self, project: &Project, service: &str, code: i32) -> bool {
+        let is_watched = self.exit_code_from.as_deref() == Some(service);
+        let at_any_exit = self.abort_on_container_exit || self.exit_code_from.is_some();
+        match code {
+            0 => is_watched || (at_any_exit && !project.is_awaited_job(service)),
+            _ => at_any_exit || self.abort_on_container_failure,
+        }
+    }
+}
+
+/// Brings the services up and shows their logs, until they have all exited or are stopped.
+fn in_foreground(
+    args: &Args,
+    engine: &Engine,
+    project: &Project,
+    services: &[&Service],
+) -> Outcome {
+    let output = Output::new(engine, args.style, args.timestamps)?;
+    let tell = |event: Event<'_>| {
+        report(event);
+        output.wake();
+    };
+    let runner = Runner::new(engine, &project.name, &tell);
+    let shown = services.iter().filter(|service| args.shows(service));
+    for service in shown.clone() {
+        let name = service.host.container_name.clone();
+        output.add(&name.unwrap_or_else(|| format!("{}-1", service.name)));
+    }
+    let foreground = Foreground {
+        args,
+        project,
+        engine,
+        runner: &runner,
+        output: &output,
+        started: services.iter().map(|one| one.name.clone()).collect(),
+        shown: shown.map(|one| one.name.clone()).collect(),
+        result: OnceLock::new(),
+    };
+    thread::scope(|scope| foreground.run(scope, services))
+}
+
+struct Foreground<'a> {
+    args: &'a Args,
+    project: &'a Project,
+    engine: &'a Engine,
+    runner: &'a Runner<'a>,
+    output: &'a Output<'a>,
+    /// The names of the services that are brought up.
+    started: Vec<String>,
+    /// The names of those whose logs are shown.
+    shown: Vec<String>,
+    /// Whether the services have come up, once that is known.
+    result: OnceLock<bool>,
+}
+
+impl<'a> Foreground<'a> {
+    fn run<'scope>(
+        &'a self,
+        scope: &'scope Scope<'scope, 'a>,
+        services: &'a [&Service],
+    ) -> Outcome {
+        let mut signals = Signals::catch([libc::SIGINT, libc::SIGTERM, libc::SIGHUP])?;
+        let begun = Timestamp::now();
+        let mut followers = Followers::new(scope, self.output, Some(begun));
+        followers.skip_ended(&self.runner.replicas(&self.started)?);
+        let mut starting = Some(scope.spawn(|| self.bring_up(services)));
+        let mut stopping: Option<ScopedJoinHandle<'_, Result<(), Failure>>> = None;
+        let mut code = None;
+        loop {
+            let result = self.result.get().copied();
+            let is_changing = result.is_none() || self.runner.is_locked();
+            let containers = self.runner.replicas(&self.started)?;
+            let shown = containers.iter().filter(|one| self.is_shown(one));
+            followers.update(&shown.cloned().collect::<Vec<_>>());
+            if let Some(signal) = signals.take() {
+                if code.is_some() {
+                    self.kill(&containers);
+                } else {
+                    print_stderr("Stopping; press Ctrl-C again to kill the containers\n");
+                }
+                code = code.or(Some(128 + signal));
+            }
+            let has_failed = result == Some(false);
+            if has_failed && code.is_none() && !self.args.aborts(self.project, "", 1) {
+                // The other services stay up, as with --detach.
+                return Ok(1);
+            }
+            code = code
+                .or(has_failed.then_some(1))
+                .or(self.output.is_closed().then_some(128 + libc::SIGPIPE))
+                .or_else(|| self.abort_code(&containers, begun));
+            if let Some(starting) = starting.take_if(|_| code.is_some()) {
+                self.runner.cancel();
+                stopping = Some(scope.spawn(move || self.stop(starting)));
+            }
+            let is_over = !is_changing && !containers.iter().any(is_active);
+            if is_over && followers.is_idle() {
+                return Ok(self.exit_code(&containers, code, begun));
+            }
+            if let Some(thread) = stopping.take_if(|thread| thread.is_finished()) {
+                thread.join().unwrap_or(Ok(()))?;
+            }
+            self.output.pause(Some(signals.as_fd()));
+        }
+    }
+
+    fn is_shown(&self, container: &Container) -> bool {
+        self.shown
+            .iter()
+            .any(|name| name == labels::service(container))
+    }
+
+    fn bring_up(&self, services: &[&Service]) {
+        let result = self
+            .runner
+            .up(self.project, services, &self.args.options(services));
+        let is_up = result.map_err(report_all).is_ok();
+        self.result.get_or_init(|| is_up);
+        self.output.wake();
+    }
+
+    /// The exit code of the first container whose exit stops the others. Containers that are being replaced don't count.
+    fn abort_code(&self, containers: &[Container], begun: Timestamp) -> Option<i32> {
+        let is_replaced = |old: &Container| {
+            containers
+                .iter()
+                .any(|new| labels::get(new, labels::REPLACES) == old.id())
+        };
+        let exited = containers.iter().filter(|one| {
+            !is_active(one) && one.state.finished_at >= Some(begun) && !is_replaced(one)
+        });
+        let aborting = exited.filter_map(|one| {
+            let code = one.state.exit_code?;
+            let aborts = self.args.aborts(self.project, labels::service(one), code);
+            aborts.then_some((one.state.finished_at, code))
+        });
+        aborting.min().map(|(_, code)| code)
+    }
+
+    /// Stops the containers, once no more are being started.
+    fn stop(&self, starting: ScopedJoinHandle<'_, ()>) -> Result<(), Failure> {
+        // It has reported its own errors.
+        let _ = starting.join();
+        let containers = self.runner.replicas(&self.started)?;
+        Ok(self.runner.stop(&containers, self.args.timeout.seconds)?)
+    }
+
+    fn kill(&self, containers: &[Container]) {
+        for container in containers.iter().filter(|one| is_active(one)) {
+            // It may have exited meanwhile.
+            let _ = self.engine.kill(container.id(), None);
+        }
+    }
+
+    fn exit_code(&self, containers: &[Container], otherwise: Option<i32>, begun: Timestamp) -> i32 {
+        let Some(service) = &self.args.exit_code_from else {
+            return otherwise.unwrap_or(0);
+        };
+        let watched = containers
+            .iter()
+            .find(|one| labels::service(one) == service && one.state.finished_at >= Some(begun));
+        let code = watched.and_then(|container| container.state.exit_code);
+        // A service that never ran has not succeeded.
+        code.or(otherwise.filter(|code| *code != 0)).unwrap_or(1)
+    }
+}

@@ -1,0 +1,91 @@
+//! Where a container finds a secret or a config, and who may read it.
+
+use std::fmt;
+use std::path::{Component, Path, PathBuf};
+
+use spec::mount::{MountSource, MountSpec};
+
+use super::FileReference;
+
+/// A secret or a config.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileKind {
+    /// Its target is relative to /run/secrets.
+    Secret,
+    /// Its target is relative to /.
+    Config,
+}
+
+impl fmt::Display for FileKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            FileKind::Secret => "secret",
+            FileKind::Config => "config",
+        })
+    }
+}
+
+/// A [`FileReference`] with its defaults filled in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MountedFile {
+    /// Its absolute path in the container.
+    pub target: PathBuf,
+    /// Owner.
+    pub uid: u32,
+    /// Group.
+    pub gid: u32,
+    /// Permissions.
+    pub mode: u32,
+}
+
+impl MountedFile {
+    /// The read-only mount of a file of the host on `target`.
+    pub fn mount(source: PathBuf, target: PathBuf) -> MountSpec {
+        MountSpec {
+            source: MountSource::Bind {
+                source,
+                create: false,
+                recursive: false,
+            },
+            target,
+            read_only: true,
+            propagation: None,
+        }
+    }
+}
+
+impl FileReference {
+    /// Fills in the defaults. Fails if the target is not the path of a file, or the owner or group is not a number.
+    pub fn mounted(&self, kind: FileKind) -> Result<MountedFile, String> {
+        let name = &self.source;
+        let wanted = match self.target.as_str() {
+            "" => name,
+            target => target,
+        };
+        let below = match kind {
+            FileKind::Secret => "/run/secrets",
+            FileKind::Config => "/",
+        };
+        let target = Path::new(below).join(wanted);
+        let plain = target
+            .components()
+            .all(|part| matches!(part, Component::RootDir | Component::Normal(_)));
+        if !plain || wanted.ends_with('/') {
+            return Err(format!(
+                "{kind} {name}: the target {wanted} is not the path of a file"
+            ));
+        }
+        let number = |role: &str, text: &str| match text {
+            "" => Ok(0),
+            _ => text
+                .parse::<u32>()
+                .map_err(|_| format!("{kind} {name}: the {role} `{text}` must be a number")),
+        };
+        Ok(MountedFile {
+            target,
+            uid: number("owner", &self.uid)?,
+            gid: number("group", &self.gid)?,
+            mode: self.mode.unwrap_or(0o444) & 0o7777,
+        })
+    }
+}

@@ -1,0 +1,345 @@
+//! `minictl up` and `minictl compose`: the services of compose files on one host.
+
+use std::time::Duration;
+
+use tests::host::binary;
+use tests::{Host, Output, Running, eventually, http};
+
+/// A host with the directory `shop`, in which all commands run.
+struct Shop {
+    host: Host,
+    image: String,
+}
+
+impl Shop {
+    fn new(mut host: Host) -> Shop {
+        let image = host.busybox();
+        Shop { host, image }
+    }
+
+    /// Writes the compose file. Services that merge `*base` have busybox and `/probe`, and end at once when they are stopped.
+    fn write(&self, text: &str) {
+        let (image, probe) = (&self.image, binary("probe"));
+        let base = format!(
+            "x-probe: &probe '{}:/probe:ro'\n\
+             x-base: &base {{image: '{image}', init: true, command: sleep 1000, volumes: [*probe]}}\n",
+            probe.display()
+        );
+        self.host.write_file("shop/compose.yaml", base + text);
+    }
+
+    /// Starts `minictl` with words as a shell reads them.
+    fn spawn(&self, words: &str) -> Running {
+        let mut command = self.host.command("/bin/sh");
+        let (directory, minictl) = (self.host.path("shop"), binary("minictl"));
+        let line = format!(
+            "cd {}; exec {} {words}",
+            directory.display(),
+            minictl.display()
+        );
+        command.args(["-c", &line]);
+        Running::start(command)
+    }
+
+    #[track_caller]
+    fn run(&self, words: &str) -> Output {
+        self.spawn(words).wait()
+    }
+
+    /// The names and states of all containers of the host, sorted.
+    #[track_caller]
+    fn containers(&self) -> String {
+        let mut lines = self
+            .run("ps -a --format '{{.Names}} {{.State}}'")
+            .ok()
+            .lines();
+        lines.sort();
+        lines.join(", ")
+    }
+
+    #[track_caller]
+    fn id(&self, service: &str) -> String {
+        self.run(&format!("compose ps -aq {service}")).ok().text()
+    }
+
+    /// The first word of the answer on the published port.
+    #[track_caller]
+    fn version(&self) -> String {
+        let answer = eventually("the port answers", || {
+            http::get(self.host.namespaces(), "127.0.0.1:8080", "/").ok()
+        });
+        answer.body.split(' ').next().unwrap_or_default().to_owned()
+    }
+}
+
+#[track_caller]
+fn says(output: &Output, text: &str) {
+    assert!(
+        output.stderr.contains(text),
+        "should say {text:?}: {output}"
+    );
+}
+
+const SHOP: &str = r#"
+services:
+  db:
+    <<: *base
+    command: sh -c 'echo db starts; sleep 0.2; touch /tmp/ready; exec sleep 1000'
+    healthcheck: {test: test -e /tmp/ready, interval: 50ms, retries: 1000}
+    volumes: [data:/data, ./made/here:/bound]
+    networks: {back: {aliases: [database], ipv4_address: 10.9.0.9}}
+    restart: unless-stopped
+  migrate:
+    <<: *base
+    command: sh -c 'ping -c1 database >/dev/null && echo migrated | tee /data/schema'
+    volumes: [data:/data]
+    networks: [back]
+    depends_on: {db: {condition: service_healthy}}
+  web:
+    <<: *base
+    command: /probe serve 80 abrupt ${COMPOSE_PROJECT_NAME}
+    ports: ["127.0.0.1:8080:80"]
+    networks: [default, back]
+    env_file: web.env
+    secrets: [{source: key, mode: 0400, uid: "7"}]
+    configs: [motd]
+    depends_on: {migrate: {condition: service_completed_successfully}}
+  sidecar: {<<: *base, network_mode: "service:web", pid: "service:web", volumes_from: ["db:ro"], container_name: side}
+  debug: {<<: *base, profiles: [debug]}
+networks: {back: {internal: true, ipam: {config: [{subnet: 10.9.0.0/24}]}}}
+volumes: {data: {}}
+secrets: {key: {file: ./key}}
+configs: {motd: {content: hello}}
+"#;
+
+#[test]
+fn a_project_comes_up_from_nothing_and_goes_down_to_nothing() {
+    let shop = Shop::new(tests::host!());
+    shop.write(SHOP);
+    shop.host.write_file("shop/web.env", "COLOUR=green\n");
+    shop.host.write_file("shop/key", "first");
+    let up = shop.run("up -d --wait").ok();
+    assert!(!up.stderr.contains("warning"), "{up}");
+    let all = "shop-db-1 running, shop-migrate-1 exited, shop-web-1 running, side running";
+    assert_eq!(shop.containers(), all);
+    assert_eq!(shop.version(), "shop");
+    assert!(shop.host.path("shop/made/here").is_dir());
+    let look = "echo $COLOUR $(cat /run/secrets/key /motd) $(stat -c %u:%a /run/secrets/key)";
+    shop.run(&format!("compose exec web sh -c '{look}'"))
+        .ok()
+        .prints("green firsthello 7:400");
+    shop.run("compose exec web nslookup -type=a db")
+        .ok()
+        .has("10.9.0.9");
+    let shared = "cat /data/schema; wget -qO- 127.0.0.1; ps";
+    let seen = shop
+        .run(&format!("compose exec sidecar sh -c '{shared}'"))
+        .ok();
+    seen.has("migrated")
+        .has("shop 127.0.0.1")
+        .has("/probe serve");
+    shop.run("compose port web 80")
+        .ok()
+        .prints("127.0.0.1:8080");
+    shop.run("compose ls").ok().has("running(3)");
+    let logs = shop.run("compose logs db migrate").ok();
+    assert_eq!(
+        logs.lines(),
+        ["db-1       | db starts", "migrate-1  | migrated"]
+    );
+    let policy = shop
+        .host
+        .inspect("shop-db-1", "/HostConfig/RestartPolicy/Name");
+    assert_eq!(policy, "unless-stopped");
+
+    // Only what has changed is replaced, and what shares its namespaces.
+    let (db, web, sidecar) = (shop.id("db"), shop.id("web"), shop.id("sidecar"));
+    shop.run("up -d").ok();
+    assert_eq!(shop.id("web"), web);
+    shop.host.write_file("shop/key", "second");
+    says(
+        &shop.run("up -d").ok(),
+        "stops first, because it shares a namespace",
+    );
+    assert!(shop.id("db") == db && shop.id("web") != web && shop.id("sidecar") != sidecar);
+    shop.run("compose exec web cat /run/secrets/key")
+        .ok()
+        .prints("second");
+
+    shop.run("compose run --rm -e A=1 db sh -c 'echo $A; cat /data/schema; exit 3'")
+        .code(3)
+        .prints("1\nmigrated");
+    shop.run("up -d --scale debug=2 debug").ok();
+    shop.run("compose ps --format {{.Name}} debug")
+        .ok()
+        .prints("shop-debug-1\nshop-debug-2");
+    shop.run("up -d debug").ok();
+    shop.run("compose ps -a --format {{.Name}} debug")
+        .ok()
+        .prints("shop-debug-1");
+    shop.run("compose rm -sf debug").ok();
+    shop.run("compose stop").ok();
+    shop.run("compose ps -q").ok().prints("");
+    shop.run("compose start").ok();
+    shop.run("compose restart db").ok();
+    assert_eq!(shop.containers(), all);
+
+    shop.run("down").ok();
+    shop.run("volume ls -q").ok().prints("shop_data");
+    shop.host.minictl("down -p shop -v").ok();
+    shop.run("volume ls -q").ok().prints("");
+    assert!(!shop.run("network ls").ok().stdout.contains("shop"));
+    assert!(!shop.host.data_root().join("projects/shop").exists());
+}
+
+fn web(command: &str) -> String {
+    format!(
+        "services:\n  web: {{<<: *base, init: false, command: {command}, ports: ['8080:80']}}\n"
+    )
+}
+
+#[test]
+fn an_update_loses_no_request_and_a_broken_one_changes_nothing() {
+    let shop = Shop::new(tests::host!());
+    shop.write(&web("/probe serve 80 abrupt v1"));
+    shop.run("up -d").ok();
+    assert_eq!(shop.version(), "v1");
+    let mut command = shop.host.command(binary("load"));
+    command.args([
+        "-c",
+        "4",
+        "--new-connections",
+        "--pause",
+        "1",
+        "http://127.0.0.1:8080/",
+    ]);
+    let mut load = Running::start(command);
+    load.write("updates\n");
+
+    // It takes its time before it listens.
+    shop.write(&web("sh -c 'sleep 0.3; exec /probe serve 80 abrupt v2'"));
+    says(&shop.run("up -d").ok(), "the new container starts first");
+    assert_eq!(shop.version(), "v2");
+    let working = shop.id("web");
+    shop.write(&web("sh -c 'echo no such setting; exit 7'"));
+    shop.run("up -d").refused(
+        1,
+        &["shop-web-1 keeps running", "code 7", "no such setting"],
+    );
+    let check = "healthcheck: {test: 'false', interval: 20ms, retries: 2}";
+    shop.write(&web(&format!("/probe serve 80 abrupt sick, {check}")));
+    shop.run("up -d")
+        .refused(1, &["keeps running", "unhealthy"]);
+    assert_eq!((shop.id("web"), shop.version()), (working, "v2".to_owned()));
+    let check = check
+        .replace("'false'", "wget -qO- 127.0.0.1")
+        .replace("retries: 2", "retries: 999");
+    shop.write(&web(&format!("/probe serve 80 abrupt v3, {check}")));
+    shop.run("up -d").ok();
+    assert_eq!(shop.version(), "v3");
+    load.close_stdin();
+    load.wait().ok().has("updates");
+
+    // The reservation of the port has moved too.
+    assert_eq!(shop.containers(), "shop-web-1 running");
+    let other = format!("run --rm -p 8080:80 {} true", shop.image);
+    shop.run(&other).refused(125, &["in use", "shop-web-1"]);
+    shop.run("down").ok();
+}
+
+#[test]
+fn an_up_that_is_killed_or_run_twice_at_once_ends_in_the_same_state() {
+    let shop = Shop::new(tests::host!());
+    let write = |version: u32| {
+        let store =
+            format!("  store: {{<<: *base, volumes: [/kept], environment: [V={version}]}}\n");
+        let drain = "x-drain-timeout: 0s";
+        shop.write(&(web(&format!("/probe serve 80 abrupt v{version}, {drain}")) + &store));
+    };
+    let all = "shop-store-1 running, shop-web-1 running";
+    write(0);
+    let (first, second) = (shop.spawn("up -d"), shop.spawn("up -d"));
+    first.wait().ok();
+    second.wait().ok();
+    assert_eq!(
+        (shop.containers(), shop.version()),
+        (all.to_owned(), "v0".to_owned())
+    );
+    shop.run("compose exec store touch /kept/data").ok();
+    write(1);
+    let whole = shop.run("up -d").ok().took;
+
+    const KILLS: u32 = 8;
+    for round in 1..=KILLS {
+        write(round + 1);
+        let killed = shop.spawn("up -d");
+        std::thread::sleep((whole * round / KILLS).min(Duration::from_secs(2)));
+        killed.kill9();
+        // The port answers meanwhile, with either version.
+        shop.version();
+        shop.run("up -d").ok();
+        assert_eq!(
+            (shop.containers(), shop.version()),
+            (all.to_owned(), format!("v{}", round + 1))
+        );
+    }
+    shop.run("compose exec store sh -c 'echo $V; ls /kept'")
+        .ok()
+        .prints("9\ndata");
+    shop.run("down -v").ok();
+    shop.run("volume ls -q").ok().prints("");
+}
+
+#[test]
+fn up_in_the_foreground_shows_logs_and_ends_with_its_containers() {
+    let shop = Shop::new(tests::host!());
+    shop.write(
+        "services:\n  db: {<<: *base, command: sh -c 'echo listening; exec sleep 1000'}\n  \
+         tests: {<<: *base, command: sh -c 'printf failed; exit 4', depends_on: [db]}\n",
+    );
+    let up = shop.spawn("up");
+    let has = |running: &Running, text: &str, times: usize| {
+        eventually(text, || {
+            (running.stdout().matches(text).count() == times).then_some(())
+        });
+    };
+    has(&up, "db-1     | listening", 1);
+    has(&up, "tests-1  | failed\ntests-1 exited with code 4", 1);
+    let logs = shop.spawn("compose logs -f db");
+    has(&logs, "listening", 1);
+    shop.run("compose restart db").ok();
+    has(&up, "listening", 2);
+    has(&logs, "listening", 2);
+    up.signal(libc::SIGINT);
+    up.wait().code(130);
+    logs.wait().ok();
+    assert_eq!(shop.containers(), "shop-db-1 exited, shop-tests-1 exited");
+
+    shop.run("up --exit-code-from tests").code(4).has("failed");
+    assert_eq!(shop.containers(), "shop-db-1 exited, shop-tests-1 exited");
+    shop.run("up --no-deps tests")
+        .ok()
+        .has("exited with code 4");
+
+    // A dependency that fails holds up only what needs it.
+    shop.write(
+        "services:\n  setup: {<<: *base, command: sh -c 'echo no disk; exit 2'}\n  \
+         app: {<<: *base, depends_on: {setup: {condition: service_completed_successfully}}}\n  \
+         other: {<<: *base, depends_on: {setup: {condition: service_completed_successfully, required: false}}}\n",
+    );
+    let words = [
+        "service app",
+        "shop-setup-1 exited with code 2",
+        "no disk",
+        "--remove-orphans",
+    ];
+    shop.run("up -d").refused(1, &words);
+    shop.run("up -d --remove-orphans other").ok();
+    assert_eq!(
+        shop.containers(),
+        "shop-app-1 created, shop-other-1 running, shop-setup-1 exited"
+    );
+    shop.run("compose logs nosuch")
+        .refused(1, &["no such service: nosuch"]);
+    shop.run("down").ok();
+}
