@@ -1,10 +1,13 @@
 //! User namespaces (user_namespaces(7)).
 
+use std::ffi::CStr;
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
+
+use rustix::fs::{Mode, OFlags, open};
 
 /// The inode number of the initial user namespace (`USER_NS_INIT_INO` in linux/nsfs.h).
 const INITIAL: u64 = 0xEFFF_FFFD;
@@ -25,7 +28,7 @@ pub fn ordinary_user() -> Option<u32> {
     }
 }
 
-/// The user that a `uid_map` maps to root with a line of its own.
+/// The ID that a `uid_map` or `gid_map` maps to root with a line of its own.
 fn mapped_to_root(map: &str) -> Option<u32> {
     let uid = map.lines().find_map(
         |line| match line.split_whitespace().collect::<Vec<_>>()[..] {
@@ -38,15 +41,41 @@ fn mapped_to_root(map: &str) -> Option<u32> {
 
 /// Makes `command` start in a new user namespace, which has no ID mappings yet.
 pub fn start_in_new(command: &mut Command) {
-    let unshare = || {
+    start_in_new_with(command, Vec::new());
+}
+
+/// Makes `command` see itself as the [ordinary user](ordinary_user) again, if this process has become root of that user's namespace.
+/// Programs such as ssh and credential helpers find their keys and sockets by the user ID.
+pub fn start_as_ordinary_user(command: &mut Command) {
+    let outside = |path| mapped_to_root(&fs::read_to_string(path).ok()?);
+    if rustix::process::geteuid().is_root()
+        && let Some(uid) = outside("/proc/self/uid_map")
+        && let Some(gid) = outside("/proc/self/gid_map")
+    {
+        let files = vec![
+            (c"/proc/self/setgroups", "deny".to_owned()),
+            (c"/proc/self/gid_map", format!("{gid} 0 1")),
+            (c"/proc/self/uid_map", format!("{uid} 0 1")),
+        ];
+        start_in_new_with(command, files);
+    }
+}
+
+/// The child writes `files` after it has entered its namespace.
+fn start_in_new_with(command: &mut Command, files: Vec<(&'static CStr, String)>) {
+    let work = move || {
         // SAFETY: unshare(2) with this flag touches no memory and no descriptors.
-        match unsafe { libc::unshare(libc::CLONE_NEWUSER) } {
-            0 => Ok(()),
-            _ => Err(io::Error::last_os_error()),
+        if unsafe { libc::unshare(libc::CLONE_NEWUSER) } != 0 {
+            return Err(io::Error::last_os_error());
         }
+        for (path, text) in &files {
+            let file = open(*path, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
+            rustix::io::write(file, text.as_bytes())?;
+        }
+        Ok(())
     };
-    // SAFETY: between fork and exec, the closure makes one system call, and allocates nothing.
-    unsafe { command.pre_exec(unshare) };
+    // SAFETY: between fork and exec, the closure only makes system calls, and allocates nothing.
+    unsafe { command.pre_exec(work) };
 }
 
 #[cfg(test)]

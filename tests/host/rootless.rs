@@ -61,8 +61,15 @@ fn a_user_pulls_and_runs_containers() {
         ann.minictl(format!("run --rm {options} {image} sh -c '{script}'"))
     };
 
-    // The registry is on the host's loopback.
-    ann.minictl(["pull", "-q", &image]).ok();
+    // The registry is on the host's loopback. A credential helper finds the user's secrets by the user ID.
+    ann.sh(&format!(
+        r#"mkdir .docker; echo '{{"credsStore": "own"}}' > .docker/config.json
+        printf '#!/bin/sh\nid -un > asked-by; echo credentials not found in native keychain; exit 1' > docker-credential-own
+        chmod +x docker-credential-own
+        PATH=$PATH:$HOME minictl pull -q {image} >&2; rm -r .docker; cat asked-by"#
+    ))
+    .ok()
+    .prints("ann");
     run(
         "--network none",
         "test ! -e /bin/notexec; ls /srv; stat -c %u /home/alice; rm -r /home; mkdir /home; ls /home; head -c 1 /dev/zero | wc -c",
@@ -113,7 +120,7 @@ fn a_user_pulls_and_runs_containers() {
         .prints("true,none,2");
 
     // No cgroup is delegated here.
-    for command in ["pause two", "update --memory 64m two"] {
+    for command in ["pause two", "stats", "update --memory 64m two"] {
         ann.minictl(command).refused(1, &["cgroup v2"]);
     }
     run("--network none --memory 64m", "true").refused(125, &["memory", "not delegated"]);

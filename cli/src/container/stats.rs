@@ -60,6 +60,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Prints a table every second on a terminal, until interrupted or until none of the named containers runs.
 pub(crate) fn stats(args: Args, context: &Context) -> Outcome {
     let engine = context.engine()?;
+    if let Some(problem) = engine::rootless::cgroup_problem(engine.config()) {
+        return Err(Failure::new(problem));
+    }
     let mut before = readings(&engine, &args, context)?;
     loop {
         sleep(INTERVAL);

@@ -27,6 +27,7 @@ struct Pipe {
 impl Pipe {
     fn open(host: &str) -> io::Result<Self> {
         let mut ssh = Command::new("ssh");
+        sys::user_namespace::start_as_ordinary_user(ssh.as_std_mut());
         ssh.args(["-o", "BatchMode=yes", "-T"]);
         // ssh(1) takes the port apart from the host.
         match host.rsplit_once(':') {

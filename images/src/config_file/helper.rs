@@ -87,7 +87,9 @@ fn run(name: &str, action: &str, input: &str) -> Result<HelperOutput, String> {
         ));
     }
     let run = || -> io::Result<std::process::Output> {
-        let mut child = Command::new(&program)
+        let mut command = Command::new(&program);
+        sys::user_namespace::start_as_ordinary_user(&mut command);
+        let mut child = command
             .arg(action)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

@@ -271,7 +271,13 @@ fn drop_privileges(plan: &ProcessPlan, context: &ExecContext<'_>) -> Result<()> 
     plan.capabilities.apply_bounding()?;
     process::keep_capabilities(true).map_err(Error::sys("keep", "capabilities"))?;
     process::set_user(plan.uid, plan.gid, &plan.groups, context.may_set_groups).map_err(
-        Error::sys("become user", format!("{}:{}", plan.uid, plan.gid)),
+        |errno| {
+            let hint = match errno {
+                Errno::EINVAL => ", whose IDs or groups the user namespace does not map",
+                _ => "",
+            };
+            Error::sys("become user", format!("{}:{}{hint}", plan.uid, plan.gid))(errno)
+        },
     )?;
     process::keep_capabilities(false).map_err(Error::sys("keep", "capabilities"))?;
     if context.directory_pending {

@@ -12,7 +12,8 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
 
 use nix::unistd::{getegid, geteuid};
-use spec::mode::Sharing;
+use spec::device::DeviceSpec;
+use spec::mode::{Sharing, UsernsMode};
 use sys::user_namespace;
 
 use crate::config::Config;
@@ -47,19 +48,22 @@ pub fn has_cgroups(config: &Config) -> bool {
     runtime::cgroup::is_usable(&config.cgroup_parent)
 }
 
+/// Why the containers of an ordinary user get no cgroups, and what to do. Call [`enter`] first.
+pub fn cgroup_problem(config: &Config) -> Option<String> {
+    (is_rootless() && !has_cgroups(config)).then(|| {
+        "no cgroup is delegated to you, so limits, `pause` and `stats` don't work: they need cgroup v2 and a systemd user session with \
+         the package dbus-user-session"
+            .to_owned()
+    })
+}
+
 /// What an ordinary user can't do on this host although it could be enabled: one sentence each, with what to do.
 pub fn problems(config: &Config) -> Vec<String> {
     let Some(uid) = user_namespace::ordinary_user() else {
         return Vec::new();
     };
     let mut problems = Vec::from_iter(network::uplink_problem());
-    if !has_cgroups(config) {
-        problems.push(
-            "no cgroup is delegated to you, so limits, `pause` and `stats` don't work: they need cgroup v2 and a systemd user session \
-             with the package dbus-user-session"
-                .to_owned(),
-        );
-    }
+    problems.extend(cgroup_problem(config));
     if session::ends_at_logout(uid) {
         problems.push(
             "your containers end when you log out: run `loginctl enable-linger` to keep them"
@@ -69,17 +73,33 @@ pub fn problems(config: &Config) -> Vec<String> {
     problems
 }
 
-/// Refuses what needs privileges over the host's namespaces.
+/// Refuses options that need the host's root.
 pub(crate) fn check(spec: &RunSpec) -> Result<()> {
-    let container = &spec.container;
-    for (option, mode) in [("--pid", &container.pid.0), ("--ipc", &container.ipc.0)] {
-        if *mode == Sharing::Host && is_rootless() {
-            return Err(Error::Refused(format!(
-                "{option} host needs root; leave it out, or run the command with sudo"
-            )));
-        }
+    match option_for_root(spec) {
+        Some(option) if is_rootless() => Err(Error::Refused(format!(
+            "{option} needs root; leave it out, or run the command with sudo"
+        ))),
+        _ => Ok(()),
     }
-    Ok(())
+}
+
+fn option_for_root(spec: &RunSpec) -> Option<&'static str> {
+    let container = &spec.container;
+    // Devices can't be created, only mounted from the same path of the host.
+    let is_renamed = |device: &DeviceSpec| matches!(device, DeviceSpec::Path { source, target, .. } if source != target);
+    let options = [
+        ("--pid host", container.pid.0 == Sharing::Host),
+        ("--ipc host", container.ipc.0 == Sharing::Host),
+        ("--userns auto", spec.userns != UsernsMode::Host),
+        (
+            "--device with another path in the container",
+            container.devices.iter().any(is_renamed),
+        ),
+        ("--device-cgroup-rule", !spec.device_cgroup_rules.is_empty()),
+    ];
+    options
+        .into_iter()
+        .find_map(|(option, is_used)| is_used.then_some(option))
 }
 
 /// Creates a root directory if it is missing. Refuses one that another user could read or prepare.
