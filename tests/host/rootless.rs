@@ -139,6 +139,36 @@ fn a_user_pulls_and_runs_containers() {
 }
 
 #[test]
+fn a_user_copies_files_and_makes_images() {
+    let mut host = tests::host!();
+    let image = host.registry().push("busybox", "latest", &Image::busybox());
+    let accounts = Accounts::create(&host);
+    let ann = accounts.user("ann");
+    ann.minictl(format!(
+        "run --name base --network none {image} sh -c 'rm -r /srv /bin/notexec; mkdir /srv; touch /srv/own; chown alice /srv/own'"
+    ))
+    .ok();
+    ann.sh("echo hello > note; minictl cp note base:/srv; minictl cp base:/srv copied; stat -c %U copied/own")
+        .ok()
+        .prints("ann");
+    ann.minictl("diff base").ok().has("D /bin/notexec");
+
+    // Root gets the same files, with the owners that they have in the container.
+    let name = "127.0.0.1:5000/of-ann";
+    ann.sh(&format!(
+        "minictl commit base {name}; minictl rm base; minictl save -o image.tar {name}; minictl rmi {name}
+         minictl load -i image.tar; minictl push {name}"
+    ))
+    .ok();
+    let check = format!(
+        "run --rm --network none {name} sh -c 'test ! -e /bin/notexec && stat -c %n:%u /srv/*'"
+    );
+    for output in [ann.minictl(check.as_str()), host.minictl(check)] {
+        output.ok().prints("/srv/note:0\n/srv/own:1000");
+    }
+}
+
+#[test]
 fn containers_of_a_user_have_networks_and_ports() {
     let mut host = tests::host!();
     let image = host.registry().push("busybox", "latest", &Image::busybox());

@@ -111,6 +111,9 @@ impl Networks {
 
     /// The chains of others that drop forwarded packets unless rules of ours are added, each in words. Changes nothing.
     pub fn dropping_chains(&self) -> Result<Vec<String>> {
+        if let Some(rootless) = &self.rootless {
+            return rootless.inside(Networks::dropping_chains);
+        }
         let mut chains = BTreeSet::new();
         // Such a chain would have to be changed either for endpoints or for none, depending on whether it has our rules now.
         for endpoints in [true, false] {

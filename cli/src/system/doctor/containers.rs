@@ -58,6 +58,9 @@ pub(super) fn check(
                 "this host",
                 "containers with a restart policy will not start at boot: run `systemctl enable --now mini-containers`",
             )),
+            BootUnit::Unknown if engine::rootless::is_rootless() => Some(Finding::note(
+                "containers with a restart policy start at boot only after `systemctl --user enable --now mini-containers`",
+            )),
             BootUnit::Unknown => Some(Finding::note(
                 "containers with a restart policy start at boot only if something runs `minictl system start-containers` for this data root",
             )),
