@@ -69,7 +69,7 @@ Containers:
 Images:
   build       Build an image from a Dockerfile
   pull        Pull an image from a registry
-  push        Push images to a registry
+  push        Push images to a registry, or to the cluster
   images      List images
   tag         Give an image another name
   history     Show the history of an image

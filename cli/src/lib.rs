@@ -7,6 +7,7 @@ mod archive_file;
 mod arguments;
 mod build_cache;
 mod cluster;
+mod cluster_images;
 mod command;
 mod completion;
 mod compose;

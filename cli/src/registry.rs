@@ -11,8 +11,10 @@ use engine::{CredentialSource, Credentials, PullOptions, Reference, RemoteImage}
 use model::{Platform, RegistryAuth, ServiceSpec};
 use sys::error::chain;
 
+use crate::cluster_images;
 use crate::context::Context;
 use crate::failure::{Failure, warn};
+use crate::remote::Client;
 
 /// Flags of every verb that hands images to the cluster.
 #[derive(Debug, clap::Args)]
@@ -67,6 +69,14 @@ impl RegistryArgs {
                 (Resolve::Changed, Some(known)) => keep_image(spec, known),
                 (Resolve::Never, _) => {}
                 _ if reference.digest().is_some() => {}
+                _ if reference.is_in_cluster() => {
+                    if !pin_in_cluster(spec, &reference, context)? {
+                        return Err(Failure::new(format!(
+                            "service {}: the cluster has no image {reference}; push it with `minictl push --cluster`",
+                            spec.name
+                        )));
+                    }
+                }
                 _ => {
                     lookups.insert(spec.task.container.image.clone(), reference);
                 }
@@ -88,6 +98,8 @@ impl RegistryArgs {
                                 "can't look up image {image}; the service keeps its current one: {why}"
                             ));
                         }
+                        None if pin_in_cluster(spec, &lookups[&image], context)
+                            .unwrap_or(false) => {}
                         None => warn(&format!(
                             "can't look up image {image}; nodes may run different versions of it: {why}"
                         )),
@@ -156,6 +168,22 @@ fn pin(spec: &mut ServiceSpec, image: &str, found: &RemoteImage) {
         }
     }
     spec.task.placement.platforms = platforms;
+}
+
+/// `web:2` becomes `cluster.local/web:2@sha256:...` if it was pushed to the cluster. Returns whether it was.
+fn pin_in_cluster(
+    spec: &mut ServiceSpec,
+    reference: &Reference,
+    context: &Context,
+) -> Result<bool, Failure> {
+    let name = reference.in_cluster();
+    let found = cluster_images::look_up(&Client::of(context)?, &name, Vec::new())?;
+    let Ok(digest) = found.id.parse() else {
+        return Ok(false);
+    };
+    let platforms = vec![engine::Platform::new(&found.os, &found.architecture, None)];
+    pin(spec, &name.to_string(), &RemoteImage { digest, platforms });
+    Ok(true)
 }
 
 /// Short, for somebody waits: what is not found out now is found out by the nodes.

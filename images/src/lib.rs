@@ -32,7 +32,7 @@ mod snapshot;
 pub mod store;
 mod verify;
 
-pub use archive::{LoadOptions, Loaded, load, save};
+pub use archive::{LoadOptions, Loaded, load, save, save_without};
 pub use auth::Credentials;
 pub use config_file::CredentialLocation;
 pub use digest::{Digest, DigestError};

@@ -7,6 +7,8 @@ use crate::digest::{Digest, DigestError};
 
 /// The default registry.
 pub const DEFAULT_REGISTRY: &str = "docker.io";
+/// What stands in place of a registry in the names of images that a cluster keeps itself.
+const CLUSTER: &str = "cluster.local";
 /// The prefix of official images at the default registry.
 const OFFICIAL: &str = "library/";
 /// The tag if a name has neither tag nor digest.
@@ -64,6 +66,24 @@ impl Reference {
     /// Whether both are in the same repository of the same registry.
     pub fn is_in_repository_of(&self, other: &Reference) -> bool {
         (&self.registry, &self.repository) == (&other.registry, &other.repository)
+    }
+
+    /// Whether the image is not in a registry, but was pushed to a cluster. A digest in such a name is the image's ID.
+    pub fn is_in_cluster(&self) -> bool {
+        self.registry == CLUSTER
+    }
+
+    /// The name that the image gets when it is pushed to a cluster: `cluster.local/web:2` for `web:2` and for `example.com/web:2`.
+    pub fn in_cluster(&self) -> Reference {
+        let short = self
+            .repository
+            .strip_prefix(OFFICIAL)
+            .filter(|_| self.registry == DEFAULT_REGISTRY);
+        Reference {
+            registry: CLUSTER.to_owned(),
+            repository: short.unwrap_or(&self.repository).to_owned(),
+            ..self.clone()
+        }
     }
 
     /// The name in full: `docker.io/library/redis:7`.

@@ -24,6 +24,18 @@ pub struct ImagePrune<'a> {
     pub keep: Option<KeepImage<'a>>,
 }
 
+impl ImagePrune<'_> {
+    fn reason_to_keep(&self, image: &Image) -> Option<String> {
+        // Nodes get it from this host. Their own copies have a digest in their names.
+        match &image.reference {
+            Some(name) if name.is_in_cluster() && name.digest().is_none() => {
+                Some("it was pushed to the cluster".to_owned())
+            }
+            _ => self.keep.and_then(|keep| keep(image)),
+        }
+    }
+}
+
 /// What became of each name of an image, and of each image without one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ImagePruneReport {
@@ -46,7 +58,7 @@ impl Engine {
             let is_spared = needed
                 .as_ref()
                 .is_some_and(|needed| !needed.contains(&image.id));
-            let reason = prune.keep.and_then(|keep| keep(image));
+            let reason = prune.reason_to_keep(image);
             reason.or_else(|| is_spared.then(|| "enough space is free".to_owned()))
         };
         let collected = self.store()?.gc(&GcOptions {
@@ -89,7 +101,7 @@ impl Engine {
         let missing = bytes.saturating_sub(store.free_space()?);
         let mut candidates = self.images()?;
         candidates.retain(|summary| {
-            let is_kept = |image: Image| prune.keep.and_then(|keep| keep(&image)).is_some();
+            let is_kept = |image: Image| prune.reason_to_keep(&image).is_some();
             (prune.all || summary.references.is_empty())
                 && !self.image(&summary.id.to_string()).is_ok_and(is_kept)
         });

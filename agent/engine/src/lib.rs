@@ -38,6 +38,7 @@ mod host;
 mod id;
 mod image;
 mod image_config;
+mod image_copy;
 mod image_transfer;
 mod image_upkeep;
 mod in_root;

@@ -309,12 +309,23 @@ impl Actor {
                     }
                 };
                 entry.touched = true;
+                let state = self.state.clone();
                 self.jobs.spawn(async move {
                     let done = match (action, &container) {
                         (Action::Start, Some(container)) => {
                             executor.start(&assigned, container).await
                         }
-                        _ => executor.prepare(&assigned).await,
+                        _ => {
+                            let container = &assigned.revision.task.container;
+                            match state
+                                .images()
+                                .fetch(executor.image_store(), container)
+                                .await
+                            {
+                                Ok(()) => executor.prepare(&assigned).await,
+                                Err(failure) => Err(failure),
+                            }
+                        }
                     };
                     Event::Done(id, action, done.map(Some))
                 });

@@ -1,4 +1,4 @@
-//! One-off requests from a manager: read a log, or run a process in a container.
+//! One-off requests from a manager: read a log, run a process in a container, or store or send an image.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
+use crate::cluster_images;
 use crate::executor::{Executor, LogLine, LogOptions, Logs};
 use crate::failure::Failure;
 use crate::worker::Worker;
@@ -76,6 +77,14 @@ impl Errands {
                 let errand = id.clone();
                 self.jobs.spawn(async move {
                     exec(dispatcher, executor, &errand, container, request).await;
+                    errand
+                })
+            }
+            Some(What::Image(request)) => {
+                let errand = id.clone();
+                self.jobs.spawn(async move {
+                    cluster_images::serve(dispatcher, executor.image_store(), &errand, request)
+                        .await;
                     errand
                 })
             }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use api::v1::{ExecInput, ExecOutput, ExecSpec, Problem};
 use bytes::Bytes;
+use engine::Engine;
 use model::TaskAddress;
 use tokio::sync::mpsc;
 use tokio::sync::oneshot;
@@ -56,6 +57,11 @@ pub trait Executor: Send + Sync + 'static {
 
     /// The statistics of this node's proxy since it started; `None` while it serves nothing.
     async fn served(&self) -> Option<ingress::Stats> {
+        None
+    }
+
+    /// The engine that has this node's images, if there is one. Images of the cluster go to and from it over the worker's session.
+    fn image_store(&self) -> Option<Arc<Engine>> {
         None
     }
 

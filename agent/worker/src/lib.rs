@@ -12,6 +12,7 @@
 mod actor;
 mod assigned_task;
 mod assignments;
+mod cluster_images;
 mod drain;
 mod entry;
 mod errand;

@@ -2,22 +2,27 @@
 
 use engine::{Engine, Reference};
 
+use crate::cluster_images;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
 use crate::progress::{Reporter, Target};
 
-/// Push images to a registry
+/// Push images to a registry, or to the cluster
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   minictl push registry.example.com/team/web:2
   minictl push --all-tags registry.example.com/team/web
+  minictl push --cluster web:2
 
 The name says where an image goes. Use 'minictl tag' to give it such a name.")]
 pub(crate) struct Args {
     /// Push all tags of each repository
     #[arg(short, long)]
     all_tags: bool,
+    /// Push to the managers of the cluster instead of a registry; services can then use the image
+    #[arg(long)]
+    cluster: bool,
     /// Print only the names of the images
     #[arg(short, long)]
     quiet: bool,
@@ -37,7 +42,12 @@ pub(crate) fn push(args: &Args, context: &Context) -> Outcome {
         }
     }
     for reference in &references {
-        upload(&engine, reference, args.quiet)?;
+        match args.cluster || reference.is_in_cluster() {
+            true => drop(cluster_images::push(
+                &engine, reference, args.quiet, context,
+            )?),
+            false => upload(&engine, reference, args.quiet)?,
+        }
     }
     Ok(0)
 }
@@ -67,8 +77,12 @@ pub(crate) fn upload(engine: &Engine, reference: &Reference, quiet: bool) -> Res
 fn local_name(engine: &Engine, name: &str) -> Result<Reference, Failure> {
     let reference: Reference = name.parse().map_err(|error| Failure::of(&error))?;
     let tags = engine.tags_in(&reference)?;
-    // A name with a digest is refused by the push, with the reason.
-    if tags.contains(&reference) || reference.digest().is_some() {
+    if reference.digest().is_some() {
+        return Err(Failure::new(format!(
+            "{reference} can't be pushed; use a name without a digest"
+        )));
+    }
+    if tags.contains(&reference) {
         return Ok(reference);
     }
     let tags: Vec<&str> = tags.iter().filter_map(Reference::tag).collect();

@@ -13,12 +13,12 @@ use crate::manifest::{self, Document, IndexEntry, MAX_NESTING, Manifest};
 use crate::platform::Platform;
 use crate::reference::Reference;
 use crate::registry::CONFIG_LIMIT;
-use crate::store::{StoreError, chain_ids};
+use crate::store::{Store, StoreError, chain_ids};
 
 /// How many manifests and indexes are read at most. Nested indexes could multiply them.
 const MAX_DOCUMENTS: usize = 10_000;
 
-/// An image whose files are all in the archive.
+/// An image whose documents are in the archive.
 #[derive(Debug)]
 pub(super) struct ArchivedImage<'a> {
     pub(super) names: Vec<Reference>,
@@ -32,7 +32,8 @@ pub(super) struct ArchivedImage<'a> {
 
 #[derive(Debug)]
 pub(super) struct ArchivedLayer<'a> {
-    pub(super) file: &'a SpooledFile,
+    /// An archive may lack a layer that the store has.
+    pub(super) file: Option<&'a SpooledFile>,
     /// The digest of the expanded file, according to the configuration.
     pub(super) diff_id: Digest,
     pub(super) chain_id: Digest,
@@ -41,10 +42,12 @@ pub(super) struct ArchivedLayer<'a> {
 /// The images to load. With `platform`, only those for it. Without, a name that has several platforms gets this host's.
 pub(super) fn images<'a>(
     archive: &'a SpooledArchive,
+    store: &'a Store,
     platform: Option<&Platform>,
 ) -> Result<Vec<ArchivedImage<'a>>> {
     let mut reader = Reader {
         archive,
+        store,
         documents: 0,
     };
     let mut groups = match archive.file(OCI_INDEX_FILE) {
@@ -100,6 +103,7 @@ fn choose<'a>(
 
 struct Reader<'a> {
     archive: &'a SpooledArchive,
+    store: &'a Store,
     /// How many manifests and indexes were read.
     documents: usize,
 }
@@ -149,8 +153,13 @@ impl<'a> Reader<'a> {
             Ok(Document::Index(entries)) => entries,
             Ok(Document::Manifest(manifest)) => {
                 let layers = manifest.layers.iter().map(|layer| self.blob(&layer.digest));
-                let layers = layers.collect::<Result<_>>()?;
-                let mut image = image(names.to_vec(), self.blob(&manifest.config.digest)?, layers)?;
+                let layers = layers.collect();
+                let mut image = image(
+                    self.store,
+                    names.to_vec(),
+                    self.blob(&manifest.config.digest)?,
+                    layers,
+                )?;
                 image.manifest = Some((file, manifest));
                 image.platform = entry.platform.clone().unwrap_or(image.platform);
                 return Ok(vec![image]);
@@ -181,9 +190,10 @@ impl<'a> Reader<'a> {
             let names = listed.repo_tags.iter().flatten().map(|name| name.parse());
             let layers = listed.layers.iter().flatten().map(|name| self.file(name));
             groups.push(vec![image(
+                self.store,
                 names.collect::<Result<_, _>>()?,
                 self.file(&listed.config)?,
-                layers.collect::<Result<_>>()?,
+                layers.collect(),
             )?]);
         }
         Ok(groups)
@@ -212,9 +222,10 @@ impl<'a> Reader<'a> {
 
 /// Checks the configuration of an image against its layers.
 fn image<'a>(
+    store: &Store,
     names: Vec<Reference>,
     config: &'a SpooledFile,
-    layers: Vec<&'a SpooledFile>,
+    layers: Vec<Result<&'a SpooledFile>>,
 ) -> Result<ArchivedImage<'a>> {
     let object = format!("configuration {:.19}", config.digest);
     let parsed = ImageConfiguration::from_reader(&read(config, &object)?[..]).map_err(|error| {
@@ -231,7 +242,20 @@ fn image<'a>(
             layers.len()
         )));
     }
-    let layers = layers.into_iter().zip(ids);
+    let layers = layers
+        .into_iter()
+        .zip(ids)
+        .map(|(file, (chain_id, diff_id))| {
+            let file = match file {
+                Err(_) if store.has_layer(&chain_id) => None,
+                file => Some(file?),
+            };
+            Ok(ArchivedLayer {
+                file,
+                diff_id,
+                chain_id,
+            })
+        });
     Ok(ArchivedImage {
         // Nothing here shows that the image has that digest at a registry.
         names: names
@@ -240,13 +264,7 @@ fn image<'a>(
             .collect(),
         manifest: None,
         config,
-        layers: layers
-            .map(|(file, (chain_id, diff_id))| ArchivedLayer {
-                file,
-                diff_id,
-                chain_id,
-            })
-            .collect(),
+        layers: layers.collect::<Result<_>>()?,
         platform: Platform::of_config(&parsed),
     })
 }

@@ -60,7 +60,7 @@ pub fn load(
             lease: store.lease("load of images")?,
             limits: &options.limits,
         };
-        let images = contents::images(&archive, options.platform.as_ref())?;
+        let images = contents::images(&archive, store, options.platform.as_ref())?;
         images
             .iter()
             .try_for_each(|image| loader.load(image, report))
@@ -205,14 +205,23 @@ impl Loader<'_> {
         {
             return Ok(PreparedLayer { blob, new: None });
         }
+        let Some(source) = layer.file else {
+            return Err(invalid(format!(
+                "it lacks layer {}, and so does this host",
+                layer.diff_id
+            )));
+        };
         let staging = self.store.staging()?;
         let (unpacked, file) = thread::scope(|scope| {
-            let compressed = scope.spawn(|| compressed(layer));
-            (self.unpack(layer, &staging), join(compressed))
+            let compressed = scope.spawn(|| compressed(source));
+            (
+                self.unpack(source, &layer.diff_id, &staging),
+                join(compressed),
+            )
         });
-        let unpacked = unpacked.map_err(|source| Error::Layer {
-            digest: layer.file.digest.clone(),
-            source,
+        let unpacked = unpacked.map_err(|error| Error::Layer {
+            digest: source.digest.clone(),
+            source: error,
         })?;
         let file = file?;
         let media_type = match file.compression {
@@ -227,16 +236,17 @@ impl Loader<'_> {
 
     fn unpack(
         &self,
-        layer: &ArchivedLayer<'_>,
+        source: &SpooledFile,
+        diff_id: &Digest,
         staging: &StagingDir,
     ) -> Result<Unpacked, StoreError> {
-        let path = &layer.file.path;
+        let path = &source.path;
         let file = File::open(path).map_err(StoreError::io("open", path))?;
         let unpacked = layer::unpack(file, OCI_LAYER, staging, self.limits, &mut |_| {})?;
-        if unpacked.diff_id != layer.diff_id {
+        if unpacked.diff_id != *diff_id {
             return Err(StoreError::Mismatch {
                 object: "its content does not match the image's configuration".to_owned(),
-                expected: layer.diff_id.to_string(),
+                expected: diff_id.to_string(),
                 actual: unpacked.diff_id.to_string(),
             });
         }
@@ -244,15 +254,15 @@ impl Loader<'_> {
     }
 }
 
-/// The layer's file if it is compressed, or else a compressed copy beside it.
-fn compressed(layer: &ArchivedLayer<'_>) -> Result<SpooledFile> {
-    if layer.file.compression != Compression::None {
-        return Ok(layer.file.clone());
+/// A layer's file if it is compressed, or else a compressed copy beside it.
+fn compressed(file: &SpooledFile) -> Result<SpooledFile> {
+    if file.compression != Compression::None {
+        return Ok(file.clone());
     }
     // Several layers may have the same file.
-    let path = layer.file.path.with_extension(unique_name());
+    let path = file.path.with_extension(unique_name());
     let copy = || {
-        let mut plain = BufReader::with_capacity(256 << 10, File::open(&layer.file.path)?);
+        let mut plain = BufReader::with_capacity(256 << 10, File::open(&file.path)?);
         let mut gzip = GzipWriter::new(File::create(&path)?)?;
         io::copy(&mut plain, &mut gzip)?;
         gzip.finish()

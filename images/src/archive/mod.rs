@@ -12,4 +12,4 @@ mod save;
 mod tests;
 
 pub use load::{LoadOptions, Loaded, load};
-pub use save::save;
+pub use save::{save, save_without};

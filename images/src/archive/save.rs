@@ -24,6 +24,19 @@ const BUFFER: usize = 256 << 10;
 /// # Errors
 /// An image was removed meanwhile or is damaged: then nothing was written. I/O errors, also of `output`.
 pub fn save(store: &Store, images: &[Image], output: impl Write) -> Result<()> {
+    save_without(store, images, &[], output)
+}
+
+/// Like [`save`], but leaves out the layers with these chain IDs, for a store that has them.
+///
+/// # Errors
+/// As [`save`].
+pub fn save_without(
+    store: &Store,
+    images: &[Image],
+    known: &[Digest],
+    output: impl Write,
+) -> Result<()> {
     let lease = store.lease("save of images")?;
     let mut listing = Listing::default();
     for image in images {
@@ -33,7 +46,7 @@ pub fn save(store: &Store, images: &[Image], output: impl Write) -> Result<()> {
             OCI_MANIFEST => content,
             _ => content.with_oci_manifest(),
         };
-        listing.add(image, content);
+        listing.add(image, content, known);
     }
     let written = listing.write(store, BufWriter::with_capacity(BUFFER, output));
     Ok(written.map_err(|source| StoreError::Io {
@@ -56,7 +69,7 @@ struct Listing {
 }
 
 impl Listing {
-    fn add(&mut self, image: &Image, content: ImageContent) {
+    fn add(&mut self, image: &Image, content: ImageContent, omitted: &[Digest]) {
         // A name with a digest is true only of the registry that it was pulled from.
         let name = image
             .reference
@@ -89,8 +102,12 @@ impl Listing {
             }),
         }
         self.manifests.insert(manifest.digest, content.manifest);
-        let blobs = content.layers.into_iter().chain([content.config]);
-        self.blobs.extend(blobs.map(|blob| blob.digest));
+        self.blobs.insert(content.config.digest);
+        for (blob, chain) in content.layers.into_iter().zip(&image.layers) {
+            if !omitted.contains(chain) {
+                self.blobs.insert(blob.digest);
+            }
+        }
     }
 
     fn write(&self, store: &Store, output: impl Write) -> io::Result<()> {

@@ -1,7 +1,7 @@
 //! The blobs of an image as it leaves the store, in a push or an archive.
 
 use super::records::parse_digest;
-use super::{Image, Lease, Store, StoreError, StoreResult};
+use super::{Image, Lease, Store, StoreError, StoreResult, names_in};
 use crate::digest::Digest;
 use crate::error::{Error, Result};
 use crate::manifest::{self, Blob, Document};
@@ -88,6 +88,30 @@ impl Store {
             size,
             media_type: meta.media_type,
         }))
+    }
+
+    /// The chain IDs of the layers that are both unpacked and have their blob.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn complete_layer_ids(&self) -> StoreResult<Vec<Digest>> {
+        let names = names_in(&self.root.join("layers"))?;
+        let ids = names
+            .iter()
+            .filter_map(|name| format!("sha256:{name}").parse().ok());
+        Ok(ids
+            .filter(|id| matches!(self.blob_of_layer(id, None), Ok(Some(_))))
+            .collect())
+    }
+
+    /// When a name was given to its image, in seconds since the epoch; `None` if there is no such name.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn tagged_at(&self, reference: &Reference) -> StoreResult<Option<u64>> {
+        Ok(self
+            .ref_record(&reference.canonical())?
+            .map(|record| record.tagged))
     }
 
     /// The names of all images, the oldest name first, each with the digests of the layers that its manifest lists.

@@ -1,6 +1,7 @@
 #![forbid(unsafe_code)]
 //! The gRPC messages and services of `proto/`, and how to connect to them.
 
+pub mod chunks;
 pub mod codec;
 pub mod connect;
 pub mod metadata;

@@ -308,6 +308,10 @@ impl Executor for EngineExecutor {
         self.blocking("looking for containers", Inner::find).await
     }
 
+    fn image_store(&self) -> Option<Arc<Engine>> {
+        Some(self.0.engine.clone())
+    }
+
     fn pulled(&self) -> Pulled {
         self.0.pulls.counted()
     }

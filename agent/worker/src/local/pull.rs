@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
-use engine::{CredentialSource, Credentials, Engine, ErrorKind, Progress, PullEvent};
+use engine::{CredentialSource, Credentials, Engine, ErrorKind, Progress, PullEvent, Reference};
 use model::{ContainerSpec, RegistryAuth};
 use spec::mode::PullPolicy;
 use tokio::sync::{Mutex, Semaphore};
@@ -83,6 +83,16 @@ impl Pulls {
         policy: PullPolicy,
     ) -> Result<(), Failure> {
         let interrupted = || Failure::Interrupted("pulling an image");
+        // No registry has an image of the cluster; the worker has fetched it before.
+        let is_in_cluster = container
+            .image
+            .parse()
+            .is_ok_and(|name: Reference| name.is_in_cluster());
+        let policy = if is_in_cluster {
+            PullPolicy::Never
+        } else {
+            policy
+        };
         if policy != PullPolicy::Always {
             let (engine, image) = (engine.clone(), container.image.clone());
             let found = tokio::task::spawn_blocking(move || engine.image(&image).map(drop))

@@ -9,7 +9,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::request::request_id;
 use super::{cluster, configs, networks, nodes, secrets, services, stacks, tasks, watch};
-use crate::errands::{exec, logs};
+use crate::errands::{exec, images, logs};
 use crate::manager::Manager;
 
 pub(crate) struct Control(pub(crate) Manager);
@@ -205,6 +205,18 @@ impl Service for Control {
     async fn logs(&self, request: Request<LogsRequest>) -> Answer<Self::LogsStream> {
         let stream = logs::logs(&self.0, request.into_inner()).await?;
         Ok(Response::new(Box::pin(stream)))
+    }
+
+    async fn get_image(&self, request: Request<ImageRequest>) -> Answer<ImageView> {
+        images::get(&self.0, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
+    async fn push_image(&self, request: Request<Streaming<ImageChunk>>) -> Answer<PushImageReply> {
+        images::push(&self.0, request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn exec(&self, request: Request<Streaming<ExecInput>>) -> Answer<Self::ExecStream> {
