@@ -1,5 +1,6 @@
 //! Finds the compose files of a command line, for `stack` and for `compose`.
 
+use std::collections::BTreeMap;
 use std::env;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -9,15 +10,7 @@ use compose::{Request, Source};
 use crate::failure::Failure;
 use crate::terminal::prompt::announce;
 
-/// Files that are looked for in the working directory, in this order.
-const DEFAULT_FILES: [&str; 4] = [
-    "compose.yaml",
-    "compose.yml",
-    "docker-compose.yaml",
-    "docker-compose.yml",
-];
-
-/// A request for the `given` files, or else for the default one, with the variables of this process. `option` is how files are given.
+/// A request for the `given` files, or else for the default ones, with the variables of this process. `option` is how files are given.
 pub(crate) fn request(
     given: &[PathBuf],
     project_directory: Option<&Path>,
@@ -25,21 +18,22 @@ pub(crate) fn request(
 ) -> Result<Request, Failure> {
     let here = env::current_dir()
         .map_err(|error| Failure::new(format!("find the working directory: {error}")))?;
+    let variables = env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+    let variables = variables.collect();
     let files = match given {
         [] => {
             let directory = project_directory.map_or(here.clone(), |path| here.join(path));
-            vec![Source::File(default_file(&directory, option)?)]
+            default_files(&directory, &variables, option)?
         }
         given => given
             .iter()
             .map(|path| source(path))
             .collect::<Result<_, _>>()?,
     };
-    let variables = env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     Ok(Request {
         files,
-        env: variables.collect(),
+        env: variables,
         directory: here,
         project_directory: project_directory.map(Path::to_owned),
         ..Request::default()
@@ -59,12 +53,17 @@ fn source(path: &Path) -> Result<Source, Failure> {
     Ok(Source::Stdin(text))
 }
 
-fn default_file(here: &Path, option: &str) -> Result<PathBuf, Failure> {
-    let mut known = DEFAULT_FILES.iter().map(|name| here.join(name));
-    known.find(|path| path.is_file()).ok_or_else(|| {
-        Failure::new(format!(
-            "no compose file found in {}; give one with {option}, or {option} - for standard input",
-            here.display()
-        ))
-    })
+fn default_files(
+    directory: &Path,
+    variables: &BTreeMap<String, String>,
+    option: &str,
+) -> Result<Vec<Source>, Failure> {
+    let found = compose::find_files(directory, variables).map_err(|error| Failure::of(&error))?;
+    if found.is_empty() {
+        return Err(Failure::new(format!(
+            "no compose file found in {} or above it; give one with {option}, or {option} - for standard input",
+            directory.display()
+        )));
+    }
+    Ok(found.into_iter().map(Source::File).collect())
 }

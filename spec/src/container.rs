@@ -28,6 +28,8 @@ pub struct ContainerConfig {
     pub entrypoint: Option<Vec<String>>,
     /// `NAME=VALUE`, or `NAME` for the caller's own value.
     pub env: Vec<String>,
+    /// Names of variables of the image that the container does not get.
+    pub unset_env: Vec<String>,
     /// Labels beside the image's.
     #[serde(deserialize_with = "labels")]
     pub labels: BTreeMap<String, String>,

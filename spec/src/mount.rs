@@ -142,21 +142,9 @@ impl MountSpec {
             match option.split_once('=') {
                 Some(("size", value)) => size = Some(value.parse::<ByteSize>()?),
                 Some(("mode", value)) => mode = Some(file_mode(value)?),
-                Some(("uid" | "gid" | "nr_inodes" | "nr_blocks", value))
-                    if value.parse::<u32>().is_ok() =>
-                {
-                    options.push(option.to_owned());
-                }
-                None if [
-                    "noexec", "exec", "nosuid", "suid", "nodev", "dev", "noatime", "relatime",
-                ]
-                .contains(&option) =>
-                {
-                    options.push(option.to_owned());
-                }
                 None if option == "ro" => read_only = true,
                 None if option == "rw" => read_only = false,
-                _ => return Err(fail(format!("the option {option:?} is unknown"))),
+                _ => options.push(tmpfs_option(option).map_err(fail)?),
             }
         }
         Ok(MountSpec {
@@ -199,6 +187,8 @@ pub struct MountKeys {
     pub size: Option<ByteSize>,
     /// Of a tmpfs: its mode.
     pub mode: Option<u32>,
+    /// Of a tmpfs: its other options.
+    pub tmpfs_options: Vec<String>,
 }
 
 /// The type of a mount.
@@ -229,7 +219,7 @@ impl MountKeys {
         let kind = self.kind;
         let of_bind = self.propagation.is_some() || self.not_recursive || self.create;
         let of_volume = self.nocopy || !self.labels.is_empty() || !self.options.is_empty();
-        let of_tmpfs = self.size.is_some() || self.mode.is_some();
+        let of_tmpfs = self.size.is_some() || self.mode.is_some() || !self.tmpfs_options.is_empty();
         let has_source = self.source.is_some();
         let alien = [
             (of_bind && kind != MountKind::Bind, "bind-*"),
@@ -268,7 +258,11 @@ impl MountKeys {
             (MountKind::Tmpfs, _) => MountSource::Tmpfs {
                 size: self.size,
                 mode: self.mode,
-                options: Vec::new(),
+                options: self
+                    .tmpfs_options
+                    .iter()
+                    .map(|option| tmpfs_option(option))
+                    .collect::<Result<_, _>>()?,
             },
         };
         Ok(MountSpec {
@@ -277,6 +271,22 @@ impl MountKeys {
             read_only: self.read_only,
             propagation: self.propagation,
         })
+    }
+}
+
+/// Checks an option of a tmpfs other than its size, its mode, `ro` and `rw`.
+fn tmpfs_option(option: &str) -> Result<String, String> {
+    const FLAGS: [&str; 8] = [
+        "noexec", "exec", "nosuid", "suid", "nodev", "dev", "noatime", "relatime",
+    ];
+    let is_known = match option.split_once('=') {
+        Some(("uid" | "gid" | "nr_inodes" | "nr_blocks", value)) => value.parse::<u32>().is_ok(),
+        Some(_) => false,
+        None => FLAGS.contains(&option),
+    };
+    match is_known {
+        true => Ok(option.to_owned()),
+        false => Err(format!("the option {option:?} is unknown")),
     }
 }
 

@@ -158,6 +158,19 @@ fn containers_have_the_default_devices() {
 }
 
 #[test]
+fn devices_can_be_replaced_and_added_to_a_privileged_container() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let options =
+        "--network none --privileged --device /dev/null:/dev/mynull -v /dev/urandom:/dev/random:ro";
+    host.minictl(format!(
+        "run --rm {options} {image} stat -c %t:%T /dev/mynull /dev/random"
+    ))
+    .ok()
+    .prints("1:3\n1:9");
+}
+
+#[test]
 fn gpus_are_added_as_their_cdi_file_describes() {
     let mut host = tests::host!();
     let image = host.busybox();

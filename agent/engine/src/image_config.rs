@@ -37,6 +37,9 @@ pub(crate) fn merge(
         )));
     }
     let mut merged_env = image.env().clone().unwrap_or_default();
+    // As in Docker, a name that got no value from the caller's environment removes the variable.
+    let unset = || spec.container.env.iter().chain(&spec.container.unset_env);
+    merged_env.retain(|entry| unset().all(|name| entry.split('=').next() != Some(name)));
     for entry in env {
         environment::set(&mut merged_env, entry);
     }
@@ -227,6 +230,11 @@ mod tests {
         assert_eq!(requested.process.workdir, Path::new("/y"));
         assert_eq!(requested.process.stop_signal, "QUIT");
         assert_eq!(requested.exposed.len(), 2);
+
+        spec.container.env = vec!["A".to_owned()];
+        spec.container.unset_env = vec!["PATH".to_owned()];
+        let unset = merge(&image(&[], &["sh"]), &spec, Vec::new(), BTreeMap::new()).unwrap();
+        assert_eq!(unset.process.env, [""; 0]);
 
         spec.container.workdir = Some("relative".to_owned());
         assert!(merge(&image(&[], &["sh"]), &spec, Vec::new(), BTreeMap::new()).is_err());

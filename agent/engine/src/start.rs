@@ -369,14 +369,15 @@ fn write_spec(
     let identity = rootfs::identity(&root, &record.process.user, &request.container.group_add)?;
     mount_points::clear(&snapshot, &root)?;
     drop(root);
+    let edits = cdi::edits(&request.container.devices)?;
     let mut devices = match request.container.privileged {
         true => host::all_devices(),
-        false => host::devices(&request.container.devices)?,
+        false => Vec::new(),
     };
-    let edits = cdi::edits(&request.container.devices)?;
-    let own = edits.devices()?;
-    devices.retain(|device| own.iter().all(|own| own.path != device.path));
-    devices.extend(own);
+    for own in [host::devices(&request.container.devices)?, edits.devices()?] {
+        devices.retain(|device| own.iter().all(|own| own.path != device.path));
+        devices.extend(own);
+    }
     let seccomp_file = seccomp_file(&request.container.security_opt)?;
     let mut config = oci::generate(&Input {
         record,

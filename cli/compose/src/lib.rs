@@ -7,6 +7,7 @@
 
 mod canonical;
 mod convert;
+mod discover;
 mod dotenv;
 mod environment;
 mod error;
@@ -32,6 +33,7 @@ use std::path::PathBuf;
 
 use model::StackSpec;
 
+pub use discover::find_files;
 pub use error::{Error, Location, Warning};
 pub use host::{
     Build, BuildSecret, HostOptions, Network, Owner, Project, Service, Volume, WatchAction,
@@ -64,6 +66,8 @@ pub struct Request {
     pub project_directory: Option<PathBuf>,
     /// Services that were asked for by name. Their profiles are enabled.
     pub services: Vec<String>,
+    /// Nothing is going to be deployed. Then a missing file of a secret or config is only a warning.
+    pub only_printed: bool,
 }
 
 /// A compose file.
@@ -86,7 +90,7 @@ pub struct Loaded {
 
 /// Loads files. Returns the first error.
 pub fn load(request: &Request) -> Result<Loaded, Error> {
-    let notes = Notes::default();
+    let notes = Notes::default().printed(request.only_printed);
     let stack = resolved(request, &notes)
         .and_then(Resolved::named)
         .and_then(|resolved| resolved.convert(&notes))
@@ -99,7 +103,7 @@ pub fn load(request: &Request) -> Result<Loaded, Error> {
 
 /// The files as one, everything resolved and in long form, as YAML. Loading that gives the same stack. It needs no name.
 pub fn render(request: &Request) -> Result<String, Error> {
-    let notes = Notes::default();
+    let notes = Notes::default().printed(request.only_printed);
     let rendered = resolved(request, &notes).and_then(|resolved| {
         resolved.convert(&notes)?;
         Ok(render::render(resolved.stack.as_deref(), &resolved.root))
@@ -137,7 +141,7 @@ fn for_host(request: &Request) -> Result<(Project, Node, Vec<Warning>), Error> {
         stack: project_name(request)?,
         ..request.clone()
     };
-    let notes = Notes::for_host();
+    let notes = Notes::for_host().printed(request.only_printed);
     let loaded = resolved(&request, &notes).and_then(|resolved| {
         let (root, environment) = (&resolved.root, &resolved.environment);
         let project = Project {

@@ -64,6 +64,8 @@ impl File {
 pub(crate) struct Notes {
     /// Whether the files are read for one host, and not for a cluster.
     pub(crate) on_host: bool,
+    /// Whether the files are only printed. Then the content of secrets and configs is not needed.
+    pub(crate) only_printed: bool,
     files: RefCell<Vec<Rc<File>>>,
     warnings: RefCell<Vec<(TextRange, Path, String)>>,
     unset: RefCell<Vec<(TextRange, String)>>,
@@ -75,6 +77,14 @@ impl Notes {
         Notes {
             on_host: true,
             ..Notes::default()
+        }
+    }
+
+    /// Sets whether the files are only printed.
+    pub(crate) fn printed(self, only_printed: bool) -> Notes {
+        Notes {
+            only_printed,
+            ..self
         }
     }
 

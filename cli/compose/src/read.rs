@@ -305,7 +305,8 @@ fn marked(mut built: Built, tag: Option<&Tag>) -> Result<Built> {
     let Some(tag) = tag else {
         return Ok(built);
     };
-    if tag.core_suffix().is_some() {
+    // Some programs write `!!merge` before the key `<<`.
+    if tag.core_suffix().is_some() || tag.original() == "!!merge" {
         return Ok(built);
     }
     built.node.mark = match (tag.handle(), tag.suffix()) {

@@ -39,7 +39,7 @@ pub(crate) fn resolve(root: &mut Map, environment: &Environment, notes: &Notes) 
         build(service, environment, notes);
         watched_paths(service, environment, notes);
         dependencies(service);
-        bridge_mode(service, &path, notes);
+        bridge_mode(service, notes);
         if add_default_network(service, at) {
             default = default.or(Some(at));
         }
@@ -110,7 +110,7 @@ fn variables(
     }
     lay_over(&mut named, written);
     let mut given: Vec<(Key, Node)> = named.into_values().collect();
-    given.retain_mut(|(key, node)| {
+    for (key, node) in &mut given {
         if node.is_null()
             && let Some(value) = environment.get(&key.text)
         {
@@ -120,8 +120,7 @@ fn variables(
         if let Value::Scalar(scalar) = &mut node.value {
             scalar.plain = false;
         }
-        !node.is_null()
-    });
+    }
     service.put("environment", Node::map(Map(given), at));
     Ok(())
 }
@@ -306,17 +305,10 @@ fn dependencies(service: &mut Map) {
     }
 }
 
-/// Replaces a network mode that only exists on a single host by the default network.
-fn bridge_mode(service: &mut Map, path: &Path, notes: &Notes) {
-    let mode = service.given("network_mode");
-    if let Some((mode, at)) = mode.and_then(|node| Some((node.as_text()?, node.at)))
-        && matches!(mode, "bridge" | "default")
-        && !(mode == "bridge" && notes.on_host)
-    {
-        if mode == "bridge" {
-            let why = "the `bridge` network of a node is not available in a cluster: the stack's default network is used instead";
-            notes.warn(at, &path.key("network_mode"), why);
-        }
+/// A cluster has no default bridge, so the stack's default network takes its place.
+fn bridge_mode(service: &mut Map, notes: &Notes) {
+    let mode = service.given("network_mode").and_then(Node::as_text);
+    if mode == Some("default") || (mode == Some("bridge") && !notes.on_host) {
         service.remove("network_mode");
     }
 }

@@ -407,7 +407,7 @@ fn values_of_a_deployment() {
         "`deploy.resources` has a different value",
     );
     service(
-        "deploy: {restart_policy: {condition: always}}",
+        "deploy: {restart_policy: {condition: forever}}",
         "deploy.restart_policy.condition",
         "must be any or on-failure or none",
     );

@@ -158,6 +158,7 @@ impl Template<'_> {
         let shared = container.resources;
         container.resources = Resources {
             cpus: shared.cpus,
+            cpu_shares: shared.cpu_shares,
             memory: shared.memory,
             memory_swap: shared.memory_swap,
             pids_limit: shared.pids_limit,

@@ -1,6 +1,6 @@
 //! `minictl compose config`.
 
-use super::source::ProjectArgs;
+use super::source::{ProjectArgs, load};
 use crate::failure::{Failure, Outcome, print};
 
 /// Check the compose files, and print them merged, with all variables replaced
@@ -26,7 +26,9 @@ pub(crate) struct Args {
 }
 
 pub(super) fn config(args: &Args, source: &ProjectArgs) -> Outcome {
-    let project = source.load(&[])?;
+    let mut request = source.request(&[])?;
+    request.only_printed = true;
+    let project = load(&request)?;
     let services = project.services.iter();
     let names: Vec<&String> = if args.services {
         services.map(|service| &service.name).collect()
@@ -43,7 +45,7 @@ pub(super) fn config(args: &Args, source: &ProjectArgs) -> Outcome {
     } else if args.quiet {
         Vec::new()
     } else {
-        let text = compose::render_project(&source.request(&[])?);
+        let text = compose::render_project(&request);
         print(&text.map_err(|error| Failure::of(&error))?)?;
         return Ok(0);
     };

@@ -56,12 +56,7 @@ impl ProjectArgs {
 
     /// Loads the files and prints their warnings.
     pub(super) fn load(&self, services: &[String]) -> Result<Project, Failure> {
-        let loaded = compose::load_project(&self.request(services)?);
-        let (project, warnings) = loaded.map_err(|error| Failure::of(&error))?;
-        warnings
-            .iter()
-            .for_each(|warning| warn(&warning.to_string()));
-        Ok(project)
+        load(&self.request(services)?)
     }
 
     /// The files, for commands that also work without them. `None` if only a name was given, or if they can't be loaded.
@@ -195,4 +190,14 @@ pub(super) struct Timeout {
         allow_negative_numbers = true
     )]
     pub(super) seconds: Option<i64>,
+}
+
+/// Loads files and prints their warnings.
+pub(super) fn load(request: &Request) -> Result<Project, Failure> {
+    let (project, warnings) =
+        compose::load_project(request).map_err(|error| Failure::of(&error))?;
+    for warning in &warnings {
+        warn(&warning.to_string());
+    }
+    Ok(project)
 }

@@ -52,8 +52,7 @@ pub(crate) fn copy(args: Args, context: &Context) -> Outcome {
             open(name)?.copy_out(source, target, &options)?
         }
         (Place::Stream, Place::Container(name, target)) => {
-            let input = archive_file::open(None)?;
-            open(name)?.extract(input, target, &options)?
+            open(name)?.extract(archive_file::open(None)?, target, &options)?
         }
         (Place::Container(name, source), Place::Stream) => {
             let files = open(name)?;

@@ -54,6 +54,7 @@ fn spec(options: Options) -> Result<RunSpec, Failure> {
     } = options;
     let mut words = options.image_and_command.into_iter();
     let mut container = ContainerConfig {
+        unset_env: Vec::new(),
         image: words.next().unwrap_or_default(),
         command: words.collect(),
         entrypoint: process.entrypoint.map(entrypoint),

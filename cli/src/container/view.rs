@@ -95,6 +95,8 @@ pub(crate) fn row(container: &Container, full: bool, now: Timestamp) -> Value {
         "LocalVolumes": volumes.to_string(),
         "Mounts": mounts.join(","),
         "Networks": networks(container).join(","),
+        // Measured only on request.
+        "Size": "",
     })
 }
 

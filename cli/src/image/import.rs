@@ -43,10 +43,9 @@ pub(crate) fn import(args: Args, context: &Context) -> Outcome {
             .or_else(|| Some(format!("Imported from {shown}"))),
         changes: args.changes,
     };
+    let engine = context.engine()?;
     let input = archive_file::open(Some(&args.file))?;
-    let image = context
-        .engine()?
-        .import(input, &new, args.platform.as_deref())?;
+    let image = engine.import(input, &new, args.platform.as_deref())?;
     print(&format!("{}\n", image.id))?;
     Ok(0)
 }

@@ -1,7 +1,7 @@
 //! `minictl stack config`.
 
-use super::source::FileArgs;
-use crate::failure::{Outcome, print};
+use super::source::{FileArgs, load};
+use crate::failure::{Failure, Outcome, print};
 
 /// Print the merged compose files, with all variables replaced
 #[derive(Debug, clap::Args)]
@@ -11,9 +11,12 @@ pub(crate) struct Args {
     files: FileArgs,
 }
 
-/// Prints the merged file. Needs no cluster.
+/// Prints the merged file, and its warnings. Needs no cluster.
 pub(crate) fn config(args: &Args) -> Outcome {
-    let text = args.files.with_name(compose::render)?;
+    let mut request = args.files.request()?;
+    request.only_printed = true;
+    load(&request)?;
+    let text = compose::render(&request).map_err(|error| Failure::of(&error))?;
     print(&text)?;
     Ok(0)
 }

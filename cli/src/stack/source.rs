@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use api::v1::{DeployStackReply, DeployStackRequest, GetStackRequest};
-use compose::{Request, Source};
+use compose::Request;
 use model::{ServiceSpec, StackSpec};
 use tonic::Code;
 
@@ -16,7 +16,7 @@ use crate::remote::Client;
 /// Flags that say what is deployed.
 #[derive(Debug, clap::Args)]
 pub(super) struct FileArgs {
-    /// Read this compose file, or - for standard input; several files are merged (default: compose.yaml)
+    /// Read this compose file, or - for standard input; several files are merged (default: compose.yaml and compose.override.yaml)
     #[arg(
         short = 'c',
         short_alias = 'f',
@@ -55,75 +55,54 @@ pub(super) struct DeployArgs {
 }
 
 impl FileArgs {
-    /// Does what `read` does with the files. Where neither the command line nor a file names the stack, the directory does.
-    pub(super) fn with_name<T>(
-        &self,
-        read: impl Fn(&Request) -> Result<T, compose::Error>,
-    ) -> Result<T, Failure> {
-        let mut request = self.request()?;
-        let error = match read(&request) {
-            Ok(value) => return Ok(value),
-            Err(error) => error,
-        };
-        let of_name = error
-            .location()
-            .is_some_and(|location| location.path == "name");
-        if request.stack.is_empty() && !of_name {
-            request.stack = name_of(&project_directory(&request));
-            // Another mistake remains: report the first one.
-            if let Ok(value) = read(&request) {
-                return Ok(value);
-            }
-        }
-        Err(Failure::of(&error))
-    }
-
-    /// The request for the compose crate.
-    fn request(&self) -> Result<Request, Failure> {
-        Ok(Request {
+    /// The request for the files. If the command line has no name for the stack, it is that of a Compose project.
+    pub(super) fn request(&self) -> Result<Request, Failure> {
+        let mut request = Request {
             stack: self.stack.clone().unwrap_or_default(),
             env_file: self.env_file.clone(),
             profiles: self.profiles.clone(),
             ..compose_files::request(&self.compose_files, None, "-c")?
-        })
-    }
-
-    /// Loads the stack from the files and prints warnings.
-    fn load(&self) -> Result<StackSpec, Failure> {
-        let loaded = self.with_name(compose::load)?;
-        for warning in &loaded.warnings {
-            warn(&warning.to_string());
+        };
+        // If this fails, loading fails too, and says where the mistake is.
+        if let Ok(name) = compose::project_name(&request) {
+            request.stack = name;
         }
-        Ok(loaded.stack)
+        Ok(request)
     }
 }
 
-/// The directory of the first file, or the working directory.
-fn project_directory(request: &Request) -> PathBuf {
-    match request.files.first() {
-        Some(Source::File(path)) => {
-            let path = request.directory.join(path);
-            path.parent().map(Path::to_owned).unwrap_or_default()
-        }
-        _ => request.directory.clone(),
+/// Loads a stack from its files and prints warnings.
+pub(super) fn load(request: &Request) -> Result<StackSpec, Failure> {
+    let loaded = compose::load(request).map_err(|error| Failure::of(&error))?;
+    for warning in &loaded.warnings {
+        warn(&warning.to_string());
     }
+    Ok(loaded.stack)
 }
 
-/// Derives a stack name from a directory like docker compose: invalid characters are left out.
-fn name_of(directory: &Path) -> String {
-    let name = directory.file_name().unwrap_or_default().to_string_lossy();
-    let kept = name.to_lowercase();
-    let kept: String = kept
-        .chars()
-        .filter(|letter| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_'))
-        .collect();
-    kept.trim_start_matches(['-', '_']).to_owned()
+/// Warnings about the sources of bind mounts that don't exist here, and so probably nowhere.
+fn missing_directories(spec: &StackSpec) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for service in &spec.services {
+        for mount in &service.task.container.mounts {
+            if mount.create_source && !Path::new(&mount.source).exists() {
+                warnings.push(format!(
+                    "{} does not exist here; each node that runs {} creates it as an empty directory of its own",
+                    mount.source, service.name
+                ));
+            }
+        }
+    }
+    warnings
 }
 
 impl DeployArgs {
     /// The complete spec for the managers.
     pub(super) fn spec(&self, client: &Client, context: &Context) -> Result<StackSpec, Failure> {
-        let mut spec = self.files.load()?;
+        let mut spec = load(&self.files.request()?)?;
+        missing_directories(&spec)
+            .iter()
+            .for_each(|warning| warn(warning));
         spec.prune = self.prune;
         spec.allow_dip = self.allow_dip;
         let running = running(client, &spec.name)?;
@@ -186,13 +165,17 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_gives_a_name() {
-        fn check(directory: &str, expected: &str) {
-            assert_eq!(name_of(Path::new(directory)), expected);
-        }
-        check("/srv/My Blog.v2", "myblogv2");
-        check("/srv/_shop-1", "shop-1");
-        check("/", "");
+    fn missing_directories_are_announced() {
+        let text = "services: {db: {image: db, volumes: ['/no/such:/a', '/:/b']}}";
+        let request = Request {
+            stack: "shop".to_owned(),
+            files: vec![compose::Source::Stdin(text.to_owned())],
+            directory: "/".into(),
+            ..Request::default()
+        };
+        let warnings = missing_directories(&load(&request).unwrap());
+        assert_eq!(warnings.len(), 1, "{warnings:?}");
+        assert!(warnings[0].starts_with("/no/such does not exist here"));
     }
 
     #[test]
@@ -209,8 +192,8 @@ mod tests {
         let wrong = write("wrong.yml", "name: '?'\nservices: {web: {image: nginx}}\n");
         let broken = write("broken.yml", "services: {web: {imaeg: nginx}}\n");
         let name = |path: &PathBuf, stack| {
-            let loaded = files(std::slice::from_ref(path), stack).with_name(compose::load);
-            loaded.map(|loaded| loaded.stack.name)
+            let request = files(std::slice::from_ref(path), stack).request();
+            load(&request.unwrap()).map(|stack| stack.name)
         };
         assert_eq!(name(&bare, None).unwrap(), "shop");
         assert_eq!(name(&bare, Some("x")).unwrap(), "x");

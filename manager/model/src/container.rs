@@ -22,7 +22,7 @@ pub struct ContainerSpec {
     /// Replaces the image's command.
     #[prost(message, optional, tag = "3")]
     pub command: Option<CommandLine>,
-    /// `NAME=VALUE`. Values may hold `{{.Service.Name}}`, `{{.Task.Slot}}` and the like, as in Docker.
+    /// `NAME=VALUE`, or `NAME` to remove a variable of the image. Values may hold `{{.Service.Name}}`, `{{.Task.Slot}}` and the like, as in Docker.
     #[prost(string, repeated, tag = "4")]
     pub env: Vec<String>,
     /// Host name; may hold the same.
@@ -133,6 +133,9 @@ pub struct ContainerSpec {
     /// The limit of memory and swap together, in bytes; -1 for unlimited, 0 for the default.
     #[prost(int64, tag = "40")]
     pub memory_swap_bytes: i64,
+    /// Its weight for CPU time, where 1024 is normal; 0 for the default.
+    #[prost(uint64, tag = "41")]
+    pub cpu_shares: u64,
 }
 
 impl ContainerSpec {
@@ -209,6 +212,9 @@ pub struct MountSpec {
     /// Don't include what is mounted below the path of the node.
     #[prost(bool, tag = "12")]
     pub not_recursive: bool,
+    /// Other options of a tmpfs, such as `exec` and `uid=1000`.
+    #[prost(string, repeated, tag = "13")]
+    pub tmpfs_options: Vec<String>,
 }
 
 /// What is mounted.

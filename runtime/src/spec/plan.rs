@@ -206,13 +206,16 @@ fn root(
                 Error::invalid(format!("linux.rootfsPropagation {name:?} is not valid"))
             })?,
     };
+    let mut devices = devices::plan(linux.devices().as_deref().unwrap_or_default())?;
+    // A mount takes the place of a device, as with runc: /dev/urandom on /dev/random is common.
+    devices.retain(|device| mounts.iter().all(|mount| mount.destination != device.path));
     Ok(RootPlan {
         path,
         overlay,
         read_only: root.readonly().unwrap_or(false),
         propagation,
         mounts,
-        devices: devices::plan(linux.devices().as_deref().unwrap_or_default())?,
+        devices,
         bind_devices: namespaces.has(Kind::User),
         masked: paths(linux.masked_paths()),
         read_only_paths: paths(linux.readonly_paths()),

@@ -6,7 +6,7 @@ use model::{CommandLine, ContainerSpec, MountSpec};
 use spec::container::{ContainerConfig, check_oom_score};
 use spec::device::DeviceSpec;
 use spec::limit::Ulimit;
-use spec::mount::{self, MountSource};
+use spec::mount;
 use spec::network::{ExtraHost, NameServer};
 use spec::security::{CapabilityName, SecurityOption, Sysctl};
 use spec::signal;
@@ -16,20 +16,16 @@ use super::health;
 use super::tables::Tables;
 use crate::error::Result;
 use crate::host::Owner;
-use crate::tree::Value;
+use crate::tree::{Key, Value};
 use crate::view::{Fields, View};
 
 pub(super) fn container(fields: &Fields<'_>, tables: &mut Tables<'_>) -> Result<ContainerSpec> {
     let mut mounts = fields.or_default("volumes", |view| tables.volumes.mounts(view))?;
     mounts.extend(fields.or_default("tmpfs", tmpfs)?);
-    let environment = fields.or_default("environment", View::pairs)?;
-    let env = environment
-        .into_iter()
-        .map(|(name, value)| format!("{name}={value}"));
     Ok(ContainerSpec {
         entrypoint: fields.maybe("entrypoint", words)?,
         command: fields.maybe("command", words)?,
-        env: env.collect(),
+        env: fields.or_default("environment", environment)?,
         hostname: fields.or_default("hostname", View::string)?,
         domainname: fields.or_default("domainname", View::string)?,
         labels: fields.or_default("labels", View::pairs)?,
@@ -63,6 +59,7 @@ pub(super) fn container(fields: &Fields<'_>, tables: &mut Tables<'_>) -> Result<
         ipc: fields.or_default("ipc", |view| {
             namespace(view, &["host", "private", "shareable"])
         })?,
+        cpu_shares: fields.or_default("cpu_shares", View::number)?,
         cgroup_parent: fields.or_default("cgroup_parent", View::string)?,
         extra_hosts: fields.or_default("extra_hosts", View::checked::<ExtraHost>)?,
         dns: fields.or_default("dns", View::checked::<NameServer>)?,
@@ -83,18 +80,19 @@ pub(super) fn words(view: &View<'_>) -> Result<CommandLine> {
     Ok(CommandLine { words })
 }
 
+/// `NAME=VALUE`, or `NAME` for a variable that is set nowhere: the container does not get it from its image either.
+fn environment(view: &View<'_>) -> Result<Vec<String>> {
+    let entry = |(key, value): (&Key, View<'_>)| match value.node.is_null() {
+        true => Ok(key.text.clone()),
+        false => Ok(format!("{}={}", key.text, value.text()?)),
+    };
+    view.entries()?.into_iter().map(entry).collect()
+}
+
 fn tmpfs(view: &View<'_>) -> Result<Vec<MountSpec>> {
     let mount = |item: &View<'_>| {
-        let mount = item.read(mount::MountSpec::parse_tmpfs)?;
-        if let MountSource::Tmpfs { options, .. } = &mount.source
-            && !options.is_empty()
-        {
-            item.warn(format!(
-                "`{}` is ignored; only `size`, `mode` and `ro` are supported",
-                options.join(",")
-            ));
-        }
-        Ok(MountSpec::from(mount))
+        item.read(mount::MountSpec::parse_tmpfs)
+            .map(MountSpec::from)
     };
     view.items()?.iter().map(mount).collect()
 }

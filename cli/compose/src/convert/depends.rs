@@ -11,7 +11,6 @@ use crate::error::{Fault, Result};
 use crate::host;
 use crate::location::{Notes, Path, TextRange};
 use crate::suggest::did_you_mean;
-use crate::tree::Mark;
 use crate::view::{Fields, ValueLocation, View};
 
 /// A dependency as it is written.
@@ -21,8 +20,6 @@ pub(super) struct ServiceDependency {
     at: TextRange,
     path: Path,
     condition: DependencyCondition,
-    /// The condition is not written.
-    implied: bool,
     required: bool,
     restart: bool,
 }
@@ -36,7 +33,6 @@ impl ServiceDependency {
                 at: location.at,
                 path: location.path,
                 condition: DependencyCondition::Started,
-                implied: false,
                 required: true,
                 restart: false,
             });
@@ -60,11 +56,7 @@ pub(super) fn read(fields: &Fields<'_>) -> Result<Vec<ServiceDependency>> {
     let mut dependencies = Vec::new();
     for (key, view) in view.entries()? {
         let fields = view.fields()?;
-        let condition = fields.get("condition");
-        let implied = condition
-            .as_ref()
-            .is_none_or(|view| view.node.mark == Mark::Implied);
-        let condition = condition.map(|view| view.choice(&conditions)).transpose()?;
+        let condition = fields.maybe("condition", |view| view.choice(&conditions))?;
         let required = fields.maybe("required", View::boolean)?;
         let restart = fields.or_default("restart", View::boolean)?;
         fields.finish()?;
@@ -73,7 +65,6 @@ pub(super) fn read(fields: &Fields<'_>) -> Result<Vec<ServiceDependency>> {
             at: key.at,
             path: view.path,
             condition: condition.unwrap_or(DependencyCondition::Started),
-            implied,
             required: required.unwrap_or(true),
             restart,
         });
@@ -164,14 +155,7 @@ fn check(dependency: &ServiceDependency, other: &Service, notes: &Notes) -> Resu
     let check = other.spec.task.container.healthcheck.as_ref();
     let disabled = check.is_some_and(health::is_disabled);
     match dependency.condition {
-        DependencyCondition::Started => {
-            let has_check = check.is_some_and(|check| !check.test.is_empty() && !disabled);
-            if dependency.implied && has_check && !notes.on_host {
-                hint(format!(
-                    "waits until `{name}` has started, although it has a health check; use `condition: service_healthy` to wait until it is healthy"
-                ));
-            }
-        }
+        DependencyCondition::Started => {}
         DependencyCondition::Healthy if disabled => {
             return fault(format!(
                 "`{name}` can never be healthy: its `healthcheck` is disabled"

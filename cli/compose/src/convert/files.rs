@@ -4,6 +4,7 @@
 //! are updated in the usual way.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 
 use bytes::Bytes;
 use model::{ConfigSpec, FileReference, SecretSpec, StackSpec};
@@ -180,8 +181,19 @@ impl<'a> Files<'a> {
             Content::File(path, location) => {
                 let path = std::path::Path::new(path);
                 let named = Some((location.at, &location.path));
-                let data =
-                    std::fs::read(path).map_err(|error| unreadable_file(path, named, error))?;
+                let data = match std::fs::read(path) {
+                    Err(error)
+                        if error.kind() == ErrorKind::NotFound && view.notes.only_printed =>
+                    {
+                        let why = format!(
+                            "{} does not exist; create it before you deploy",
+                            path.display()
+                        );
+                        view.notes.warn(location.at, &location.path, why);
+                        Vec::new()
+                    }
+                    read => read.map_err(|error| unreadable_file(path, named, error))?,
+                };
                 if data.len() > largest {
                     return Err(location.fault(format!(
                         "{} is too large for a {noun}: the maximum is {} KiB",

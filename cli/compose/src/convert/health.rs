@@ -33,7 +33,14 @@ fn test(view: &View<'_>) -> Result<Vec<String>> {
             line => vec!["CMD-SHELL".to_owned(), line.to_owned()],
         });
     }
-    let words = view.strings()?;
+    let mut words = view.strings()?;
+    if words.len() > 2 && words[0] == "CMD-SHELL" {
+        view.warn(format!(
+            "only `{}` is run, as in Docker; write the whole command as one item, or use CMD",
+            words[1]
+        ));
+        words.truncate(2);
+    }
     check_test(&words).map_err(|why| view.fault(why))?;
     Ok(words)
 }

@@ -157,7 +157,6 @@ fn runtime(view: &View<'_>) -> Result<Option<String>> {
 
 fn resources(fields: &Fields<'_>) -> Result<Resources> {
     let mut resources = Resources {
-        cpu_shares: fields.maybe("cpu_shares", View::parse)?,
         cpuset_cpus: fields.maybe("cpuset", View::parse)?,
         cpu_rt_period: fields.maybe("cpu_rt_period", microseconds)?,
         cpu_rt_runtime: fields

@@ -79,7 +79,7 @@ impl Volumes {
         let mut mount = MountSpec {
             target,
             read_only: fields.or_default("read_only", View::boolean)?,
-            create_source: kind == Some(MountKind::Bind) && view.on_host(),
+            create_source: kind == Some(MountKind::Bind),
             ..MountSpec::default()
         };
         fields.maybe("bind", |view| bind(view, &mut mount))?;

@@ -256,7 +256,8 @@ fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
     }
     if let Some(driver) = driver {
         match driver.text()? {
-            "overlay" => {}
+            // Both mean a network on which the services reach each other.
+            "overlay" | "bridge" => {}
             text @ ("host" | "none") => return Ok(existing(text.to_owned())),
             text @ ("macvlan" | "ipvlan") => {
                 let why = format!(
@@ -267,7 +268,6 @@ fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
                     ..own(spec)
                 });
             }
-            "bridge" if view.on_host() => {}
             text if view.on_host() => driver.warn(format!(
                 "network driver `{text}` is not supported: the network is created as a bridge"
             )),

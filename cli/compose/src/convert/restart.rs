@@ -24,7 +24,15 @@ pub(super) fn policy(fields: &Fields<'_>, deploy: &Fields<'_>) -> Result<(Restar
         ("on-failure", RestartCondition::OnFailure),
         ("none", RestartCondition::None),
     ];
-    let condition = fields.maybe("condition", |view| view.choice(&conditions))?;
+    let condition = fields.maybe("condition", |view| match view.text()? {
+        word @ ("always" | "unless-stopped") => {
+            view.warn(format!(
+                "`{word}` is a value of `restart`; `any` is used instead"
+            ));
+            Ok(RestartCondition::Any)
+        }
+        _ => view.choice(&conditions),
+    })?;
     let policy = RestartPolicy {
         condition: condition.unwrap_or(RestartCondition::Any) as i32,
         // 0 means the default, so 1 ms stands for no delay.

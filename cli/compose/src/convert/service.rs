@@ -86,8 +86,8 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     let mut host = HostOptions::default();
     if view.on_host() {
         host = host::options(&fields, tables, &mut dependencies)?;
-        names.imply_dependencies(&mut dependencies);
     }
+    names.imply_dependencies(&mut dependencies);
     unsupported::service(&fields)?;
 
     container.memory_swap_bytes = resources.swap;

@@ -55,20 +55,9 @@ fn in_cluster(fields: &Fields<'_>) -> Result<()> {
         ("cpu_rt_runtime", "real-time scheduling is not supported"),
         ("mac_address", "the MAC address follows from the IP address"),
         ("annotations", "annotations are not supported; use `labels`"),
-        (
-            "attach",
-            "output is not attached; use `service logs`",
-        ),
+        ("attach", "output is not attached; use `service logs`"),
         ("blkio_config", "disk I/O limits are not supported"),
         ("cgroup", "the cgroup namespace can't be set"),
-        (
-            "container_name",
-            "containers are named after their service, slot and task; on its networks, the service can also be reached by this name",
-        ),
-        (
-            "cpu_shares",
-            "CPU time is shared according to reservations; use `deploy.resources.reservations.cpus`",
-        ),
         ("cpuset", "CPU pinning is not supported"),
         ("develop", "it is for development only"),
         (

@@ -228,4 +228,3 @@ secrets:
 configs:
   motd:
     file: /project/motd.txt
-# forms.yml:32:18: services.short.depends_on.long: waits until `long` has started, although it has a health check; use `condition: service_healthy` to wait until it is healthy

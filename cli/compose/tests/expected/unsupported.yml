@@ -84,21 +84,17 @@ configs:
   motd:
     content: hello
 # unsupported.yml:4:12: services.web.build: is ignored: the image must be in a registry that the nodes can reach
-# unsupported.yml:5:5: services.web.container_name: containers are named after their service, slot and task; on its networks, the service can also be reached by this name
 # unsupported.yml:6:5: services.web.isolation: only the default isolation is supported
 # unsupported.yml:7:14: services.web.restart: `deploy.restart_policy` is used instead
-# unsupported.yml:8:18: services.web.depends_on.db: waits until `db` has started, although it has a health check; use `condition: service_healthy` to wait until it is healthy
 # unsupported.yml:13:23: services.web.logging.driver: logging driver `gelf` is not supported: logs stay on the task's node, and `service logs` shows them
 # unsupported.yml:14:5: services.web.x-gate-timout: unknown extension; did you mean `x-gate-timeout`?
 # unsupported.yml:16:30: services.web.configs[0].mode: is read as a decimal number (mode 0670); write 0440 for octal
 # unsupported.yml:17:5: services.web.blkio_config: disk I/O limits are not supported
 # unsupported.yml:23:21: services.db.environment[0]: MISSING is not set; using an empty string; write `${MISSING:-}` to allow that, or `$$` for a dollar sign
-# unsupported.yml:24:19: services.db.network_mode: the `bridge` network of a node is not available in a cluster: the stack's default network is used instead
 # unsupported.yml:26:18: services.db.pull_policy: the image is pulled whenever a task is created, as with `always`
 # unsupported.yml:27:15: services.db.platform: nodes are chosen by linux/arm; the variant v7 is ignored
 # unsupported.yml:31:7: services.job.depends_on.once: `once` must complete first, so it is restarted only on failure; set `restart: on-failure` there to make this explicit
 # unsupported.yml:33:7: services.job.depends_on.web: `web` has no `healthcheck` in this file: its image must have one
 # unsupported.yml:34:7: services.job.depends_on.gone: service `gone` does not exist; it is ignored
-# unsupported.yml:39:13: networks.lan.driver: network driver `bridge` is not supported: the network is created as an overlay network
 # unsupported.yml:40:43: networks.lan.ipam.config[0].gateway: only `subnet` is supported; addresses within it are assigned automatically
 # unsupported.yml:45:1: models: models are not supported

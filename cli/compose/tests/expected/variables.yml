@@ -8,6 +8,7 @@ services:
       HASH: $$2y$$05$$oZcj4GgdSFEYNCH0EH
       JSON: "{\"a\": {}}"
       NAME: world
+      NOT_THERE: null
       URL: "http://world:8080/?a=$$1"
     hostname: web-deep
     image: docker.io/web:1.2

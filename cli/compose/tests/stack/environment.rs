@@ -35,7 +35,7 @@ fn files_see_the_project_the_service_and_earlier_files() {
     check(
         &[("a", "A=1\nB=$OWN"), ("b", "C=${A}2\nA=3\nHOST")],
         "env_file: [a, b], environment: {OWN: own, B: }",
-        &["A=3", "C=12", "HOST=outer", "OWN=own"],
+        &["A=3", "B", "C=12", "HOST=outer", "OWN=own"],
     );
     check(
         &[("a", "A=1\nA\nUNSET\nHOST=inner\nB=$HOST")],

@@ -1,5 +1,6 @@
 //! How a service in a file becomes a spec for the cluster.
 
+mod common_files;
 mod environment;
 mod extensions;
 mod names;
@@ -528,7 +529,7 @@ fn what_is_waited_for() {
     use DependencyCondition::*;
     use RestartCondition::*;
     for (written, wanted, warnings, restarted) in [
-        ("[b]", expected(Started, false, false), 1, Any),
+        ("[b]", expected(Started, false, false), 0, Any),
         (
             "{b: {condition: service_started}}",
             expected(Started, false, false),

@@ -22,7 +22,8 @@ networks: {front: , back: {ipam: {config: [{subnet: 10.5.0.0/24}]}}, far: }
     assert_eq!(aliases(2), ["s_back: web", "s_front: web"]);
     let addresses = &stack.services[1].endpoint.addresses;
     assert_eq!(addresses["s_back"], "10.5.0.7");
-    assert_eq!(warnings.len(), 2, "{warnings:?}");
+    assert_eq!(warnings, [""; 0]);
+    assert_eq!(stack.services[2].depends_on[0].service, "s_db");
 }
 
 #[test]

@@ -169,7 +169,7 @@ fn container(of: &ContainerSpec) -> Value {
                     "Labels": mount.labels,
                     "DriverConfig": { "Name": "local", "Options": mount.driver_options },
                 },
-                "TmpfsOptions": { "SizeBytes": mount.tmpfs_bytes, "Mode": mount.tmpfs_mode },
+                "TmpfsOptions": { "SizeBytes": mount.tmpfs_bytes, "Mode": mount.tmpfs_mode, "Options": mount.tmpfs_options },
             })
         })
         .collect();
@@ -202,6 +202,7 @@ fn container(of: &ContainerSpec) -> Value {
         "Privileged": of.privileged,
         "Ulimits": of.ulimits,
         "OomScoreAdj": of.oom_score_adj,
+        "CpuShares": of.cpu_shares,
         "ShmSize": of.shm_bytes,
         "SecurityOpt": of.security_opt,
         "Devices": of.devices,

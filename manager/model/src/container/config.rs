@@ -3,7 +3,7 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use spec::limit::{Cpus, PidsLimit};
+use spec::limit::{CpuShares, Cpus, PidsLimit};
 use spec::mode::PullPolicy;
 use spec::mount::{self, MountKeys, MountSource};
 use spec::security::Sysctl;
@@ -18,8 +18,11 @@ impl ContainerSpec {
     pub fn config(&self, limits: &ResourceSpec) -> Result<ContainerConfig, String> {
         self.pull_policy()?;
         let words = |words: &super::CommandLine| words.words.clone();
-        // A name without a value would take the value from the node's daemon.
-        let valued = self.env.iter().filter(|entry| entry.contains('='));
+        let (env, unset_env) = self
+            .env
+            .iter()
+            .cloned()
+            .partition(|entry| entry.contains('='));
         let mounts = self.mounts.iter().map(MountSpec::config);
         let sysctls = self.sysctls.iter();
         let sysctls = sysctls.map(|(name, value)| Sysctl::new(name, value));
@@ -27,7 +30,8 @@ impl ContainerSpec {
             image: self.image.clone(),
             command: self.command.as_ref().map(words).unwrap_or_default(),
             entrypoint: self.entrypoint.as_ref().map(words),
-            env: valued.cloned().collect(),
+            env,
+            unset_env,
             labels: self.labels.clone(),
             user: some(&self.user),
             group_add: self.groups.clone(),
@@ -90,6 +94,7 @@ impl ContainerSpec {
                 }),
             },
             cpus: positive(requested.limits.nano_cpus).map(Cpus),
+            cpu_shares: positive(self.cpu_shares).map(CpuShares),
             pids_limit: positive(requested.pids).map(|most| PidsLimit(Some(most))),
             ..resources::Resources::default()
         }
@@ -131,6 +136,7 @@ impl MountSpec {
             options: self.driver_options.clone(),
             size: positive(self.tmpfs_bytes).map(ByteSize),
             mode: self.tmpfs_mode,
+            tmpfs_options: self.tmpfs_options.clone(),
         };
         let target = &self.target;
         keys.check()
@@ -166,10 +172,15 @@ impl From<mount::MountSpec> for MountSpec {
                 driver_options: made.options.as_map().clone(),
                 ..common
             },
-            MountSource::Tmpfs { size, mode, .. } => MountSpec {
+            MountSource::Tmpfs {
+                size,
+                mode,
+                options,
+            } => MountSpec {
                 kind: MountKind::Tmpfs.into(),
                 tmpfs_bytes: size.map_or(0, |size| size.0),
                 tmpfs_mode: mode,
+                tmpfs_options: options,
                 ..common
             },
         }
@@ -204,5 +215,10 @@ mod tests {
             let sent = MountSpec::from(mount.clone());
             assert_eq!(sent.config(), Ok(mount), "{text}");
         }
+        let tmpfs = mount::MountSpec::parse_tmpfs("/run:uid=1000,exec").unwrap();
+        let mut sent = MountSpec::from(tmpfs.clone());
+        assert_eq!(sent.config(), Ok(tmpfs));
+        sent.tmpfs_options.push("bind".to_owned());
+        assert!(sent.config().unwrap_err().contains("unknown"));
     }
 }

@@ -153,6 +153,11 @@ impl Lines {
         self.list("dns_search", &old.dns_search, &new.dns_search);
         self.list("dns_opt", &old.dns_options, &new.dns_options);
         self.map("logging", &old.log_options, &new.log_options);
+        self.value(
+            "cpu_shares",
+            &old.cpu_shares.to_string(),
+            &new.cpu_shares.to_string(),
+        );
         self.value("pull_policy", &old.pull, &new.pull);
         self.differs(
             "memswap_limit",
