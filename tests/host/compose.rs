@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tests::accounts::Accounts;
 use tests::host::binary;
 use tests::{Host, Output, Running, eventually, http};
 
@@ -240,7 +241,9 @@ fn an_update_loses_no_request_and_a_broken_one_changes_nothing() {
     load.close_stdin();
     load.wait().ok().has("updates");
 
-    // The reservation of the port has moved too.
+    // The reservation of the port has moved too, and with it IPv6.
+    let answer = http::get(shop.host.namespaces(), "[::1]:8080", "/").expect("an answer");
+    assert!(answer.body.starts_with("v3"), "{}", answer.body);
     assert_eq!(shop.containers(), "shop-web-1 running");
     let other = format!("run --rm -p 8080:80 {} true", shop.image);
     shop.run(&other).refused(125, &["in use", "shop-web-1"]);
@@ -342,4 +345,90 @@ fn up_in_the_foreground_shows_logs_and_ends_with_its_containers() {
     shop.run("compose logs nosuch")
         .refused(1, &["no such service: nosuch"]);
     shop.run("down").ok();
+}
+
+#[test]
+fn images_are_built_and_watched_files_reach_the_containers() {
+    let shop = Shop::new(tests::host!());
+    let write = |name: &str, text: &str| shop.host.write_file(&format!("shop/{name}"), text);
+    let steps = "ARG WHO\nRUN echo $WHO > /who\nCOPY version /version\nCOPY src /app\n";
+    write("Dockerfile", &format!("FROM {}\n{steps}", shop.image));
+    write("version", "1");
+    write("src/old", "");
+    write("settings", "");
+    shop.write(
+        r#"
+services:
+  app:
+    build: {args: [WHO=me]}
+    init: true
+    command: sh -c 'echo runs $$(cat /who /version); exec sleep 1000'
+    deploy: {update_config: {monitor: 10ms}}
+    develop:
+      watch:
+        - {path: src, action: sync, target: /app, ignore: ["**/*.log"]}
+        - {path: settings, action: sync+restart, target: /etc/app/settings}
+        - {path: version, action: rebuild}
+"#,
+    );
+    shop.run("up -d").ok();
+    shop.run("compose ps --format {{.Image}}")
+        .ok()
+        .prints("shop-app");
+    let first = shop.id("app");
+    let watch = shop.spawn("up --watch");
+    eventually("it watches", || {
+        watch.stderr().contains("Watching").then_some(())
+    });
+    assert_eq!(
+        shop.id("app"),
+        first,
+        "a build from the cache replaces nothing"
+    );
+    let shows = |command: &str, text: &str| {
+        let look = || shop.run(&format!("compose exec app {command}")).text();
+        eventually(text, || (look() == text).then_some(()));
+    };
+    let logs = |text: &str| eventually(text, || watch.stdout().contains(text).then_some(()));
+
+    write("src/deep/debug.log", "");
+    write("src/deep/new", "");
+    std::fs::remove_file(shop.host.path("shop/src/old")).expect("remove a file");
+    shows("find /app -type f", "/app/deep/new");
+    write("settings", "fast");
+    logs("runs me 1");
+    shows("cat /etc/app/settings", "fast");
+    assert_eq!(shop.id("app"), first);
+    write("version", "2");
+    logs("runs me 2");
+    eventually("it is replaced", || {
+        watch.stderr().contains("Recreated").then_some(())
+    });
+    watch.signal(libc::SIGTERM);
+    assert_ne!(watch.wait().code, 0);
+    shop.run("down").ok();
+}
+
+#[test]
+fn an_ordinary_user_brings_a_project_up_and_updates_it() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let accounts = Accounts::create(&host);
+    let ann = accounts.user("ann");
+    for version in ["one", "two"] {
+        let serve = format!("mkdir /www; echo {version} > /www/index.html; exec httpd -f -h /www");
+        let file = format!(
+            "services: {{web: {{image: '{image}', init: true, ports: ['8080:80'], command: [sh, -c, '{serve}']}}}}"
+        );
+        let mut up = ann.spawn("up -d -p shop -f -");
+        up.write(&file);
+        up.close_stdin();
+        up.wait().ok();
+        let answer = eventually("the port answers", || {
+            http::get(host.namespaces(), "127.0.0.1:8080", "/").ok()
+        });
+        assert_eq!(answer.body.trim(), version);
+    }
+    ann.minictl("down -p shop").ok();
+    ann.minictl("ps -aq").ok().prints("");
 }

@@ -68,7 +68,16 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "cli",
         &[
-            "api", "builder", "compose", "engine", "identity", "lab", "model", "project", "spec",
+            "api",
+            "builder",
+            "compose",
+            "dockerfile",
+            "engine",
+            "identity",
+            "lab",
+            "model",
+            "project",
+            "spec",
         ],
     ),
     (

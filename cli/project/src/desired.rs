@@ -5,7 +5,9 @@ use std::path::Path;
 
 use compose::{Owner, Project, Service};
 use engine::RunSpec;
-use model::{Dependency, FileKind, MountedFile, NetworkAttachment, ServiceMode, UpdateOrder};
+use model::{
+    Dependency, FileKind, MountedFile, NetworkAttachment, ServiceMode, ServiceSpec, UpdateOrder,
+};
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 use spec::mode::{PullPolicy, Sharing};
@@ -40,6 +42,46 @@ pub fn select<'a>(
     }
     let is_chosen = |service: &&Service| names.is_empty() || chosen.contains(&*service.name);
     Ok(project.services.iter().filter(is_chosen).collect())
+}
+
+/// The order in which to build the images of `services`: each after those that it depends on, because its Dockerfile may begin with
+/// their image. Services that it names as contexts (`service:NAME`) are added.
+pub fn build_order<'a>(project: &'a Project, services: &[&'a Service]) -> Result<Vec<&'a Service>> {
+    let contexts = |service: &Service| -> Vec<String> {
+        let all = service
+            .host
+            .build
+            .iter()
+            .flat_map(|build| build.contexts.values());
+        all.filter_map(|context| Some(context.strip_prefix("service:")?.to_owned()))
+            .collect()
+    };
+    let mut all = services.to_vec();
+    let mut specs = Vec::new();
+    while let Some(&service) = all.get(specs.len()) {
+        let mut depends_on = dependencies(project, service);
+        for name in contexts(service) {
+            if all.iter().all(|known| known.name != name) {
+                all.extend(select(project, std::slice::from_ref(&name), false)?);
+            }
+            depends_on.push(Dependency {
+                service: name,
+                ..Dependency::default()
+            });
+        }
+        specs.push(ServiceSpec {
+            name: service.name.clone(),
+            depends_on,
+            ..ServiceSpec::default()
+        });
+    }
+    let waves =
+        orchestrator::stack::waves(&specs).map_err(|why| Error::Invalid(why.to_string()))?;
+    Ok(waves
+        .into_iter()
+        .flatten()
+        .map(|index| all[index])
+        .collect())
 }
 
 /// The dependencies of a service, with the names that services have in the files.

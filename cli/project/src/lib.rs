@@ -19,7 +19,7 @@ mod runner;
 mod step;
 mod up;
 
-pub use desired::select;
+pub use desired::{build_order, select};
 pub use error::{Error, Result};
 pub use lifecycle::DownOptions;
 pub use runner::{Event, Runner, is_active};

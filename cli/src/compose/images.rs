@@ -1,15 +1,19 @@
 //! Gets the images of services onto this host.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 use std::thread;
 
-use compose::Service;
+use builder::{Dockerfile, Secret, Source};
+use compose::{Build, BuildSecret, Project, Service};
 use engine::Engine;
 use project::Event;
 use spec::mode::PullPolicy;
+use spec::network::NetworkAttach;
 
 use super::source::report;
 use crate::failure::Failure;
+use crate::image::build::{ProgressMode, build_image};
 use crate::image::pull;
 use crate::progress::{Reporter, Target};
 
@@ -19,6 +23,12 @@ const PARALLEL_PULLS: usize = 4;
 /// Options that say when images are pulled and built.
 #[derive(Debug, Default, clap::Args)]
 pub(super) struct ImageArgs {
+    /// Build images even if they exist
+    #[arg(long)]
+    build: bool,
+    /// Don't build images, even if they are missing
+    #[arg(long, conflicts_with = "build")]
+    no_build: bool,
     /// Pull images: always, missing or never (default: the pull_policy of each service, or missing)
     #[arg(long, value_name = "WHEN", value_parser = str::parse::<PullPolicy>)]
     pull: Option<PullPolicy>,
@@ -28,24 +38,156 @@ pub(super) struct ImageArgs {
 }
 
 impl ImageArgs {
-    /// Pulls the images of services, as their policies say.
-    pub(super) fn ensure(&self, engine: &Engine, services: &[&Service]) -> Result<(), Failure> {
-        let mut wanted = Vec::new();
-        for &service in services {
-            let container = &service.spec.task.container;
-            let policy = self.pull.or(container.pull_policy().ok());
-            match (policy.unwrap_or_default(), engine.image(&container.image)) {
-                (PullPolicy::Always, _) | (PullPolicy::Missing, Err(_)) => wanted.push(service),
-                (_, found) => drop(found?),
+    /// Pulls and builds the images of services, as their policies say. An image that can be built is built if it can't be pulled.
+    pub(super) fn ensure(
+        &self,
+        engine: &Engine,
+        project: &Project,
+        services: &[&Service],
+    ) -> Result<(), Failure> {
+        let is_missing = |service: &Service| engine.image(image_of(service)).is_err();
+        let build_of = |service: &Service| service.host.build.clone().filter(|_| !self.no_build);
+        let must_build =
+            |service: &Service| build_of(service).is_some_and(|build| self.build || build.always);
+        let builders = |name: &str| {
+            let all = services.iter().copied();
+            all.filter(|one| image_of(one) == name && build_of(one).is_some())
+                .collect::<Vec<_>>()
+        };
+        let mut to_pull = services.to_vec();
+        to_pull.retain(|service| {
+            let policy = self.pull.or(service.spec.task.container.pull_policy().ok());
+            let is_built = builders(image_of(service)).into_iter().any(must_build);
+            let has_name = !service
+                .host
+                .build
+                .as_ref()
+                .is_some_and(|build| build.is_only_source);
+            let is_wanted = match policy.unwrap_or_default() {
+                PullPolicy::Always => true,
+                PullPolicy::Missing => is_missing(service),
+                PullPolicy::Never => false,
+            };
+            is_wanted && has_name && !is_built
+        });
+        for (name, failure) in pull_all(engine, &to_pull, self.quiet_pull) {
+            if builders(name).is_empty() {
+                return Err(failure);
             }
         }
-        let failures = pull_all(engine, &wanted, self.quiet_pull);
-        failures.into_iter().next().map_or(Ok(()), Err)
+        let mut to_build = services.to_vec();
+        to_build.retain(|one| must_build(one) || (build_of(one).is_some() && is_missing(one)));
+        build_all(engine, project, &to_build, &BuildOptions::default())?;
+        for service in services {
+            engine.image(image_of(service))?;
+        }
+        Ok(())
     }
 }
 
-/// Pulls the images of services, several at a time. Returns a failure for each that can't be pulled.
-pub(super) fn pull_all(engine: &Engine, services: &[&Service], quiet: bool) -> Vec<Failure> {
+fn image_of(service: &Service) -> &str {
+    &service.spec.task.container.image
+}
+
+/// What a command line adds to the `build` of each service.
+#[derive(Debug, Default)]
+pub(super) struct BuildOptions {
+    pub(super) args: BTreeMap<String, String>,
+    pub(super) no_cache: bool,
+    pub(super) pull: bool,
+    pub(super) progress: ProgressMode,
+}
+
+/// Builds the images of services, one after another. The caller must not be catching signals.
+pub(super) fn build_all(
+    engine: &Engine,
+    project: &Project,
+    services: &[&Service],
+    options: &BuildOptions,
+) -> Result<(), Failure> {
+    for service in project::build_order(project, services)? {
+        let Some(build) = &service.host.build else {
+            continue;
+        };
+        let tell = |text| {
+            if options.progress != ProgressMode::Quiet {
+                report(Event::Progress {
+                    kind: "Image",
+                    name: image_of(service),
+                    text,
+                });
+            }
+        };
+        tell("Building");
+        build_image(
+            engine,
+            &request(project, service, build, options),
+            options.progress,
+        )?;
+        tell("Built");
+    }
+    Ok(())
+}
+
+fn request(
+    project: &Project,
+    service: &Service,
+    build: &Build,
+    options: &BuildOptions,
+) -> builder::Request {
+    let build = build.clone();
+    let source = |text: &str| {
+        let name = text.strip_prefix("service:");
+        match project
+            .services
+            .iter()
+            .find(|other| Some(&*other.name) == name)
+        {
+            Some(other) => Source::Image(image_of(other).to_owned()),
+            None => Source::parse(text, &project.directory),
+        }
+    };
+    let secret = |(id, secret)| match secret {
+        BuildSecret::File(path) => (id, Secret::File(path)),
+        BuildSecret::Variable(name) => (id, Secret::Env(name)),
+    };
+    builder::Request {
+        context: source(&build.context),
+        dockerfile: match (build.dockerfile, build.dockerfile_inline) {
+            (Some(path), _) => Dockerfile::Path(path),
+            (None, Some(text)) => Dockerfile::Text(text),
+            (None, None) => Dockerfile::Default,
+        },
+        contexts: (build.contexts.into_iter())
+            .map(|(name, text)| (name, source(&text)))
+            .collect(),
+        args: build.args.into_iter().chain(options.args.clone()).collect(),
+        target: build.target,
+        platform: service.host.platform.clone().or(build.platform),
+        tags: [image_of(service).to_owned()]
+            .into_iter()
+            .chain(build.tags)
+            .collect(),
+        labels: build.labels,
+        pull: build.pull || options.pull,
+        no_cache: build.no_cache || options.no_cache,
+        secrets: build.secrets.into_iter().map(secret).collect(),
+        ssh: build.ssh,
+        allow_host_network: build.network == Some(NetworkAttach::Host),
+        network: build.network,
+        extra_hosts: build.extra_hosts,
+        shm_size: build.shm_size,
+        ulimits: build.ulimits,
+        ..builder::Request::default()
+    }
+}
+
+/// Pulls the images of services, several at a time. Returns those that can't be pulled, each with the reason.
+pub(super) fn pull_all<'a>(
+    engine: &Engine,
+    services: &[&'a Service],
+    quiet: bool,
+) -> Vec<(&'a str, Failure)> {
     let images: BTreeSet<(&str, Option<&str>)> = services
         .iter()
         .map(|one| {
@@ -56,9 +198,9 @@ pub(super) fn pull_all(engine: &Engine, services: &[&Service], quiet: bool) -> V
         })
         .collect();
     let count = images.len();
-    let queue = std::sync::Mutex::new(images.into_iter());
+    let queue = Mutex::new(images.into_iter());
     let next = || queue.lock().ok()?.next();
-    let pull_one = |(name, platform): (&str, Option<&str>)| {
+    let pull_one = |(name, platform): (&'a str, Option<&str>)| {
         let tell = |text| {
             if !quiet {
                 report(Event::Progress {
@@ -75,7 +217,8 @@ pub(super) fn pull_all(engine: &Engine, services: &[&Service], quiet: bool) -> V
         };
         tell("Pulling");
         let pulled = pull::fetch(engine, name, platform, &progress);
-        pulled.inspect(|_| tell("Pulled")).err().map(Failure::from)
+        let error = pulled.inspect(|_| tell("Pulled")).err()?;
+        Some((name, Failure::from(error)))
     };
     thread::scope(|scope| {
         let work = || {

@@ -1,5 +1,6 @@
 //! Projects, the services of compose files on this host: one file per verb.
 
+mod build;
 mod config;
 pub(crate) mod down;
 mod exec;
@@ -19,6 +20,7 @@ mod source;
 mod start;
 mod stop;
 pub(crate) mod up;
+mod watch;
 
 use clap::Subcommand;
 
@@ -51,6 +53,8 @@ enum ComposeCommand {
     Kill(kill::Args),
     Rm(rm::Args),
     Port(port::Args),
+    Watch(watch::Args),
+    Build(build::Args),
     Pull(pull::Args),
     Config(config::Args),
     #[command(visible_alias = "list")]
@@ -72,6 +76,8 @@ pub(crate) fn perform(args: Args, context: &Context) -> Outcome {
         ComposeCommand::Kill(args) => kill::kill(&args, project, context),
         ComposeCommand::Rm(args) => rm::remove(&args, project, context),
         ComposeCommand::Port(args) => port::port(&args, project, context),
+        ComposeCommand::Watch(args) => watch::watch(&args, project, context),
+        ComposeCommand::Build(args) => build::build(&args, project, context),
         ComposeCommand::Pull(args) => pull::pull(&args, project, context),
         ComposeCommand::Config(args) => config::config(&args, project),
         ComposeCommand::Ls(args) => ls::list(&args, context),

@@ -34,7 +34,7 @@ pub(super) fn pull(args: &Args, project: &ProjectArgs, context: &Context) -> Out
     });
     let failures = pull_all(&context.engine()?, &services, args.quiet);
     let code = i32::from(!failures.is_empty() && !args.ignore_pull_failures);
-    for failure in failures {
+    for (_, failure) in failures {
         failure.report();
     }
     Ok(code)

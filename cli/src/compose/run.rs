@@ -72,7 +72,7 @@ pub(super) fn run(args: Args, source: &ProjectArgs, context: &Context) -> Outcom
     let mut needed = project::select(&project, name, !args.no_deps)?;
     let change = args.change()?;
     let engine = context.engine()?;
-    args.images.ensure(&engine, &needed)?;
+    args.images.ensure(&engine, &project, &needed)?;
     needed.retain(|other| other.name != service.name);
     let runner = Runner::new(&engine, &project.name, &report);
     let options = UpOptions {

@@ -15,6 +15,7 @@ use super::follow::{Followers, Output};
 use super::images::ImageArgs;
 use super::printer::Style;
 use super::source::{ProjectArgs, Timeout, report, report_all};
+use super::watch::Watcher;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print_stderr};
 
@@ -33,7 +34,7 @@ pub(crate) struct AtTop {
 #[command(
     after_help = "Without -d, it shows their logs, and Ctrl-C stops them. Run it again after a change: \
     only what has changed is replaced.\n\n\
-    Examples:\n  minictl up\n  minictl up -d --wait\n  minictl up -d --scale worker=3 worker\n  \
+    Examples:\n  minictl up\n  minictl up -d --build --wait\n  minictl up -d --scale worker=3 worker\n  \
     minictl up --exit-code-from tests"
 )]
 pub(crate) struct Args {
@@ -78,6 +79,10 @@ pub(crate) struct Args {
     /// Stop all containers when one exits, and exit with the code of this service
     #[arg(long, value_name = "SERVICE", conflicts_with_all = DETACHED)]
     exit_code_from: Option<String>,
+    /// Update the containers when files change, as develop.watch says
+    #[arg(short, long, conflicts_with_all = DETACHED)]
+    #[arg(conflicts_with_all = ["no_build", "abort_on_container_exit", "abort_on_container_failure", "exit_code_from"])]
+    watch: bool,
     /// Also show the logs of the services that the named ones depend on
     #[arg(long, conflicts_with_all = DETACHED)]
     attach_dependencies: bool,
@@ -116,7 +121,10 @@ pub(crate) fn up(args: &Args, source: &ProjectArgs, context: &Context) -> Outcom
         return Err(format!("--exit-code-from {name}: no such service is started").into());
     }
     let engine = context.engine()?;
-    args.images.ensure(&engine, &services)?;
+    if args.watch {
+        return watching(args, &engine, &project, &services);
+    }
+    args.images.ensure(&engine, &project, &services)?;
     if args.detach || args.wait || args.no_start {
         let runner = Runner::new(&engine, &project.name, &report);
         let options = args.options(&services);
@@ -169,6 +177,20 @@ impl Args {
             _ => at_any_exit || self.abort_on_container_failure,
         }
     }
+}
+
+/// Brings the services up and keeps them up to date, until a signal stops them.
+fn watching(args: &Args, engine: &Engine, project: &Project, services: &[&Service]) -> Outcome {
+    let options = args.options(services);
+    let output = Output::new(engine, args.style, args.timestamps)?;
+    let shown = services.iter().filter(|service| args.shows(service));
+    let shown: Vec<String> = shown.map(|service| service.name.clone()).collect();
+    let watcher = Watcher::new(engine, project, services, &options)?;
+    let code = watcher.run(Some(&args.images), &output, &shown)?;
+    let runner = Runner::new(engine, &project.name, &report);
+    let names: Vec<String> = services.iter().map(|one| one.name.clone()).collect();
+    runner.stop(&runner.replicas(&names)?, args.timeout.seconds)?;
+    Ok(code)
 }
 
 /// Brings the services up and shows their logs, until they have all exited or are stopped.

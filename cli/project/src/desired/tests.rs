@@ -137,3 +137,11 @@ fn named_services_bring_their_dependencies() {
     let error = names("wbe", true).unwrap_err().to_string();
     assert_eq!(error, "no such service: wbe; the project has db, web");
 }
+
+#[test]
+fn an_image_is_built_after_those_that_it_uses() {
+    let project = project("build: {additional_contexts: {base: 'service:db'}}");
+    let order = build_order(&project, &[&project.services[1]]).unwrap();
+    let names: Vec<&str> = order.iter().map(|service| &*service.name).collect();
+    assert_eq!(names, ["db", "web"]);
+}

@@ -47,7 +47,6 @@ pub(crate) fn build(args: Args, context: &Context) -> Outcome {
 }
 
 /// Builds an image, and shows the progress on standard error. The caller must not be catching signals.
-#[allow(dead_code)]
 pub(crate) fn build_image(
     engine: &Engine,
     request: &Request,

@@ -1,0 +1,318 @@
+//! `minictl compose watch`, and `minictl up --watch`.
+
+mod tree;
+
+use std::os::fd::AsFd;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+use compose::{Owner, Project, Service, WatchAction, WatchRule};
+use engine::{Container, CopyOptions, Engine, ExecSpec};
+use jiff::Timestamp;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::inotify::{InitFlags, Inotify};
+use project::{Event, Runner, UpOptions, is_active};
+use sys::signals::Signals;
+
+use super::follow::{Followers, Output};
+use super::images::{BuildOptions, ImageArgs, build_all};
+use super::printer::Style;
+use super::source::{ProjectArgs, report, report_all};
+use crate::context::Context;
+use crate::failure::{Failure, Outcome};
+use tree::{Change, Tree};
+
+/// Changes are applied when there has been no further one for this many milliseconds.
+const QUIET_MS: u16 = 100;
+/// They are applied anyway after this many such pauses.
+const MAX_PAUSES: u32 = 20;
+
+/// Start services, and update their containers when files change, as develop.watch says
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Ctrl-C leaves the containers running. `minictl up --watch` stops them.\n\n\
+    Example: minictl compose watch web"
+)]
+pub(crate) struct Args {
+    /// Don't build and start the services first
+    #[arg(long)]
+    no_up: bool,
+    #[command(flatten)]
+    style: Style,
+    /// Services (default: all)
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+}
+
+pub(super) fn watch(args: &Args, source: &ProjectArgs, context: &Context) -> Outcome {
+    let project = source.load(&args.services)?;
+    let services = project::select(&project, &args.services, true)?;
+    let engine = context.engine()?;
+    let options = UpOptions::default();
+    let watcher = Watcher::new(&engine, &project, &services, &options)?;
+    let images = (!args.no_up).then(ImageArgs::default);
+    let shown = services.iter().filter(|service| !service.host.is_detached);
+    let shown: Vec<String> = shown.map(|service| service.name.clone()).collect();
+    let output = Output::new(&engine, args.style, false)?;
+    watcher.run(images.as_ref(), &output, &shown)
+}
+
+/// Watches the files of services.
+pub(super) struct Watcher<'a> {
+    engine: &'a Engine,
+    project: &'a Project,
+    services: &'a [&'a Service],
+    options: &'a UpOptions,
+    runner: Runner<'a>,
+    inotify: Inotify,
+}
+
+/// The rules of a service, each with its files.
+type Rules<'a> = Vec<(&'a WatchRule, Tree)>;
+
+impl<'a> Watcher<'a> {
+    pub(super) fn new(
+        engine: &'a Engine,
+        project: &'a Project,
+        services: &'a [&'a Service],
+        options: &'a UpOptions,
+    ) -> Result<Self, Failure> {
+        if services.iter().all(|service| service.host.watch.is_empty()) {
+            return Err(Failure::new(
+                "there is nothing to watch: add `develop.watch` to a service",
+            ));
+        }
+        let inotify = Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK);
+        Ok(Watcher {
+            engine,
+            project,
+            services,
+            options,
+            runner: Runner::new(engine, &project.name, &report),
+            inotify: inotify.map_err(|errno| format!("watch files: {errno}"))?,
+        })
+    }
+
+    /// With `images`, first builds the watched services and brings all up. Then shows the logs of the `shown` services and applies changes until a signal arrives.
+    pub(super) fn run(
+        &self,
+        images: Option<&ImageArgs>,
+        output: &Output<'_>,
+        shown: &[String],
+    ) -> Outcome {
+        // The first scan comes before the build, so that no change falls between the two.
+        let mut watched = Vec::new();
+        let mut initial = Vec::new();
+        for &service in self
+            .services
+            .iter()
+            .filter(|one| !one.host.watch.is_empty())
+        {
+            let mut rules = Rules::new();
+            for rule in &service.host.watch {
+                let mut tree = Tree::new(rule, service.host.build.as_ref())?;
+                let all = tree.scan(&self.inotify)?;
+                initial.extend(rule.initial_sync.then_some((service, rule, all)));
+                rules.push((rule, tree));
+            }
+            watched.push((service, rules));
+        }
+        let begun = Timestamp::now();
+        if let Some(images) = images {
+            let services: Vec<&Service> = watched.iter().map(|(service, _)| *service).collect();
+            build_all(
+                self.engine,
+                self.project,
+                &services,
+                &BuildOptions::default(),
+            )?;
+            images.ensure(self.engine, self.project, self.services)?;
+            (self.runner.up(self.project, self.services, self.options)).map_err(report_all)?;
+        }
+        for (service, rule, all) in initial {
+            self.sync(service, rule, &all)?;
+        }
+        let is_over = AtomicBool::new(false);
+        thread::scope(|scope| {
+            scope.spawn(|| self.show_logs(output, shown, begun, &is_over));
+            let outcome = self.apply_changes(&mut watched);
+            is_over.store(true, Ordering::Relaxed);
+            output.wake();
+            outcome
+        })
+    }
+
+    fn show_logs(
+        &self,
+        output: &Output<'_>,
+        names: &[String],
+        since: Timestamp,
+        is_over: &AtomicBool,
+    ) {
+        thread::scope(|scope| {
+            let mut followers = Followers::new(scope, output, Some(since));
+            while !is_over.load(Ordering::Relaxed) && !names.is_empty() {
+                // Watching goes on if logs can't be shown.
+                followers.update(&self.runner.replicas(names).unwrap_or_default());
+                output.pause(None);
+            }
+        });
+    }
+
+    fn apply_changes(&self, watched: &mut [(&Service, Rules<'_>)]) -> Outcome {
+        report(Event::Progress {
+            kind: "Project",
+            name: &self.project.name,
+            text: "Watching",
+        });
+        loop {
+            if let Some(signal) = self.wait()? {
+                return Ok(128 + signal);
+            }
+            for (service, rules) in &mut *watched {
+                let mut changed = Vec::new();
+                for (rule, tree) in rules {
+                    changed.push((*rule, tree.scan(&self.inotify)?));
+                }
+                changed.retain(|(_, changes)| !changes.is_empty());
+                match self.apply(service, &changed) {
+                    // A signal has ended the build.
+                    Err(failure) if failure.code() > 128 => return Ok(failure.report()),
+                    // The next change may correct the mistake.
+                    Err(failure) => _ = failure.report(),
+                    Ok(()) => {}
+                }
+            }
+        }
+    }
+
+    /// Waits until files have changed and are quiet again. Returns the signal that ended the wait instead, if one did.
+    fn wait(&self) -> Result<Option<i32>, Failure> {
+        // Signals are caught only here, because a build catches them itself.
+        let mut signals = Signals::catch([libc::SIGINT, libc::SIGTERM, libc::SIGHUP])?;
+        let mut timeout = PollTimeout::NONE;
+        for _ in 0..MAX_PAUSES {
+            let mut both = [signals.as_fd(), self.inotify.as_fd()]
+                .map(|one| PollFd::new(one, PollFlags::POLLIN));
+            if poll(&mut both, timeout) == Ok(0) {
+                break;
+            }
+            if let Some(signal) = signals.take() {
+                return Ok(Some(signal));
+            }
+            while self.inotify.read_events().is_ok() {}
+            timeout = QUIET_MS.into();
+        }
+        Ok(None)
+    }
+
+    fn apply(
+        &self,
+        service: &Service,
+        changed: &[(&WatchRule, Vec<Change>)],
+    ) -> Result<(), Failure> {
+        let has = |action| changed.iter().any(|(rule, _)| rule.action == action);
+        if has(WatchAction::Rebuild) {
+            build_all(
+                self.engine,
+                self.project,
+                &[service],
+                &BuildOptions::default(),
+            )?;
+            let options = UpOptions {
+                scale: self.options.scale.clone(),
+                ..UpOptions::default()
+            };
+            // Services that share its namespaces, or restart with it, have to follow.
+            let owner = Owner::Service(service.name.clone());
+            let mut affected = self.services.to_vec();
+            affected.retain(|other| {
+                let mut dependencies = other.spec.depends_on.iter();
+                other.name == service.name
+                    || other.host.owners().any(|one| *one == owner)
+                    || dependencies.any(|on| on.restart && on.service == service.spec.name)
+            });
+            (self.runner.up(self.project, &affected, &options)).map_err(report_all)?;
+        }
+        for (rule, changes) in changed {
+            self.sync(service, rule, changes)?;
+        }
+        for (rule, _) in changed
+            .iter()
+            .filter(|(rule, _)| rule.action == WatchAction::SyncExec)
+        {
+            self.exec(service, &rule.exec)?;
+        }
+        if has(WatchAction::Restart) || has(WatchAction::SyncRestart) {
+            self.runner
+                .restart(std::slice::from_ref(&service.name), true, None)?;
+        }
+        Ok(())
+    }
+
+    fn containers(&self, service: &Service) -> Result<Vec<Container>, Failure> {
+        Ok(self.runner.replicas(std::slice::from_ref(&service.name))?)
+    }
+
+    /// Makes the changes in the containers of a service, if the rule has a target.
+    fn sync(&self, service: &Service, rule: &WatchRule, changes: &[Change]) -> Result<(), Failure> {
+        let Some(target) = &rule.target else {
+            return Ok(());
+        };
+        for container in self.containers(service)? {
+            let files = self.engine.files(container.id())?;
+            for change in changes {
+                match change {
+                    Change::Removed(path) => files.remove(&below(target, path))?,
+                    Change::DirectoryCreated(path) => {
+                        files.create_directories(&below(target, path))?
+                    }
+                    Change::Written(path) => {
+                        let (from, to) = (below(&rule.path, path), below(target, path));
+                        files.create_directories(to.parent().unwrap_or(target))?;
+                        let copied = files.copy_in(&from, &to, &CopyOptions::default());
+                        // If it has been removed since the scan, the next one says so.
+                        if from.symlink_metadata().is_ok() {
+                            copied?;
+                        }
+                    }
+                }
+            }
+            let text = match changes.len() {
+                1 => "Synced 1 change".to_owned(),
+                count => format!("Synced {count} changes"),
+            };
+            report(Event::Progress {
+                kind: "Container",
+                name: container.name(),
+                text: &text,
+            });
+        }
+        Ok(())
+    }
+
+    fn exec(&self, service: &Service, command: &[String]) -> Result<(), Failure> {
+        let spec = ExecSpec {
+            command: command.to_vec(),
+            ..ExecSpec::default()
+        };
+        for container in self
+            .containers(service)?
+            .iter()
+            .filter(|one| is_active(one))
+        {
+            let status = self.engine.exec_command(container.id(), &spec)?.status()?;
+            if !status.success() {
+                let (command, name) = (command.join(" "), container.name());
+                return Err(format!("`{command}` failed in {name}: {status}").into());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// `root` itself if `relative` is empty; joining that would add a slash, which a file can't have.
+fn below(root: &Path, relative: &Path) -> PathBuf {
+    root.components().chain(relative.components()).collect()
+}
