@@ -5,6 +5,7 @@ mod docker_options;
 
 use std::error::Error as _;
 use std::ffi::OsString;
+use std::num::{IntErrorKind, ParseIntError};
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser};
@@ -103,7 +104,7 @@ fn message(error: &clap::Error, command: &clap::Command, path: &str) -> String {
             let typed = typed.split('=').next().unwrap_or_default();
             let what = format!("unknown option {typed} for {path}");
             if let Some((_, why)) = docker_options::missing(verbs, typed) {
-                return format!("{path} has no option {typed}: {why}");
+                return format!("{typed} is not supported: {why}");
             }
             if let Some(instead) = alternatives::flag(command, verbs, typed) {
                 return format!("{what}: {instead}");
@@ -144,7 +145,7 @@ fn message(error: &clap::Error, command: &clap::Command, path: &str) -> String {
     format!("{what}; see `{path} --help`")
 }
 
-/// The error of an option's own parser, if that quotes the value, with the option in place of the kind of value. Clap would put its own
+/// The error of an option's own parser, if that is about a number or quotes the value, with the option in place of the kind of value. Clap would put its own
 /// "invalid value" in front.
 fn invalid_value(error: &clap::Error) -> Option<String> {
     let option = context(error, ContextKind::InvalidArg);
@@ -152,6 +153,14 @@ fn invalid_value(error: &clap::Error) -> Option<String> {
         .split(' ')
         .next()
         .filter(|name| name.starts_with('-'))?;
+    if let Some(not_a_number) = error.source()?.downcast_ref::<ParseIntError>() {
+        let why = match not_a_number.kind() {
+            IntErrorKind::PosOverflow | IntErrorKind::NegOverflow => "the number is too large",
+            _ => "it is not a valid number",
+        };
+        let value = context(error, ContextKind::InvalidValue);
+        return Some(format!("invalid {option} {value:?}: {why}"));
+    }
     let told = error.source()?.to_string();
     let (_, rest) = told.strip_prefix("invalid ")?.split_once(" \"")?;
     Some(format!("invalid {option} \"{rest}"))
@@ -339,6 +348,11 @@ mod tests {
             "minictl run --detach-keys ctrl- alpine",
             "invalid --detach-keys \"ctrl-\": write keys separated by \
              commas, such as ctrl-p,ctrl-q or ctrl-x,a; see `minictl run --help`",
+            125,
+        );
+        check(
+            "minictl run --stop-timeout 5s alpine",
+            "invalid --stop-timeout \"5s\": it is not a valid number; see `minictl run --help`",
             125,
         );
         check(

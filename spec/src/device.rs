@@ -104,10 +104,11 @@ impl FromStr for CdiDevice {
 impl FromStr for Gpus {
     type Err = ParseError;
 
-    /// `all`, a number, or `device=ID,ID`; in double quotes too, which Docker needs around a list.
+    /// `all`, a number, or `device=ID,ID`; in double quotes too, which Docker needs around a list. `driver=nvidia` and
+    /// `capabilities=` may be added: a CDI device comes with all that its driver has.
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let fail = |why: &str| ParseError::new("GPUs", text, why, "all, 2 or device=0,1");
-        let bare = text.trim_matches('"');
+        let bare = &*selection(text);
         let names: Vec<String> = match bare.strip_prefix("device=") {
             Some(names) => names.split(',').map(str::to_owned).collect(),
             None => match bare.strip_prefix("count=").unwrap_or(bare) {
@@ -127,6 +128,20 @@ impl FromStr for Gpus {
         };
         Ok(Gpus(names.into_iter().map(device).collect()))
     }
+}
+
+/// The part of `--gpus` that selects the devices, without quotes.
+fn selection(text: &str) -> String {
+    let text = text.replace('"', "");
+    let mut is_selection = true;
+    let parts = text.split(',').filter(|part| {
+        // A part without a key continues the list before it.
+        if part.contains('=') {
+            is_selection = *part != "driver=nvidia" && !part.starts_with("capabilities=");
+        }
+        is_selection
+    });
+    parts.collect::<Vec<_>>().join(",")
 }
 
 impl fmt::Display for CdiDevice {
@@ -218,6 +233,12 @@ mod tests {
             "\"device=0,GPU-5\"",
             Some("nvidia.com/gpu=0 nvidia.com/gpu=GPU-5"),
         );
+        check("all,capabilities=utility", Some("nvidia.com/gpu=all"));
+        check(
+            "driver=nvidia,\"capabilities=compute,utility\",\"device=0,2\"",
+            Some("nvidia.com/gpu=0 nvidia.com/gpu=2"),
+        );
+        check("all,driver=other", None);
         check("some", None);
         check("device=", None);
         check("-2", None);

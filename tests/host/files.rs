@@ -205,6 +205,9 @@ fn gpus_are_added_as_their_cdi_file_describes() {
     )
     .ok()
     .prints("described\na driver");
+    run("--device nvidia.com/gpu=all", "echo $GPU")
+        .ok()
+        .prints("described");
     run("--gpus device=none-such", "true").refused(125, &["nvidia.com/gpu=none-such", "only all"]);
     run("--device mini.test/lamp=0", "true").refused(125, &["mini.test/lamp", "/etc/cdi"]);
     host.sh("umount /run").ok();

@@ -126,6 +126,49 @@ fn a_container_in_a_user_namespace_works_like_any_other() {
 }
 
 #[test]
+fn files_are_copied_and_committed_with_the_owners_that_the_container_sees() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let [given, taken] = ["given", "taken"].map(|name| host.path(name).display().to_string());
+    host.sh(&format!(
+        "mkdir {given}; touch {given}/root {given}/alice; chown 1000:50 {given}/alice"
+    ))
+    .ok();
+    host.minictl(format!(
+        "run -d --name web --userns auto --network none -v /data --tmpfs /run {image} sleep 1000"
+    ))
+    .ok();
+    for directory in ["/srv", "/data", "/run"] {
+        host.minictl(format!("cp {given} web:{directory}")).ok();
+        host.minictl(format!(
+            "exec -w {directory}/given web stat -c %u:%g . root alice"
+        ))
+        .ok()
+        .prints("0:0\n0:0\n1000:50");
+    }
+    host.minictl(format!("cp -a web:/srv/given {taken}")).ok();
+    host.sh(&format!("cd {taken}; stat -c %u:%g root alice"))
+        .ok()
+        .prints("0:0\n1000:50");
+    let minictl = tests::host::binary("minictl").display().to_string();
+    host.sh(&format!(
+        "{minictl} cp web:/data/given/alice - | tar -tv --numeric-owner"
+    ))
+    .ok()
+    .has(" 1000/50 ");
+    host.minictl("exec web rm /bin/notexec").ok();
+    host.minictl(format!("cp {given}/alice web:/bin/notexec"))
+        .ok();
+    host.minictl("exec -u 70000 web true")
+        .refused(1, &["70000", "--userns auto"]);
+    host.minictl("commit web copy").ok();
+    host.minictl("run --rm --network none copy stat -c %u:%g /srv/given/root /bin/notexec")
+        .ok()
+        .prints("0:0\n1000:50");
+    host.minictl("rm -fv web").ok();
+}
+
+#[test]
 fn each_container_has_its_own_range_until_it_is_removed() {
     let mut host = tests::host!();
     let image = host.busybox();

@@ -25,6 +25,7 @@ use crate::request::ExecSpec;
 use crate::rootfs;
 use crate::run;
 use crate::stop::not_running;
+use crate::userns;
 use crate::users::Identity;
 
 pub(crate) fn command(engine: &Engine, name: &str, requested: &ExecSpec) -> Result<Command> {
@@ -55,6 +56,7 @@ pub(crate) fn command(engine: &Engine, name: &str, requested: &ExecSpec) -> Resu
         &record.spec.container.group_add
     };
     let identity = rootfs::identity(&root, user, further)?;
+    userns::check_identity(&record, &identity)?;
     let env = create::environment(&requested.env_files, &requested.env)?;
     let process = process(&record, requested, &identity, env, engine.host()?)?;
     // The process gets the container's AppArmor profile. Load it again if it was unloaded.

@@ -34,6 +34,7 @@ use crate::request::{RunSpec, Stdio};
 use crate::restart;
 use crate::rootfs;
 use crate::run;
+use crate::userns;
 use crate::volume::MountedVolumes;
 use crate::volume::mounted::{self, PreparedVolumes};
 
@@ -367,6 +368,7 @@ fn write_spec(
     let snapshot = rootfs::snapshot(engine, record, "start")?;
     let root = rootfs::open(&snapshot)?;
     let identity = rootfs::identity(&root, &record.process.user, &request.container.group_add)?;
+    userns::check_identity(record, &identity)?;
     mount_points::clear(&snapshot, &root)?;
     drop(root);
     let edits = cdi::edits(&request.container.devices)?;

@@ -21,6 +21,7 @@ use crate::lock::Lock;
 use crate::oci::id_mapping;
 use crate::records;
 use crate::request::RunSpec;
+use crate::users::Identity;
 use crate::volume;
 
 /// The user whose entries in /etc/subuid and /etc/subgid are the pool of IDs.
@@ -106,6 +107,20 @@ fn check_host(kernel: Option<(u32, u32)>, own_map: &str) -> Result<(), String> {
         false => Err(
             "--userns auto needs root of the host; omit it: these containers run in a user namespace already".to_owned(),
         ),
+    }
+}
+
+/// Refuses a user or group that the container's user namespace doesn't have.
+pub(crate) fn check_identity(record: &Record, identity: &Identity) -> Result<()> {
+    let mut ids = [&identity.uid, &identity.gid]
+        .into_iter()
+        .chain(&identity.groups);
+    match ids.find(|id| record.id_range.is_some() && **id >= IdRange::SIZE) {
+        Some(id) => Err(Error::Invalid(format!(
+            "the ID {id} is too high for --userns auto: use a user and groups below {}",
+            IdRange::SIZE
+        ))),
+        None => Ok(()),
     }
 }
 

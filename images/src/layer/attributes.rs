@@ -32,6 +32,29 @@ pub(crate) struct Attributes {
     pub(crate) xattrs: Vec<(CString, Vec<u8>)>,
 }
 
+/// Moves owners from one range of IDs to another, as between a user namespace and the host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct IdShift {
+    /// The first user ID and group ID of the originals.
+    pub from: (u32, u32),
+    /// The first user ID and group ID of the copies.
+    pub to: (u32, u32),
+    /// The length of both ranges. Owners outside the first one become `nobody` of the second.
+    pub count: u32,
+}
+
+impl IdShift {
+    pub(super) fn apply(self, attributes: &mut Attributes) {
+        const NOBODY: u32 = 65_534;
+        let shift = |id: u32, from: u32, to: u32| {
+            let offset = id.checked_sub(from).filter(|offset| *offset < self.count);
+            to + offset.unwrap_or(NOBODY)
+        };
+        attributes.uid = shift(attributes.uid, self.from.0, self.to.0);
+        attributes.gid = shift(attributes.gid, self.from.1, self.to.1);
+    }
+}
+
 impl Attributes {
     /// Attributes of directories that no layer has an entry for. They belong to the current user, which is root.
     pub(crate) fn of_unknown_directory() -> Attributes {

@@ -18,7 +18,7 @@ use nix::sys::stat::{Mode, SFlag, fstat, fstatat, makedev, mkdirat, mknodat};
 use nix::unistd::{UnlinkatFlags, linkat, symlinkat, unlinkat};
 
 use super::archive::{Archive, Entry, Kind};
-use super::attributes::{Attributes, is_directory, new_file};
+use super::attributes::{Attributes, IdShift, is_directory, new_file};
 use super::walk::{HardLinks, Next, failed, walk};
 use super::{path, stream};
 use crate::store::{StoreResult, unique_name};
@@ -42,6 +42,7 @@ pub struct Extractor<'a> {
     /// The path of the destination in `root`.
     destination: Vec<u8>,
     owner: Owner,
+    shift: Option<IdShift>,
     /// The directory of the last entry, with its path below the destination.
     last_parent: Option<(Vec<u8>, Rc<OwnedFd>)>,
     /// Their attributes are set last, because new entries change their times.
@@ -58,9 +59,16 @@ impl<'a> Extractor<'a> {
             root,
             destination: destination.as_os_str().as_bytes().to_vec(),
             owner,
+            shift: None,
             last_parent: None,
             directories: Vec::new(),
         }
+    }
+
+    /// Moves the owners of the copies to another range of IDs.
+    #[must_use]
+    pub fn with_shift(self, shift: Option<IdShift>) -> Extractor<'a> {
+        Extractor { shift, ..self }
     }
 
     /// Copies `name` in `directory` and everything below it, as `new_name`. With the new name `.`, the content of a directory is copied
@@ -253,6 +261,9 @@ impl<'a> Extractor<'a> {
                 let xattrs = &mut attributes.xattrs;
                 xattrs.retain(|(name, _)| name.to_bytes().starts_with(b"user."));
             }
+        }
+        if let Some(shift) = self.shift {
+            shift.apply(&mut attributes);
         }
         attributes
     }

@@ -10,6 +10,7 @@ use std::os::unix::ffi::OsStrExt;
 use tar::{EntryType, Header};
 
 use super::archive::{BLOCK, Entry, Kind};
+use super::attributes::IdShift;
 use super::walk::{Found, HardLinks, Next, failed, walk};
 use crate::store::StoreResult;
 
@@ -20,11 +21,11 @@ const BUFFER: usize = 256 << 10;
 /// # Errors
 /// I/O errors of the tree, or of `out`.
 pub fn write_tar(directory: BorrowedFd<'_>, out: impl Write) -> StoreResult<()> {
-    write_tar_of(directory, OsStr::new("."), OsStr::new(""), out)
+    write_tar_of(directory, OsStr::new("."), OsStr::new(""), None, out)
 }
 
 /// Writes `name` in `directory` and everything below it to `out` as a tar archive, in which it is called `new_name`. Symlinks are not
-/// followed, and sockets are left out.
+/// followed, and sockets are left out. `shift` changes the owners in the archive.
 ///
 /// # Errors
 /// I/O errors of the tree, or of `out`.
@@ -32,6 +33,7 @@ pub fn write_tar_of(
     directory: BorrowedFd<'_>,
     name: &OsStr,
     new_name: &OsStr,
+    shift: Option<IdShift>,
     out: impl Write,
 ) -> StoreResult<()> {
     let mut tar = TarWriter::new(out);
@@ -42,8 +44,11 @@ pub fn write_tar_of(
         new_name.as_bytes(),
         &mut |found| {
             if !found.path.is_empty()
-                && let Some(entry) = found.entry(&mut links)?
+                && let Some(mut entry) = found.entry(&mut links)?
             {
+                if let Some(shift) = shift {
+                    shift.apply(&mut entry.attributes);
+                }
                 tar.append(&entry, found)?;
             }
             Ok(Next::Enter)

@@ -109,7 +109,9 @@ fn mapped_overlay(
             mount::attach(cover.as_fd(), directory.as_fd())
                 .map_err(Error::sys("attach", path.display()))?;
         }
-        create_files_as_root_of(mappings)?;
+        // An overlay writes to its upper layer with the credentials of whoever mounted it.
+        let (uid, gid) = mappings.root()?;
+        create_files_as(uid.as_raw(), gid.as_raw())?;
         filesystem::make(planned, &root)
     };
     let created = std::thread::scope(|scope| {
@@ -122,15 +124,17 @@ fn mapped_overlay(
     created.map_err(|error| error.within("mount overlay as the root file system"))
 }
 
-/// An overlay writes to its upper layer with the credentials of whoever mounted it, and a mapped mount refuses users that it can't map.
-/// This changes only the calling thread.
-fn create_files_as_root_of(mappings: &Mappings) -> Result<()> {
-    let (uid, gid) = mappings.root()?;
+/// Makes the calling thread create files as this user and group of the host, with its capabilities unchanged. An idmapped mount refuses
+/// users that it can't map, and so does a file system of a user namespace.
+///
+/// # Errors
+/// If the kernel refuses to change the thread's capabilities.
+pub fn create_files_as(uid: u32, gid: u32) -> Result<()> {
     let [effective, permitted, inheritable] =
         process::capabilities().map_err(Error::sys("read", "the capabilities"))?;
-    setfsgid(gid);
-    setfsuid(uid);
-    // That has dropped the capabilities for files, which the overlay needs.
+    setfsgid(gid.into());
+    setfsuid(uid.into());
+    // That has dropped the capabilities for files.
     process::set_capabilities(effective, permitted, inheritable)
         .map_err(Error::sys("set", "the capabilities"))
 }

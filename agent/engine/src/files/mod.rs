@@ -12,15 +12,16 @@ use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
-use images::layer::{Extractor, Owner, write_tar_of};
+use images::layer::{Extractor, IdShift, Owner, write_tar_of};
 use nix::fcntl::OFlag;
 use nix::sys::statvfs::{FsFlags, fstatvfs};
 use sys::files::{beneath, if_there};
 
-use crate::container::Record;
+use crate::container::{IdRange, Record};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
-use crate::{in_root, records, rootfs};
+use crate::volume::mounted::on_own_thread;
+use crate::{in_root, records, rootfs, run};
 use plan::{Ending, Existing, Placement};
 use view::View;
 
@@ -63,8 +64,10 @@ impl ContainerFiles {
         let host = open_host_root()?;
         let source = Side::host(&host).source(source, options.follow_link)?;
         let (directory, name) = self.side().target(target, &source)?;
-        let extractor = self.extractor(&directory, options)?;
-        Ok(extractor.copy(source.directory.as_fd(), &source.name, &name)?)
+        self.as_its_root(|| {
+            let extractor = self.extractor(&directory, options)?;
+            Ok(extractor.copy(source.directory.as_fd(), &source.name, &name)?)
+        })
     }
 
     /// Copies a file or directory of the container to the host, by the rules of `docker cp`. Returns the bytes of all files.
@@ -82,7 +85,8 @@ impl ContainerFiles {
         };
         // The target directory is the root here, so that nothing from the container can be written outside of it.
         let root = host.open_directory(&directory)?;
-        let extractor = Extractor::new(root.as_fd(), Path::new("/"), owner);
+        let extractor =
+            Extractor::new(root.as_fd(), Path::new("/"), owner).with_shift(self.shift_out());
         Ok(extractor.copy(source.directory.as_fd(), &source.name, &name)?)
     }
 
@@ -102,6 +106,7 @@ impl ContainerFiles {
             directory,
             &source.name,
             &source.copy_name,
+            self.shift_out(),
             out,
         )?)
     }
@@ -116,7 +121,7 @@ impl ContainerFiles {
         directory: &Path,
         options: &CopyOptions,
     ) -> Result<u64> {
-        Ok(self.extractor(directory, options)?.extract(archive)?)
+        self.as_its_root(|| Ok(self.extractor(directory, options)?.extract(archive)?))
     }
 
     /// Creates a directory and its missing parents.
@@ -124,9 +129,11 @@ impl ContainerFiles {
     /// # Errors
     /// I/O errors.
     pub fn create_directories(&self, path: &Path) -> Result<()> {
-        in_root::create_directories(self.view.root(), path)
-            .map(drop)
-            .map_err(self.side().failed("create", path))
+        self.as_its_root(|| {
+            in_root::create_directories(self.view.root(), path)
+                .map(drop)
+                .map_err(self.side().failed("create", path))
+        })
     }
 
     /// Removes a file, or a directory with its content. It may be missing.
@@ -156,7 +163,33 @@ impl ContainerFiles {
             }
             false => Owner::Original,
         };
-        Ok(Extractor::new(self.view.root().as_fd(), directory, owner))
+        let shift_in = self.shift_out().map(|out| IdShift {
+            from: out.to,
+            to: out.from,
+            ..out
+        });
+        Ok(Extractor::new(self.view.root().as_fd(), directory, owner).with_shift(shift_in))
+    }
+
+    /// From the IDs that the view shows to those that the container sees, if they differ.
+    fn shift_out(&self) -> Option<IdShift> {
+        self.view.id_range.map(|range| IdShift {
+            from: (range.uid, range.gid),
+            to: (0, 0),
+            count: IdRange::SIZE,
+        })
+    }
+
+    /// Runs `work` so that new files belong to the container's root.
+    fn as_its_root<T: Send>(&self, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+        let Some(range) = self.view.id_range else {
+            return work();
+        };
+        on_own_thread(|| {
+            runtime::create_files_as(range.uid, range.gid)
+                .map_err(run::failed("write to", &self.record.name))?;
+            work()
+        })
     }
 
     fn side(&self) -> Side<'_> {

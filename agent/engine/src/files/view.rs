@@ -14,7 +14,7 @@ use nix::sched::{CloneFlags, unshare};
 use rustix::mount::{MoveMountFlags, move_mount};
 use sys::files::{beneath, if_there};
 
-use crate::container::{MountKind, Record};
+use crate::container::{IdRange, MountKind, Record};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::lock::Lock;
@@ -24,6 +24,8 @@ use crate::{in_root, rootfs, run, start, volume};
 #[derive(Debug)]
 pub(super) struct View {
     root: OwnedFd,
+    /// Of a running container with a user namespace: its mounts show files with these IDs of the host.
+    pub(super) id_range: Option<IdRange>,
     /// Keeps the mounts attached to each other, even if the container ends.
     _namespace: File,
     /// Of a stopped container and its volumes: its writable layer must not be mounted twice.
@@ -54,6 +56,7 @@ impl View {
         locks.push(lock);
         Ok(View {
             root,
+            id_range: None,
             _namespace: namespace,
             _locks: locks,
         })
@@ -70,6 +73,7 @@ impl View {
         // Still the same process, so these are not the files of a later one with the same number.
         (run::status(&engine.runtime, &record.id)?.pid == pid).then_some(View {
             root,
+            id_range: record.id_range,
             _namespace: namespace,
             _locks: Vec::new(),
         })
