@@ -169,6 +169,33 @@ fn a_user_copies_files_and_makes_images() {
 }
 
 #[test]
+fn a_user_builds_an_image_and_runs_a_compose_file() {
+    let mut host = tests::host!();
+    let image = host.registry().push("busybox", "latest", &Image::busybox());
+    let accounts = Accounts::create(&host);
+    let ann = accounts.user("ann");
+    let dockerfile = format!(
+        "FROM {image}\nARG TEXT\nRUN rm -r /srv && mkdir /srv && echo $TEXT > /srv/index.html\nCOPY --chown=alice Dockerfile /srv/\n"
+    );
+    let compose = "services: {web: {image: site, command: httpd -f -h /srv, init: true, ports: ['8080:80'], volumes: ['./data:/data']}}";
+    ann.sh("mkdir site").ok();
+    host.write_file("ann/site/Dockerfile", dockerfile);
+    host.write_file("ann/site/compose.yaml", compose);
+    // The second container takes the port over from the first.
+    for text in ["first", "second"] {
+        ann.sh(&format!(
+            "cd site; minictl build -q -t site --build-arg TEXT={text} .; minictl up -d"
+        ))
+        .ok();
+        answers(&host, "127.0.0.1:8080", text);
+    }
+    ann.sh("cd site; minictl compose exec -T web sh -c 'stat -c %n:%U /srv/*'")
+        .ok()
+        .prints("/srv/Dockerfile:alice\n/srv/index.html:root");
+    ann.sh("cd site; minictl down").ok();
+}
+
+#[test]
 fn containers_of_a_user_have_networks_and_ports() {
     let mut host = tests::host!();
     let image = host.registry().push("busybox", "latest", &Image::busybox());

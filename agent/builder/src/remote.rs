@@ -117,6 +117,7 @@ pub(crate) fn check_out(url: &str, directory: &Path, keep_git_dir: bool) -> Resu
 fn git(directory: &Path, arguments: &[&str]) -> Result<String, String> {
     let mut command = Command::new("git");
     command.args(arguments).current_dir(directory);
+    sys::user_namespace::start_as_ordinary_user(&mut command);
     command.env("GIT_TERMINAL_PROMPT", "0").stdin(Stdio::null());
     // They are set if the build is started by a Git hook, and would lead to the caller's repository.
     for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE"] {
