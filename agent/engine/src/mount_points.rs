@@ -41,10 +41,14 @@ pub(crate) fn paths() -> impl Iterator<Item = &'static str> {
     mounted.map(|(path, _)| path)
 }
 
-/// Removes what is in the way. `view` shows the files of `snapshot`, whose container doesn't run.
-pub(crate) fn clear(snapshot: &Snapshot, view: &OwnedFd) -> Result<()> {
+/// Removes what is in the way. `view` shows the files of `snapshot`, whose container doesn't run. A build step has no mount at
+/// /etc/hostname.
+pub(crate) fn clear(snapshot: &Snapshot, view: &OwnedFd, is_build_step: bool) -> Result<()> {
     let mut writable = None;
     for (path, needs) in MOUNT_POINTS {
+        if is_build_step && path == "/etc/hostname" {
+            continue;
+        }
         let failed = || Error::io("stat the image's", path);
         // The image still has files that an earlier step removed in the writable mount.
         let root = writable.as_ref().unwrap_or(view);

@@ -369,7 +369,7 @@ fn write_spec(
     let root = rootfs::open(&snapshot)?;
     let identity = rootfs::identity(&root, &record.process.user, &request.container.group_add)?;
     userns::check_identity(record, &identity)?;
-    mount_points::clear(&snapshot, &root)?;
+    mount_points::clear(&snapshot, &root, request.build_step)?;
     drop(root);
     let edits = cdi::edits(&request.container.devices)?;
     let mut devices = match request.container.privileged {

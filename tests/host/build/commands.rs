@@ -3,6 +3,7 @@
 use std::io::{Read, Write};
 use std::os::unix::net::UnixListener;
 
+use tests::accounts::Accounts;
 use tests::image::Image;
 
 use super::{context, inside, layers};
@@ -25,8 +26,10 @@ RUN <<SCRIPT
 #!/bin/awk -f
 BEGIN { print "awk" > "/script" }
 SCRIPT
-WORKDIR /tmp
+RUN ln -sf /h /etc/hostname
+RUN cmp /h /etc/hostname
 USER alice
+WORKDIR /tmp
 ENV GREETING="hello $WHO"
 CMD echo $GREETING from $(id -un) in $PWD
 "#,
@@ -50,6 +53,8 @@ CMD echo $GREETING from $(id -un) in $PWD
         "etc/ etc/hostname",
         "h",
         "script",
+        "etc/ etc/hostname",
+        "",
         "",
     ];
     assert_eq!(layers[3..], changes);
@@ -172,9 +177,9 @@ COPY --from=slow /etc/passwd /
     failed.refused(1, &["\n1\n2\n", "\n100\n", "broken\n", message]);
     host.minictl("images -q app").ok().prints("");
 
-    host.write_file("context/Dockerfile", "FROM scratch\nCOPPY a b\n");
+    host.write_file("context/Dockerfile", "FROM scratch\nCOPI a b\n");
     host.minictl(format!("build {path}"))
-        .refused(1, &["Dockerfile:2", "did you mean COPY?", "2 | COPPY a b"]);
+        .refused(1, &["Dockerfile:2", "did you mean COPY?", "2 | COPI a b"]);
     host.write_file("context/Dockerfile", "\nFROM 127.0.0.1:5000/absent\n");
     host.minictl(format!("build {path}"))
         .refused(1, &["Dockerfile:2", "absent"]);
@@ -206,4 +211,28 @@ RUN true
         .prints("mips64le\namd64");
     host.minictl(&*build)
         .refused(1, &["Dockerfile:7", "binfmt_misc", "linux/mips64le"]);
+}
+
+#[test]
+fn an_ordinary_user_builds() {
+    let mut host = tests::host!();
+    let base = host.registry().push("busybox", "latest", &Image::busybox());
+    let accounts = Accounts::create(&host);
+    let ann = accounts.user("ann");
+    let dockerfile = format!(
+        "FROM {base}
+COPY --chown=alice f /srv/
+RUN --mount=type=cache,target=/c --mount=type=secret,id=f rm -r /var /srv/data && mkdir /srv/data && cp /run/secrets/f /copy
+COPY --link f /linked/"
+    );
+    let directory = ann.sh(&format!(
+        "mkdir ~/context; cd ~/context; echo '{dockerfile}' > Dockerfile; echo mine > f; pwd"
+    ));
+    let path = directory.ok().text();
+    ann.minictl(format!("build -t app --secret id=f,src={path}/f {path}"))
+        .ok();
+    let script = "cat /copy; ls /srv/data; test ! -e /var; stat -c %u /srv/f /linked/f";
+    ann.minictl(format!("run --rm --network none app sh -ec '{script}'"))
+        .ok()
+        .prints("mine\n1000\n0");
 }

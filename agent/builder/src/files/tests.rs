@@ -117,7 +117,7 @@ fn files_arrive_where_docker_puts_them() {
         ),
         (nested, "", "--parents d/./e /o", "o/e/a.txt=d/e/a.txt"),
         (nested, "", "--exclude=*.txt d /", "b=d/b e/a.txt=d/e/a.txt"),
-        (nested, "", "--exclude=*.txt d/* /", "a.txt=d/e/a.txt b=d/b"),
+        (nested, "", "--exclude=*.txt d/* /", "b=d/b"),
         (nested, "", "--ignore=d/** . /", "a.txt=a.txt d/"),
         (
             "d/b d/e/a.txt x/b",

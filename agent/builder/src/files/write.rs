@@ -1,15 +1,17 @@
 //! Copies selected files into a tree that no other process changes, by the rules of `COPY`.
 
-use std::fs::{self, File, Permissions};
+use std::fs::File;
 use std::io;
-use std::os::unix::fs::{PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use dockerfile::Chmod;
-use nix::fcntl::AT_FDCWD;
-use nix::sys::stat::{Mode, SFlag, UtimensatFlags, mknod, utimensat};
+use nix::fcntl::{AtFlags, OFlag, openat};
+use nix::sys::stat::{
+    FchmodatFlags, Mode, SFlag, UtimensatFlags, fchmodat, mkdirat, mknodat, utimensat,
+};
 use nix::sys::time::TimeSpec;
-use sys::files::{beneath, if_there};
+use nix::unistd::{UnlinkatFlags, fchownat, linkat, symlinkat, unlinkat};
+use sys::files::beneath;
 
 use super::select::{Entry, Selected};
 use super::tree::Tree;
@@ -52,7 +54,7 @@ impl Writer<'_> {
         for entry in selected.entries().iter().rev() {
             if entry.stat.is_directory() {
                 let path = resolved.join(&entry.name);
-                self.set_attributes(source, entry, &self.on_host(&path))
+                self.set_attributes(source, entry, &path)
                     .map_err(Error::io("copy to", &absolute(&path)))?;
             }
         }
@@ -72,80 +74,104 @@ impl Writer<'_> {
             Some(Chmod::Octal(mode)) => *mode,
             _ => 0o755,
         };
-        let (uid, gid) = self.owner.unzip();
-        let directory = self.on_host(path);
-        fs::create_dir(&directory)
-            .and_then(|()| lchown(&directory, uid, gid))
-            .and_then(|()| fs::set_permissions(&directory, Permissions::from_mode(mode)))
-            .map_err(Error::io("create", &absolute(path)))
+        let create = || -> nix::Result<()> {
+            mkdirat(self.target.root(), path, Mode::S_IRWXU)?;
+            if let Some(owner) = self.owner {
+                self.set_owner(path, owner)?;
+            }
+            self.set_mode(path, mode)
+        };
+        create().map_err(Error::io("create", &absolute(path)))
     }
 
     /// Writes one entry to `path`, whose parents are directories. `top` is where the names of entries start.
     fn write(&self, source: &Tree, entry: &Entry, top: &Path, path: &Path) -> Result<()> {
-        let (file, shown) = (self.on_host(path), absolute(path));
-        let existing = if_there(fs::symlink_metadata(&file));
-        let existing = existing.map_err(Error::io("copy to", &shown))?;
-        let written = match (
-            existing.map(|found| found.is_dir()),
-            entry.stat.is_directory(),
-        ) {
-            (Some(true), true) => Ok(()),
-            (None, true) => fs::create_dir(&file),
-            (Some(false), true) => return Err(not_a_directory(path)),
-            (Some(true), false) => {
-                return Err(Error::Invalid(format!(
-                    "can't replace the directory {} with a file; remove it first",
-                    shown.display()
-                )));
+        let create = || self.create(source, entry, top, path);
+        let written = match create() {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                match (self.target.is_directory(path)?, entry.stat.is_directory()) {
+                    (true, true) => Ok(()),
+                    (false, true) => return Err(not_a_directory(path)),
+                    (true, false) => {
+                        return Err(Error::Invalid(format!(
+                            "can't replace the directory {} with a file; remove it first",
+                            absolute(path).display()
+                        )));
+                    }
+                    (false, false) => {
+                        unlinkat(self.target.root(), path, UnlinkatFlags::NoRemoveDir)
+                            .map_err(io::Error::from)
+                            .and_then(|()| create())
+                    }
+                }
             }
-            (Some(false), false) => {
-                fs::remove_file(&file).and_then(|()| self.create(source, entry, top, &file))
-            }
-            (None, false) => self.create(source, entry, top, &file),
+            other => other,
         };
-        written.map_err(Error::io("copy to", &shown))
+        written.map_err(|error| Error::io("copy to", &absolute(path))(error))
     }
 
-    fn create(&self, source: &Tree, entry: &Entry, top: &Path, file: &Path) -> io::Result<()> {
+    /// Fails if anything is at `path`, even a link.
+    fn create(&self, source: &Tree, entry: &Entry, top: &Path, path: &Path) -> io::Result<()> {
+        let root = self.target.root();
         if let Some(first) = &entry.hard_link {
-            return fs::hard_link(self.on_host(&top.join(first)), file);
+            return Ok(linkat(
+                root,
+                &top.join(first),
+                root,
+                path,
+                AtFlags::empty(),
+            )?);
         }
         match entry.stat.kind() {
+            libc::S_IFDIR => return Ok(mkdirat(root, path, Mode::S_IRWXU)?),
             libc::S_IFREG => {
-                let mut content = source.content(&entry.path)?;
-                io::copy(&mut content, &mut File::create_new(file)?)?;
+                let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_CLOEXEC;
+                let mut file = File::from(openat(root, path, flags, Mode::S_IRUSR)?);
+                io::copy(&mut source.content(&entry.path)?, &mut file)?;
             }
-            libc::S_IFLNK => symlink(source.link_target(&entry.path)?, file)?,
+            libc::S_IFLNK => symlinkat(&source.link_target(&entry.path)?, root, path)?,
             kind => {
                 let kind = SFlag::from_bits_truncate(kind);
-                mknod(file, kind, Mode::empty(), entry.stat.device)?;
+                mknodat(root, path, kind, Mode::empty(), entry.stat.device)?;
             }
         }
-        self.set_attributes(source, entry, file)
+        self.set_attributes(source, entry, path)
     }
 
     /// The owner comes first, because changing it clears the setuid bit and capabilities.
-    fn set_attributes(&self, source: &Tree, entry: &Entry, file: &Path) -> io::Result<()> {
-        let stat = &entry.stat;
-        let (uid, gid) = self.owner.unwrap_or(stat.owner);
-        lchown(file, Some(uid), Some(gid))?;
+    fn set_attributes(&self, source: &Tree, entry: &Entry, path: &Path) -> io::Result<()> {
+        let (root, stat) = (self.target.root(), &entry.stat);
+        self.set_owner(path, self.owner.unwrap_or(stat.owner))?;
         if stat.kind() != libc::S_IFLNK {
             let mode = match self.chmod {
                 Some(chmod) => chmod.apply(stat.mode, stat.is_directory()),
-                None => stat.mode & 0o7777,
+                None => stat.mode,
             };
-            fs::set_permissions(file, Permissions::from_mode(mode))?;
+            self.set_mode(path, mode)?;
             for (name, value) in source.attributes(&entry.path)? {
-                sys::attributes::set(file, &name, &value)?;
+                sys::attributes::set(&beneath(root, path), &name, &value)?;
             }
         }
         let time = TimeSpec::new(stat.modified.0, stat.modified.1);
         let flags = UtimensatFlags::NoFollowSymlink;
-        Ok(utimensat(AT_FDCWD, file, &time, &time, flags)?)
+        Ok(utimensat(root, path, &time, &time, flags)?)
     }
 
-    fn on_host(&self, path: &Path) -> PathBuf {
-        beneath(self.target.root(), path)
+    fn set_owner(&self, path: &Path, (uid, gid): (u32, u32)) -> nix::Result<()> {
+        let (uid, gid) = (Some(uid.into()), Some(gid.into()));
+        fchownat(
+            self.target.root(),
+            path,
+            uid,
+            gid,
+            AtFlags::AT_SYMLINK_NOFOLLOW,
+        )
+    }
+
+    /// `path` must not be a link.
+    fn set_mode(&self, path: &Path, mode: u32) -> nix::Result<()> {
+        let mode = Mode::from_bits_truncate(mode);
+        fchmodat(self.target.root(), path, mode, FchmodatFlags::FollowSymlink)
     }
 }
 

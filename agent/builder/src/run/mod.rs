@@ -84,7 +84,12 @@ pub(crate) fn run(
         rows: 0,
         columns: 0,
     };
-    let streams = engine.start(&id, attached)?.attach;
+    let streams = match engine.start(&id, attached) {
+        Ok(started) => started.attach,
+        // The name of the container means nothing to people.
+        Err(engine::Error::Start { message, .. }) => return Err(Error::Invalid(message)),
+        Err(error) => return Err(error.into()),
+    };
     let relayed = streams.map_or(Ok(()), |streams| relay(&streams, &mounts, step));
     if let Err(error) = relayed {
         // The command must end before its cache directories are unlocked.

@@ -290,9 +290,9 @@ mod tests {
         view.update(Event::Started(1, "RUN   make"));
         view.update(Event::Output(1, b"first\n10%\r\x1b[32m99%\x1b[0m\nla"));
         view.update(Event::Output(1, b"st line, which is too long\n"));
-        let frame = view.frame(3, 20);
+        let frame = view.frame(3, 21);
         assert!(frame[0].starts_with("RUN make  "), "{frame:?}");
-        assert_eq!(frame[1..], ["  | 99%", "  | last line, whic…"]);
+        assert_eq!(frame[1..], ["  | 99%", "  | last line, which…"]);
 
         let line = view.update(Event::Finished(1, Outcome::Failed));
         assert!(line.ends_with("FAILED\n"), "{line}");

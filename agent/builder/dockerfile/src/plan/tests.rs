@@ -295,7 +295,7 @@ fn triggers_fire_once() {
 #[test]
 fn likely_mistakes_are_warned_about() {
     let text = "# syntax=other/frontend\nFROM base\nARG VERSION\nCOPY --chmod=644 f /n1/n2/";
-    let plan = try_plan(text, &options(&[("VERSON", "1")])).unwrap();
+    let plan = try_plan(text, &options(&[("VERSIONS", "1")])).unwrap();
     assert_eq!(plan.warnings.len(), 3);
     for (warning, expected) in plan.warnings.iter().zip(["frontend", "VERSION", "u=rwX"]) {
         assert!(warning.message.contains(expected), "{warning}");
@@ -305,7 +305,7 @@ fn likely_mistakes_are_warned_about() {
 #[test]
 fn mistakes_name_the_line_and_what_to_write() {
     for (instruction, expected) in [
-        ("COPPY a b", "did you mean COPY?"),
+        ("COPI a b", "did you mean COPY?"),
         ("&& make", "end that with \\"),
         ("COPY a", "as in: COPY package.json /srv/"),
         ("COPY --form=a b c", "no flag --form; use --from,"),
