@@ -40,7 +40,7 @@ pub use disk_usage::{DiskUsage, StoredObject};
 pub use error::{Error, ErrorKind, Result};
 pub use gc::{GcItem, GcKind, GcOptions, GcOutcome, GcReport, KeepImage};
 pub use layer::{Change, ChangeKind, LayerOptions};
-pub use local::{Layer, LayerDraft};
+pub use local::LayerDraft;
 pub use login::{log_in, log_out, registry_of};
 pub use manifest_list::{ListEntry, ListPlatform, ManifestList, RemoteManifest, remote_manifest};
 pub use options::{CredentialSource, Policy, PullOptions};
@@ -51,7 +51,9 @@ pub use push::{Pushed, push, push_list};
 pub use reference::{DEFAULT_REGISTRY, Reference, ReferenceError};
 pub use registry::{Repository, search};
 pub use snapshot::Snapshot;
-pub use store::{CacheEntry, CachedStep, Image, ImageSummary, Lease, Removed, Store, StoreError};
+pub use store::{
+    CacheEntry, CachedStep, Image, ImageSummary, Layer, Lease, Removed, Store, StoreError,
+};
 pub use verify::{Damage, Remedy, VerifyOptions};
 
 /// Entry points for `tests/fuzz`.

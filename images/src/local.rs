@@ -7,7 +7,6 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::Path;
 
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::digest::Digest;
@@ -17,26 +16,9 @@ use crate::media_type;
 use crate::reference::Reference;
 use crate::snapshot::Snapshot;
 use crate::store::{
-    Image, ImageCommit, LayerMeta, Lease, StagingDir, Store, StoreError, StoreResult, chain_id,
-    parse_digest, to_json,
+    Image, ImageCommit, Layer, LayerMeta, Lease, StagingDir, Store, StoreError, StoreResult,
+    chain_id, parse_digest, to_json,
 };
-
-/// A layer in the store: its blob, and its unpacked files.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Layer {
-    /// Identifies it together with all layers below it.
-    pub chain_id: Digest,
-    /// The digest of its uncompressed archive.
-    pub diff_id: Digest,
-    /// The digest of its blob.
-    pub blob: Digest,
-    /// Bytes of its blob.
-    pub blob_size: u64,
-    /// The media type of its blob.
-    pub media_type: String,
-    /// Bytes of its files.
-    pub size: u64,
-}
 
 /// A writable layer that is to become a [`Layer`]. It is deleted on drop, or by the next process if this one is killed.
 #[derive(Debug)]

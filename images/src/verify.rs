@@ -10,10 +10,9 @@ use sys::attributes;
 
 use crate::digest::Digest;
 use crate::layer::{self, Limits};
-use crate::local::Layer;
 use crate::store::{
-    LayerMeta, StagingDir, Store, StoreError, StoreResult, hash_file, names_in, parse_digest,
-    remove_file,
+    Layer, LayerMeta, StagingDir, Store, StoreError, StoreResult, hash_file, names_in,
+    parse_digest, remove_file,
 };
 
 /// Options of [`Store::verify`].

@@ -20,7 +20,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("connections", &[]),
     ("network", &[]),
     ("fabric", &["network"]),
-    ("engine", &["images", "network", "runtime", "spec"]),
+    (
+        "engine",
+        &["dockerfile", "images", "network", "runtime", "spec"],
+    ),
     ("dockerfile", &["spec"]),
     ("builder", &["dockerfile", "engine", "images", "spec"]),
     ("gossip", &["connections", "identity"]),

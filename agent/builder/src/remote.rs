@@ -123,6 +123,7 @@ fn git(directory: &Path, arguments: &[&str]) -> Result<String, String> {
     for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE"] {
         command.env_remove(name);
     }
+    sys::user_namespace::start_as_ordinary_user(&mut command);
     let output = command.output();
     let output = output.map_err(|error| format!("can't run git: {error}; install it"))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();

@@ -7,10 +7,9 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 use sys::files::{Durable, replace};
 
-use super::records::read_json;
+use super::records::{Layer, read_json};
 use super::{Lease, Store, StoreError, StoreResult, names_in, remove_file, to_json};
 use crate::digest::Digest;
-use crate::local::Layer;
 
 /// The reason that garbage collection gives for keeping the layer of a step.
 pub(crate) const BUILD_CACHE: &str = "build cache";

@@ -52,6 +52,7 @@ pub use error::{StoreError, StoreResult};
 pub use images::{Image, ImageSummary, Removed};
 pub use ingest::{BlobStatus, Ingest};
 pub use leases::Lease;
+pub use records::Layer;
 pub(crate) use records::{
     LayerMeta, Manifest, RefRecord, SnapshotRecord, parse_digest, read_json, ref_file_name,
     to_json, unix_now,

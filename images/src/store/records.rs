@@ -25,6 +25,23 @@ pub(crate) struct RefRecord {
     pub(crate) tagged: u64,
 }
 
+/// A layer in the store: its blob, and its unpacked files.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Layer {
+    /// Identifies it together with all layers below it.
+    pub chain_id: Digest,
+    /// The digest of its uncompressed archive.
+    pub diff_id: Digest,
+    /// The digest of its blob.
+    pub blob: Digest,
+    /// Bytes of its blob.
+    pub blob_size: u64,
+    /// The media type of its blob.
+    pub media_type: String,
+    /// Bytes of its files.
+    pub size: u64,
+}
+
 /// `layers/HEX/meta`: the record of an unpacked layer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LayerMeta {
