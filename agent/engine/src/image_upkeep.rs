@@ -7,6 +7,7 @@ use images::{Damage, Digest, GcKind, GcOptions, GcOutcome, Image, KeepImage, Ver
 
 use crate::engine::Engine;
 use crate::error::Result;
+use crate::events::Event;
 
 /// How long an interrupted download is kept for a later pull to resume it.
 const STALE_DOWNLOAD: Duration = Duration::from_secs(24 * 3600);
@@ -81,6 +82,9 @@ impl Engine {
                 }
                 _ => {}
             }
+        }
+        for name in report.removed.iter().filter(|_| !prune.dry_run) {
+            self.record_event(Event::image("delete", name, name));
         }
         Ok(report)
     }

@@ -108,6 +108,8 @@ fn changed(before: &Resources, requested: &Resources) -> Resources {
         cpu_shares,
         cpu_period,
         cpu_quota,
+        cpu_rt_period,
+        cpu_rt_runtime,
         cpuset_cpus,
         cpuset_mems,
         pids_limit,

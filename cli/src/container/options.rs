@@ -270,6 +270,12 @@ pub(crate) struct ChangeableLimits {
     /// Limit the number of processes and threads; -1 for unlimited
     #[arg(long, value_name = "NUMBER", allow_hyphen_values = true)]
     pub(crate) pids_limit: Option<String>,
+    /// Set the period of the real-time limit (microseconds; cgroup v1 only)
+    #[arg(long, value_name = "MICROSECONDS")]
+    pub(crate) cpu_rt_period: Option<u64>,
+    /// Limit the CPU time of real-time processes in each period (microseconds; cgroup v1 only)
+    #[arg(long, value_name = "MICROSECONDS", allow_negative_numbers = true)]
+    pub(crate) cpu_rt_runtime: Option<i64>,
 }
 
 /// Limits of a container.
@@ -278,12 +284,6 @@ pub(crate) struct ChangeableLimits {
 pub(crate) struct LimitOptions {
     #[command(flatten)]
     pub(crate) changeable: ChangeableLimits,
-    /// Set the period of the real-time limit (microseconds; cgroup v1 only)
-    #[arg(long, value_name = "MICROSECONDS")]
-    pub(crate) cpu_rt_period: Option<u64>,
-    /// Limit the CPU time of real-time processes in each period (microseconds; cgroup v1 only)
-    #[arg(long, value_name = "MICROSECONDS", allow_negative_numbers = true)]
-    pub(crate) cpu_rt_runtime: Option<i64>,
     /// Set the memory swappiness (0 to 100; -1 for that of the host)
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true, value_parser = clap::value_parser!(i8).range(-1..=100))]
     pub(crate) memory_swappiness: Option<i8>,

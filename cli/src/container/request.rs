@@ -134,8 +134,6 @@ fn spec(options: Options) -> Result<RunSpec, Failure> {
 
 fn resources(limits: &LimitOptions) -> Result<Resources, Failure> {
     Ok(Resources {
-        cpu_rt_period: limits.cpu_rt_period,
-        cpu_rt_runtime: limits.cpu_rt_runtime,
         memory_swappiness: limits
             .memory_swappiness
             .and_then(|value| value.try_into().ok()),
@@ -159,6 +157,8 @@ pub(crate) fn changeable(limits: &ChangeableLimits) -> Result<Resources, Failure
         cpu_shares: optional(limits.cpu_shares.as_ref())?,
         cpu_period: limits.cpu_period,
         cpu_quota: limits.cpu_quota,
+        cpu_rt_period: limits.cpu_rt_period,
+        cpu_rt_runtime: limits.cpu_rt_runtime,
         cpuset_cpus: named("--cpuset-cpus", &limits.cpuset_cpus)?,
         cpuset_mems: named("--cpuset-mems", &limits.cpuset_mems)?,
         pids_limit: optional(limits.pids_limit.as_ref())?,

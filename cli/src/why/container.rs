@@ -13,6 +13,9 @@ use crate::output::size::binary;
 /// Docker Compose's labels.
 pub(super) const PROJECT_LABEL: &str = "com.docker.compose.project";
 pub(super) const SERVICE_LABEL: &str = "com.docker.compose.service";
+pub(super) const ONE_OFF_LABEL: &str = "com.docker.compose.oneoff";
+/// `SERVICE:CONDITION:RESTART`, separated by commas.
+const DEPENDS_ON_LABEL: &str = "com.docker.compose.depends_on";
 
 /// A container that was restarted less than this many seconds ago is not known to be stable.
 const RECENT_RESTART: i64 = 10;
@@ -58,23 +61,31 @@ pub(super) fn diagnose(facts: &Facts, now: Timestamp) -> Report {
 
 fn never_started(container: &Container) -> Finding {
     let name = container.name();
-    match &container.state.error {
-        Some(error) => failed_start(name, error),
-        None if container.record.labels.contains_key(PROJECT_LABEL) => Finding::problem(
-            "it was never started; a service that it depends on may not be ready",
-            format!(
-                "check the whole project with `minictl why {}`, then run `minictl up`",
-                container.record.labels[PROJECT_LABEL]
-            ),
+    if let Some(error) = &container.state.error {
+        return failed_start(name, error);
+    }
+    let label = container.record.labels.get(DEPENDS_ON_LABEL);
+    let gates: Vec<String> = label
+        .into_iter()
+        .flat_map(|label| label.split(','))
+        .filter_map(|gate| {
+            let mut parts = gate.split(':');
+            Some(format!("{} ({})", parts.next()?, parts.next()?))
+        })
+        .collect();
+    match gates.is_empty() {
+        true => Finding::problem("it was created, but never started", start_it(name)),
+        false => Finding::problem(
+            format!("it was never started; it depends on {}", gates.join(", ")),
+            "run `minictl why` for those services, then `minictl up` again",
         ),
-        None => Finding::problem("it was created, but never started", start_it(name)),
     }
 }
 
 fn failed_start(name: &str, error: &str) -> Finding {
     let advice = match error.to_lowercase().contains("exec format error") {
         true => "use an image for this host's processor, and give scripts a first line such as #!/bin/sh".to_owned(),
-        false => format!("fix that, then {}", start_it(name)),
+        false => format!("when the cause is gone, {}", start_it(name)),
     };
     Finding::problem(error, advice)
 }
@@ -407,6 +418,12 @@ mod tests {
             &["restart 4 is due in 20 seconds"],
         );
         after_exit(|it| it.state.status = Status::Created, &["never started"]);
+        let gated = |container: &mut Container| {
+            container.state.status = Status::Created;
+            let gate = "db:service_healthy:false".to_owned();
+            container.record.labels = [(DEPENDS_ON_LABEL.to_owned(), gate)].into();
+        };
+        after_exit(gated, &["it depends on db (service_healthy)"]);
         let just_restarted = |container: &mut Container| {
             (container.state.status, container.state.started_at) = (Status::Running, Some(now()));
         };

@@ -9,7 +9,7 @@ use api::v1::{ListServicesRequest, LogsRequest, ServiceView, TaskView};
 use engine::{Container, Engine, ErrorKind, LogOptions, Protocol};
 use tonic::Status;
 
-use super::container::{self, PROJECT_LABEL, SERVICE_LABEL};
+use super::container::{self, ONE_OFF_LABEL, PROJECT_LABEL, SERVICE_LABEL};
 use super::listeners::{self, Listener};
 use super::service;
 use crate::failure::Failure;
@@ -29,14 +29,9 @@ pub(super) fn containers(engine: &Engine, name: &str) -> Result<Vec<container::F
     match found.iter().any(|container| container.name() == name) {
         true => found.retain(|container| container.name() == name),
         false => found.retain(|container| {
-            let has = |label| {
-                container
-                    .record
-                    .labels
-                    .get(label)
-                    .is_some_and(|it| it == name)
-            };
-            has(PROJECT_LABEL) || has(SERVICE_LABEL)
+            let label = |key| container.record.labels.get(key).map(String::as_str);
+            [label(PROJECT_LABEL), label(SERVICE_LABEL)].contains(&Some(name))
+                && label(ONE_OFF_LABEL) != Some("True")
         }),
     }
     if found.is_empty() && name.len() >= 4 {
