@@ -64,11 +64,10 @@ pub(crate) fn schedule(
         return Ok(());
     }
     let id = &record.id;
-    // Left by a process that was killed right after it had restarted the container.
-    cancel(layout, id)?;
     let previous = backoff(layout, id);
     if !follows(layout, record, exit.exit_code, previous.as_ref()) {
-        return Ok(());
+        // The restart that has just failed is still marked, or one whose process was killed right after the start.
+        return cancel(layout, id).map(drop);
     }
     let next = Backoff::next(previous.as_ref(), exit, ran, Timestamp::now());
     if json::write(&layout.backoff(id), &next, Durable::No).is_err() {

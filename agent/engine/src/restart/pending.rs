@@ -1,7 +1,7 @@
 //! The mark of a pending restart: a named pipe below the run root. The process that waits for the restart keeps it open for reading. So
 //! the kernel knows whether there is such a process, and a byte in the pipe wakes it.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
@@ -17,22 +17,25 @@ use sys::files::if_there;
 use crate::error::{Error, Result};
 use crate::json;
 
-/// Marks a restart as pending.
+/// Marks a restart as pending. An earlier mark is replaced in one step, and the processes that wait for it are woken.
 pub(super) fn create(path: &Path) -> Result<()> {
-    match mkfifo(path, Mode::S_IRUSR | Mode::S_IWUSR) {
-        Ok(()) | Err(Errno::EEXIST) => Ok(()),
-        Err(errno) => Err(Error::errno("make", path)(errno)),
+    let earlier = Pending::open(path)?;
+    let draft = path.with_extension("new");
+    match mkfifo(&draft, Mode::S_IRUSR | Mode::S_IWUSR) {
+        Ok(()) | Err(Errno::EEXIST) => {}
+        Err(errno) => return Err(Error::errno("make", &draft)(errno)),
     }
+    fs::rename(&draft, path).map_err(Error::io("make", path))?;
+    earlier.map_or(Ok(()), |earlier| earlier.wake(path))
 }
 
 /// Removes the mark and wakes the processes that wait for the restart. Returns whether there was one.
 pub(super) fn remove(path: &Path) -> Result<bool> {
-    let Some(Pending(mut pipe)) = Pending::open(path)? else {
+    let Some(pending) = Pending::open(path)? else {
         return Ok(false);
     };
     json::remove(path)?;
-    pipe.write_all(&[0]).map_err(Error::io("write", path))?;
-    Ok(true)
+    pending.wake(path).map(|()| true)
 }
 
 /// A pending restart, opened by the process that carries it out.
@@ -50,6 +53,11 @@ impl Pending {
     /// Whether the restart was neither cancelled nor carried out by another process.
     pub(crate) fn is_current(&self) -> bool {
         self.0.metadata().is_ok_and(|meta| meta.nlink() > 0)
+    }
+
+    /// Nobody reads the byte, so it wakes all processes that have the pipe open.
+    fn wake(mut self, path: &Path) -> Result<()> {
+        self.0.write_all(&[0]).map_err(Error::io("write", path))
     }
 
     /// Sleeps for `delay`, or until the restart is cancelled.
@@ -118,11 +126,12 @@ mod tests {
         let Ok(Watch::Attended(pipe)) = Watch::open(&path) else {
             panic!("the restart is not attended");
         };
-        assert!(remove(&path).unwrap());
+        create(&path).unwrap();
         pending.sleep(Duration::from_secs(3600)).unwrap();
         assert!(!pending.is_current());
         drop(pending);
         wait_until_unattended(&pipe).unwrap();
+        assert!(remove(&path).unwrap());
         assert!(!remove(&path).unwrap());
     }
 }
