@@ -19,7 +19,7 @@ pub(crate) const HASH: &str = "com.docker.compose.config-hash";
 /// The ID of the image.
 pub(crate) const IMAGE: &str = "com.docker.compose.image";
 /// `SERVICE:CONDITION:RESTART`, separated by commas.
-pub(crate) const DEPENDS_ON: &str = "com.docker.compose.depends_on";
+pub const DEPENDS_ON: &str = "com.docker.compose.depends_on";
 /// The ID of the container that this one was created to replace.
 pub const REPLACES: &str = "com.docker.compose.replace";
 /// The key of a network in the files.

@@ -14,14 +14,14 @@ use crate::failure::{Failure, Outcome, for_each, print, warn};
     after_help = "Examples:\n  minictl update --memory 1g --cpus 2 web\n  minictl update --restart unless-stopped web"
 )]
 pub(crate) struct Args {
-    #[command(flatten)]
-    limits: ChangeableLimits,
     /// Set the restart policy: no, on-failure[:RETRIES], always or unless-stopped
     #[arg(long, value_name = "POLICY")]
     restart: Option<String>,
     /// Names or IDs
     #[arg(required = true, value_name = "CONTAINER")]
     containers: Vec<String>,
+    #[command(flatten)]
+    limits: ChangeableLimits,
 }
 
 pub(crate) fn update(args: Args, context: &Context) -> Outcome {

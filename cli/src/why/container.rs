@@ -2,6 +2,7 @@
 
 use engine::{Container, ExitStatus, HealthStatus, Status};
 use jiff::Timestamp;
+use project::labels::DEPENDS_ON;
 use spec::restart::RestartPolicy;
 
 use super::listeners::{Listener, check_port, reachable_ports};
@@ -9,13 +10,6 @@ use super::report::{Finding, Report, exit_meaning};
 use crate::container::view;
 use crate::output::age;
 use crate::output::size::binary;
-
-/// Docker Compose's labels.
-pub(super) const PROJECT_LABEL: &str = "com.docker.compose.project";
-pub(super) const SERVICE_LABEL: &str = "com.docker.compose.service";
-pub(super) const ONE_OFF_LABEL: &str = "com.docker.compose.oneoff";
-/// `SERVICE:CONDITION:RESTART`, separated by commas.
-const DEPENDS_ON_LABEL: &str = "com.docker.compose.depends_on";
 
 /// A container that was restarted less than this many seconds ago is not known to be stable.
 const RECENT_RESTART: i64 = 10;
@@ -64,7 +58,7 @@ fn never_started(container: &Container) -> Finding {
     if let Some(error) = &container.state.error {
         return failed_start(name, error);
     }
-    let label = container.record.labels.get(DEPENDS_ON_LABEL);
+    let label = container.record.labels.get(DEPENDS_ON);
     let gates: Vec<String> = label
         .into_iter()
         .flat_map(|label| label.split(','))
@@ -421,7 +415,7 @@ mod tests {
         let gated = |container: &mut Container| {
             container.state.status = Status::Created;
             let gate = "db:service_healthy:false".to_owned();
-            container.record.labels = [(DEPENDS_ON_LABEL.to_owned(), gate)].into();
+            container.record.labels = [(DEPENDS_ON.to_owned(), gate)].into();
         };
         after_exit(gated, &["it depends on db (service_healthy)"]);
         let just_restarted = |container: &mut Container| {

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use api::v1::{ListServicesRequest, LogsRequest, ServiceView, TaskView};
 use engine::{Container, Engine, ErrorKind, LogOptions, Protocol};
+use project::labels;
 use tonic::Status;
 
-use super::container::{self, ONE_OFF_LABEL, PROJECT_LABEL, SERVICE_LABEL};
+use super::container;
 use super::listeners::{self, Listener};
 use super::service;
 use crate::failure::Failure;
@@ -29,9 +30,11 @@ pub(super) fn containers(engine: &Engine, name: &str) -> Result<Vec<container::F
     match found.iter().any(|container| container.name() == name) {
         true => found.retain(|container| container.name() == name),
         false => found.retain(|container| {
-            let label = |key| container.record.labels.get(key).map(String::as_str);
-            [label(PROJECT_LABEL), label(SERVICE_LABEL)].contains(&Some(name))
-                && label(ONE_OFF_LABEL) != Some("True")
+            let names = [
+                labels::get(container, labels::PROJECT),
+                labels::service(container),
+            ];
+            !name.is_empty() && names.contains(&name) && !labels::is_one_off(container)
         }),
     }
     if found.is_empty() && name.len() >= 4 {
