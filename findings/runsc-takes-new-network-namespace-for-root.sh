@@ -1,11 +1,11 @@
 #!/bin/sh
-# runsc (gVisor) 0.0~20240729.0 of Debian 13 and 0.0~20221219.0 of Debian 12, Linux 7.3: a container in a new network namespace is refused,
+# runsc (gVisor) 0.0~20221219.0 of Debian 12, Linux 7.3: a container in a new network namespace is refused,
 # because runsc takes that namespace for the host's.
 #
 # runsc tells the two apart by /proc/sys/net/core/rmem_default, which used to exist only in the initial network namespace. Recent kernels
-# show it in all of them. With `--network=none` or `--network=host`, the same bundle runs.
+# show it in all of them. With `--network=none`, the same bundle runs.
 #
-# Needs root, runsc (or its path in RUNSC) and a static busybox (or its path in BUSYBOX).
+# Needs root, on Debian 12.
 #
 # Output seen:
 expected='rmem_default in a new network namespace: yes
@@ -13,12 +13,14 @@ expected='rmem_default in a new network namespace: yes
 --network=none: ran'
 set -eu
 
-runsc=${RUNSC:-runsc}
 work=$(mktemp -d)
 trap 'umount "$work/state/null-netns" 2>/dev/null || true; rm -rf "$work"' EXIT
 cd "$work"
+apt-get -qq download 'runsc=0.0~20221219.0-2+b3' 'busybox-static=1:1.35.0-4+deb12u1+b1' 2>/dev/null
+for package in *.deb; do dpkg -x "$package" packages; done
+runsc=$work/packages/usr/bin/runsc
 mkdir rootfs
-cp "${BUSYBOX:-/bin/busybox}" rootfs/busybox
+cp packages/bin/busybox rootfs/busybox
 cat >config.json <<'END'
 {
     "ociVersion": "1.0.2",
