@@ -11,13 +11,13 @@ use crate::context::Context;
 use crate::failure::{Failure, print, warn};
 use crate::remote::Client;
 
-/// Sends an image of this host to the managers, without the layers that they have. Returns its name in the cluster.
+/// Sends an image of this host to the managers, without the layers that they have.
 pub(crate) fn push(
     engine: &Engine,
     reference: &Reference,
     quiet: bool,
     context: &Context,
-) -> Result<Reference, Failure> {
+) -> Result<(), Failure> {
     let image = engine.image(&reference.canonical())?;
     let (id, name) = (image.id.clone(), reference.in_cluster());
     let client = Client::of(context)?;
@@ -51,8 +51,7 @@ pub(crate) fn push(
             count.saturating_sub(known.len()),
             reply.managers.join(", ")
         ),
-    })?;
-    Ok(name)
+    })
 }
 
 /// What `name` refers to in the cluster, and which of `layers` all managers have. The ID is empty if the name is unknown.

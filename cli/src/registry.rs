@@ -155,7 +155,7 @@ fn keep_image(spec: &mut ServiceSpec, known: &ServiceSpec) {
 }
 
 /// `redis` becomes `redis:latest@sha256:...`.
-fn pin(spec: &mut ServiceSpec, image: &str, found: &RemoteImage) {
+pub(crate) fn pin(spec: &mut ServiceSpec, image: &str, found: &RemoteImage) {
     spec.task.container.image = format!("{}@{}", tagged(image), found.digest);
     let mut platforms: Vec<Platform> = Vec::new();
     for platform in &found.platforms {

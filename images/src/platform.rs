@@ -53,7 +53,7 @@ impl Platform {
     }
 
     /// The platform that an image's configuration names.
-    pub(crate) fn of_config(config: &ImageConfiguration) -> Platform {
+    pub fn of_config(config: &ImageConfiguration) -> Platform {
         Platform::new(
             &config.os().to_string(),
             &config.architecture().to_string(),

@@ -118,4 +118,31 @@ fn an_image_that_was_pushed_to_the_cluster_needs_no_registry() {
     assert_eq!(version_on("node4"), "two");
     cluster.on("node1", "service rollback -q web").ok();
     assert_eq!(version_on("node4"), "one");
+
+    // From a folder of sources to a worker, in one command.
+    cluster.on("node1", "service rm web").ok();
+    let host = cluster.host();
+    host.write_file(
+        "site/Dockerfile",
+        "FROM cluster.local/web:1\nCOPY version /version\n",
+    );
+    let file = host.write_file(
+        "site/compose.yaml",
+        "services:
+           web:
+             build: .
+             command: sleep 1000
+             init: true
+             deploy:
+               placement: {constraints: [node.hostname==node4]}
+               update_config: {monitor: 100ms}",
+    );
+    let stack = |verb: &str| cluster.on("node2", format!("stack {verb} -c {}", file.display()));
+    for version in ["three", "four"] {
+        host.write_file("site/version", version);
+        stack("plan").code(2);
+        stack("up -q").ok().has("cluster.local/site-web:latest@");
+        assert_eq!(version_on("node4"), version);
+    }
+    stack("up -q").ok().has("nothing to change");
 }

@@ -84,6 +84,8 @@ pub enum Source {
 pub struct Loaded {
     /// The stack. `prune` and `allow_dip` are not set, because they are not part of files.
     pub stack: StackSpec,
+    /// What is needed to build images: the directory, and the services with their `build` if they have no `image`.
+    pub sources: Project,
     /// Ignored or surprising settings, in file order.
     pub warnings: Vec<Warning>,
 }
@@ -91,12 +93,13 @@ pub struct Loaded {
 /// Loads files. Returns the first error.
 pub fn load(request: &Request) -> Result<Loaded, Error> {
     let notes = Notes::default().printed(request.only_printed);
-    let stack = resolved(request, &notes)
+    let (stack, sources) = resolved(request, &notes)
         .and_then(Resolved::named)
         .and_then(|resolved| resolved.convert(&notes))
         .map_err(|fault| fault.into_error(&notes))?;
     Ok(Loaded {
         stack,
+        sources,
         warnings: error::warnings(&notes),
     })
 }
@@ -179,9 +182,16 @@ impl Resolved {
         }
     }
 
-    fn convert(&self, notes: &Notes) -> Outcome<StackSpec> {
+    fn convert(&self, notes: &Notes) -> Outcome<(StackSpec, Project)> {
         let stack = self.stack.as_deref().unwrap_or("unnamed");
-        convert::convert(stack, &self.root, &self.environment, notes)
+        let (spec, services) = convert::convert(stack, &self.root, &self.environment, notes)?;
+        let sources = Project {
+            name: stack.to_owned(),
+            directory: self.directory.clone(),
+            services,
+            ..Project::default()
+        };
+        Ok((spec, sources))
     }
 }
 

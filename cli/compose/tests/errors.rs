@@ -78,14 +78,6 @@ stdin:4:30: services.c.depends_on.b: dependency cycle detected: b -> c -> b
   |                              ^",
     );
     check(
-        "services:\n  web:\n    build: .\n    ports: []\n",
-        "
-stdin:3:5: services.web.build: a cluster can't build images: build this one, push it to a registry and set `image`
-  |
-3 |     build: .
-  |     ^^^^^",
-    );
-    check(
         "services:\n  web:\n    image: web\n    volumes: [\"${DIR}:/data\"]\n",
         "
 stdin:4:15: services.web.volumes[0]: `:/data`: the part before or after a colon is empty (DIR not set)

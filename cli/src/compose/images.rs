@@ -91,7 +91,7 @@ fn image_of(service: &Service) -> &str {
 
 /// What a command line adds to the `build` of each service.
 #[derive(Debug, Default)]
-pub(super) struct BuildOptions {
+pub(crate) struct BuildOptions {
     pub(super) args: BTreeMap<String, String>,
     pub(super) no_cache: bool,
     pub(super) pull: bool,
@@ -99,7 +99,7 @@ pub(super) struct BuildOptions {
 }
 
 /// Builds the images of services, one after another. The caller must not be catching signals.
-pub(super) fn build_all(
+pub(crate) fn build_all(
     engine: &Engine,
     project: &Project,
     services: &[&Service],

@@ -5,7 +5,7 @@ mod config;
 pub(crate) mod down;
 mod exec;
 mod follow;
-mod images;
+pub(crate) mod images;
 mod kill;
 mod logs;
 mod ls;

@@ -43,9 +43,7 @@ pub(crate) fn push(args: &Args, context: &Context) -> Outcome {
     }
     for reference in &references {
         match args.cluster || reference.is_in_cluster() {
-            true => drop(cluster_images::push(
-                &engine, reference, args.quiet, context,
-            )?),
+            true => cluster_images::push(&engine, reference, args.quiet, context)?,
             false => upload(&engine, reference, args.quiet)?,
         }
     }

@@ -1,5 +1,6 @@
 //! Stacks, services that are deployed together: one file per verb.
 
+mod build;
 mod config;
 mod down;
 mod history;

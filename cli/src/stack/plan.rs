@@ -24,7 +24,7 @@ const CHANGES: i32 = 2;
 
 pub(crate) fn plan(args: &Args, context: &Context) -> Outcome {
     let client = Client::of(context)?;
-    let spec = args.deploy.spec(&client, context)?;
+    let spec = args.deploy.spec(&client, true, context)?;
     let reply = deploy(&client, spec, true)?;
     print(&text(&reply.changes))?;
     Ok(exit_code(&reply.changes))

@@ -7,6 +7,7 @@ use compose::Request;
 use model::{ServiceSpec, StackSpec};
 use tonic::Code;
 
+use super::build::build;
 use crate::compose_files;
 use crate::context::Context;
 use crate::failure::{Failure, warn};
@@ -72,12 +73,12 @@ impl FileArgs {
 }
 
 /// Loads a stack from its files and prints warnings.
-pub(super) fn load(request: &Request) -> Result<StackSpec, Failure> {
+pub(super) fn load(request: &Request) -> Result<compose::Loaded, Failure> {
     let loaded = compose::load(request).map_err(|error| Failure::of(&error))?;
     for warning in &loaded.warnings {
         warn(&warning.to_string());
     }
-    Ok(loaded.stack)
+    Ok(loaded)
 }
 
 /// Warnings about the sources of bind mounts that don't exist here, and so probably nowhere.
@@ -97,12 +98,19 @@ fn missing_directories(spec: &StackSpec) -> Vec<String> {
 }
 
 impl DeployArgs {
-    /// The complete spec for the managers.
-    pub(super) fn spec(&self, client: &Client, context: &Context) -> Result<StackSpec, Failure> {
-        let mut spec = load(&self.files.request()?)?;
+    /// The complete spec for the managers. Images are built, and pushed to the cluster unless this is for a plan.
+    pub(super) fn spec(
+        &self,
+        client: &Client,
+        is_plan: bool,
+        context: &Context,
+    ) -> Result<StackSpec, Failure> {
+        let loaded = load(&self.files.request()?)?;
+        let mut spec = loaded.stack;
         missing_directories(&spec)
             .iter()
             .for_each(|warning| warn(warning));
+        build(&loaded.sources, &mut spec, is_plan, context)?;
         spec.prune = self.prune;
         spec.allow_dip = self.allow_dip;
         let running = running(client, &spec.name)?;
@@ -173,7 +181,7 @@ mod tests {
             directory: "/".into(),
             ..Request::default()
         };
-        let warnings = missing_directories(&load(&request).unwrap());
+        let warnings = missing_directories(&load(&request).unwrap().stack);
         assert_eq!(warnings.len(), 1, "{warnings:?}");
         assert!(warnings[0].starts_with("/no/such does not exist here"));
     }
@@ -193,7 +201,7 @@ mod tests {
         let broken = write("broken.yml", "services: {web: {imaeg: nginx}}\n");
         let name = |path: &PathBuf, stack| {
             let request = files(std::slice::from_ref(path), stack).request();
-            load(&request.unwrap()).map(|stack| stack.name)
+            load(&request.unwrap()).map(|loaded| loaded.stack.name)
         };
         assert_eq!(name(&bare, None).unwrap(), "shop");
         assert_eq!(name(&bare, Some("x")).unwrap(), "x");

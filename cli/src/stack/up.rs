@@ -59,7 +59,7 @@ fn limit(text: &str) -> Result<Duration, String> {
 
 pub(crate) fn up(args: &Args, context: &Context) -> Outcome {
     let client = Client::of(context)?;
-    let spec = args.deploy.spec(&client, context)?;
+    let spec = args.deploy.spec(&client, args.dry_run, context)?;
     let name = spec.name.clone();
     let reply = deploy(&client, spec, args.dry_run)?;
     if args.dry_run {

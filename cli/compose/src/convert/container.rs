@@ -213,7 +213,9 @@ fn pull(view: &View<'_>) -> Result<String> {
     }
     if text == "build" {
         if !view.on_host() {
-            view.warn("images are not built: the image is pulled if the node does not have it");
+            view.warn(
+                "means `missing` on a cluster, where only services without `image` are built",
+            );
         }
         return Ok("missing".to_owned());
     }

@@ -34,23 +34,27 @@ use mounts::Volumes;
 use networks::Networks;
 use tables::Tables;
 
-/// Everything of a document, named after the stack.
+/// Everything of a document, named after the stack. The services are also returned with their `build`.
 pub(crate) fn convert(
     stack: &str,
     root: &Node,
     environment: &Environment,
     notes: &Notes,
-) -> Result<StackSpec> {
+) -> Result<(StackSpec, Vec<Service>)> {
     let (services, tables) = read(stack, root, environment, notes)?;
-    Ok(StackSpec {
+    let spec = StackSpec {
         name: stack.to_owned(),
-        services: services.into_iter().map(|service| service.spec).collect(),
+        services: services
+            .iter()
+            .map(|service| service.spec.clone())
+            .collect(),
         networks: tables.networks.used(),
         secrets: tables.secrets.secrets(),
         configs: tables.configs.configs(),
         prune: false,
         allow_dip: false,
-    })
+    };
+    Ok((spec, services))
 }
 
 /// The same for one host.

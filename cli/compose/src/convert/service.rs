@@ -86,6 +86,8 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     let mut host = HostOptions::default();
     if view.on_host() {
         host = host::options(&fields, tables, &mut dependencies)?;
+    } else if let (None, Some(view)) = (&image, &build) {
+        host.build = Some(super::build::read(view, tables)?);
     }
     names.imply_dependencies(&mut dependencies);
     unsupported::service(&fields)?;
@@ -127,7 +129,8 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     deploy.finish()?;
     fields.finish()?;
     spec.task.container.image = match (&image, &host.build) {
-        (None, Some(_)) => format!("{stack}-{}", key.text).to_lowercase(),
+        (None, Some(_)) if view.on_host() => format!("{stack}-{}", key.text).to_lowercase(),
+        (None, Some(_)) => format!("cluster.local/{stack}-{}", key.text).to_lowercase(),
         _ => self::image(image.as_ref(), build.as_ref(), key, view)?,
     };
     Ok(Service {
@@ -163,15 +166,7 @@ fn image(
     service: &View<'_>,
 ) -> Result<String> {
     let Some(image) = image else {
-        let written = service.map()?.entry("build");
-        return Err(match (build, written) {
-            (Some(build), Some((written, _))) => Fault::new(
-                written.at,
-                &build.path,
-                "a cluster can't build images: build this one, push it to a registry and set `image`",
-            ),
-            _ => Fault::new(key.at, &service.path, "must name an `image`"),
-        });
+        return Err(Fault::new(key.at, &service.path, "must name an `image`"));
     };
     let text = image.text()?;
     if text.is_empty() || text.contains(char::is_whitespace) || text.ends_with([':', '/', '@']) {

@@ -1,0 +1,48 @@
+//! Builds the images of a stack's services that have `build` and no `image`, and pushes them to the cluster.
+
+use compose::{Project, Service};
+use engine::{Platform, Reference, RemoteImage};
+use model::StackSpec;
+
+use crate::cluster_images;
+use crate::compose::images::{BuildOptions, build_all};
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::registry::pin;
+
+/// Builds on this host, and puts the ID of each image into the spec. For a plan, nothing is pushed.
+pub(super) fn build(
+    project: &Project,
+    stack: &mut StackSpec,
+    is_plan: bool,
+    context: &Context,
+) -> Result<(), Failure> {
+    let services = project.services.iter();
+    let built: Vec<&Service> = services
+        .filter(|service| service.host.build.is_some())
+        .collect();
+    if built.is_empty() {
+        return Ok(());
+    }
+    let engine = context.engine()?;
+    build_all(&engine, project, &built, &BuildOptions::default())?;
+    let is_built = |name: &str| built.iter().any(|service| service.spec.name == name);
+    for spec in stack
+        .services
+        .iter_mut()
+        .filter(|spec| is_built(&spec.name))
+    {
+        let name = spec.task.container.image.clone();
+        let image = engine.image(&name)?;
+        if !is_plan {
+            let reference: Reference = name.parse().map_err(|error| Failure::of(&error))?;
+            cluster_images::push(&engine, &reference, false, context)?;
+        }
+        let found = RemoteImage {
+            platforms: vec![Platform::of_config(&image.config)],
+            digest: image.id,
+        };
+        pin(spec, &name, &found);
+    }
+    Ok(())
+}
