@@ -4,12 +4,13 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::rc::Rc;
 
+use spec::suggest::did_you_mean;
+
 use crate::environment::{Environment, unreadable_file};
 use crate::error::{Fault, Result};
 use crate::location::{Notes, Path, TextRange};
 use crate::merge::{merge, remove_reset};
 use crate::project::{InputFile, documents, parent};
-use crate::suggest::did_you_mean;
 use crate::tree::{Map, Node, Value};
 
 /// Where a service is looked for: in the file at hand, or in another.

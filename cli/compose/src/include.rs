@@ -2,12 +2,13 @@
 
 use std::path::PathBuf;
 
+use spec::suggest::did_you_mean;
+
 use crate::environment::{Environment, NamedFile, unreadable_file};
 use crate::error::{Fault, Result};
 use crate::location::{Notes, Path, TextRange};
 use crate::merge::{merge, remove_reset};
 use crate::project::{InputFile, load as load_file, parent};
-use crate::suggest::did_you_mean;
 use crate::tree::{Map, Node, Value};
 
 /// Everything that a list of includes names, as one document; none when it names nothing. `path` is the file that has the list.

@@ -39,8 +39,7 @@ pub use host::{
     Build, BuildSecret, HostOptions, Network, Owner, Project, Service, Volume, WatchAction,
     WatchRule,
 };
-use spec::suggest;
-pub use suggest::edits;
+pub use spec::suggest::edits;
 
 use error::{Fault, Result as Outcome};
 use location::{Notes, Path};

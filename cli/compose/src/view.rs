@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use spec::size::ByteSize;
+use spec::suggest::did_you_mean;
 use spec::{ParseError, duration};
 
 use crate::error::{Fault, Result};
 use crate::location::{Notes, Path, TextRange};
-use crate::suggest::did_you_mean;
 use crate::tree::{Key, Map, Node, Value};
 use crate::values;
 

@@ -1,8 +1,9 @@
 //! `[SOURCE:]TARGET[:OPTIONS]`.
 
+use spec::suggest::did_you_mean;
+
 use crate::error::{Fault, Result};
 use crate::location::{Path, TextRange};
-use crate::suggest::did_you_mean;
 use crate::tree::{Map, Node, Value};
 
 const PROPAGATIONS: [&str; 6] = [

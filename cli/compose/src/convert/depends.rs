@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::{Dependency, DependencyCondition, RestartCondition};
+use spec::suggest::did_you_mean;
 
 use super::service::Service;
 use super::tables::full;
@@ -10,7 +11,6 @@ use super::{deploy, health};
 use crate::error::{Fault, Result};
 use crate::host;
 use crate::location::{Notes, Path, TextRange};
-use crate::suggest::did_you_mean;
 use crate::view::{Fields, ValueLocation, View};
 
 /// A dependency as it is written.

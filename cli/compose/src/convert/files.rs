@@ -9,12 +9,12 @@ use std::io::ErrorKind;
 use bytes::Bytes;
 use model::{ConfigSpec, FileReference, SecretSpec, StackSpec};
 use sha2::{Digest, Sha256};
+use spec::suggest::did_you_mean;
 
 use super::tables::full;
 use crate::environment::{Environment, unreadable_file};
 use crate::error::Result;
 use crate::host::BuildSecret;
-use crate::suggest::did_you_mean;
 use crate::view::{ValueLocation, View};
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use spec::suggest::did_you_mean;
+
 use super::depends::ServiceDependency;
 use super::service::Service;
 use crate::error::Result;
-use crate::suggest::did_you_mean;
 use crate::view::{Fields, ValueLocation};
 
 /// Names that a service brings along.

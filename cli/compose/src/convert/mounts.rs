@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use model::{MountKind, MountSpec, StackSpec};
+use spec::suggest::did_you_mean;
 use spec::volume::{VolumeOptions, VolumeSpec};
 
 use super::tables::full;
 use crate::error::{Fault, Result};
 use crate::host;
-use crate::suggest::did_you_mean;
 use crate::view::{ValueLocation, View};
 
 pub(super) struct Volumes(BTreeMap<String, Volume>);

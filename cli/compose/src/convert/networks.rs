@@ -6,12 +6,12 @@ use std::net::Ipv4Addr;
 
 use model::{NetworkAttachment, NetworkSpec, StackSpec};
 use spec::network::MacAddress;
+use spec::suggest::did_you_mean;
 
 use super::tables::{Tables, full};
 use crate::error::Result;
 use crate::host::{self, Owner};
 use crate::resolve::DEFAULT_NETWORK;
-use crate::suggest::did_you_mean;
 use crate::values;
 use crate::view::{Fields, ValueLocation, View};
 
