@@ -15,6 +15,7 @@ use crate::model::{
 use crate::names;
 use crate::netlink::{Action, Link, OnlinkRoute, Route, Rule};
 use crate::networks::Networks;
+use crate::resolver::SharedNames;
 use crate::sysctl;
 use crate::transport::{IPV6_MIN_MTU, Transport};
 
@@ -22,6 +23,16 @@ use crate::transport::{IPV6_MIN_MTU, Transport};
 const BY_SOURCE: u32 = 900;
 
 impl Networks {
+    /// Replaces the names on shared networks. Queries get the new ones as soon as this returns.
+    pub fn put_names(&self, names: &SharedNames) -> Result<()> {
+        self.state.put_shared_names(names)
+    }
+
+    /// Removes all names on shared networks.
+    pub fn remove_names(&self) -> Result<()> {
+        self.state.remove_shared_names()
+    }
+
     /// Makes a network of the cluster known on this host, or makes of it what it is now. Endpoints that it has keep their
     /// addresses, also those of a slice that is not this host's any more.
     ///

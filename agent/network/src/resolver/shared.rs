@@ -6,9 +6,6 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 
-use crate::error::Result;
-use crate::networks::Networks;
-
 /// Names on networks that this host shares with others.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SharedNames {
@@ -40,18 +37,6 @@ impl NetworkNames {
             self.names.get(head.strip_suffix('.')?)
         };
         self.names.get(name).or_else(short)
-    }
-}
-
-impl Networks {
-    /// Names on shared networks are these from now on, for endpoints that ask after this has returned.
-    pub fn put_names(&self, names: &SharedNames) -> Result<()> {
-        self.state.put_shared_names(names)
-    }
-
-    /// There are no shared networks any more.
-    pub fn remove_names(&self) -> Result<()> {
-        self.state.remove_shared_names()
     }
 }
 

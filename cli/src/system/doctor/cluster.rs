@@ -10,7 +10,8 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tonic::Response;
 
-use super::{Finding, services};
+use super::finding::Finding;
+use super::services;
 use crate::cluster::messages::{fault_tolerance, no_quorum, voters};
 use crate::context::Context;
 use crate::failure::Failure;

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use engine::{Container, HealthStatus, Status};
 use spec::restart::RestartPolicy;
 
-use super::Finding;
+use super::finding::Finding;
 
 /// After so many restarts, a container that is down again counts as failing.
 const MANY_RESTARTS: u32 = 3;

@@ -5,8 +5,8 @@ use std::path::Path;
 use engine::apparmor_problem;
 use nix::sys::statvfs::statvfs;
 
-use super::Finding;
 use super::containers::{self, BootUnit};
+use super::finding::Finding;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::size::binary;

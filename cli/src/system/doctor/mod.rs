@@ -3,11 +3,13 @@
 
 mod cluster;
 mod containers;
+mod finding;
 mod host;
 mod services;
 
 use serde_json::json;
 
+use self::finding::Finding;
 use crate::context::Context;
 use crate::failure::{Outcome, print};
 
@@ -23,34 +25,6 @@ pub(crate) struct Args {
     /// Format the output: json, a list of objects with Subject and Problem
     #[arg(short, long, value_name = "FORMAT", value_parser = ["json"])]
     format: Option<String>,
-}
-
-/// Something that is wrong.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Finding {
-    /// `this host`, `the cluster`, the name of a node, or `service` and its name.
-    subject: String,
-    /// The problem, and what to do.
-    problem: String,
-    /// Nothing has to be done: it doesn't change the exit code, and is left out of the JSON.
-    is_note: bool,
-}
-
-impl Finding {
-    fn of(subject: &str, problem: impl Into<String>) -> Finding {
-        Finding {
-            subject: subject.to_owned(),
-            problem: problem.into(),
-            is_note: false,
-        }
-    }
-
-    fn note(text: impl Into<String>) -> Finding {
-        Finding {
-            is_note: true,
-            ..Finding::of("note", text)
-        }
-    }
 }
 
 /// Runs all checks and prints the problems.

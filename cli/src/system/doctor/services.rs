@@ -3,7 +3,7 @@
 use api::v1::{ListServicesRequest, ServiceView};
 use model::ServiceMode;
 
-use super::Finding;
+use super::finding::Finding;
 use crate::failure::Failure;
 use crate::remote::Client;
 use crate::service::view::replicas;
