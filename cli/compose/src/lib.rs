@@ -21,6 +21,7 @@ mod profiles;
 mod project;
 mod read;
 mod render;
+mod request;
 mod resolve;
 mod template;
 mod tree;
@@ -28,7 +29,6 @@ mod values;
 mod view;
 mod write;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use model::StackSpec;
@@ -39,44 +39,13 @@ pub use host::{
     Build, BuildSecret, HostOptions, Network, Owner, Project, Service, Volume, WatchAction,
     WatchRule,
 };
+pub use request::{Request, Source};
 pub use spec::suggest::edits;
 
 use error::{Fault, Result as Outcome};
 use location::{Notes, Path};
 use project::Merged;
 use tree::Node;
-
-/// A request to load files.
-#[derive(Clone, Debug, Default)]
-pub struct Request {
-    /// Name of the stack; empty for the one that the files give.
-    pub stack: String,
-    /// The files; later ones override earlier ones. Paths in them are relative to the first.
-    pub files: Vec<Source>,
-    /// Variables. They take precedence over those of `env_file`.
-    pub env: BTreeMap<String, String>,
-    /// A file with variables; by default `.env` next to the first file, if it exists.
-    pub env_file: Option<PathBuf>,
-    /// Enabled profiles, in addition to those in `COMPOSE_PROFILES`; `*` means all.
-    pub profiles: Vec<String>,
-    /// The base for relative paths of this request, and of files from standard input.
-    pub directory: PathBuf,
-    /// The base for relative paths in the files, instead of the directory of the first one.
-    pub project_directory: Option<PathBuf>,
-    /// Services that were asked for by name. Their profiles are enabled.
-    pub services: Vec<String>,
-    /// Nothing is going to be deployed. Then a missing file of a secret or config is only a warning.
-    pub only_printed: bool,
-}
-
-/// A compose file.
-#[derive(Clone, Debug)]
-pub enum Source {
-    /// A file.
-    File(PathBuf),
-    /// The text that was read from standard input.
-    Stdin(String),
-}
 
 /// The result of loading files.
 #[derive(Clone, Debug)]

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::Request;
 use crate::environment::Environment;
 use crate::error::{Fault, Result};
 use crate::location::{Notes, Path};
+use crate::request::Request;
 use crate::tree::{Map, Node, Value};
 
 /// Removes the services whose profiles are not enabled, and optional dependencies on them. Returns their names.

@@ -12,8 +12,8 @@ use crate::interpolate::interpolate;
 use crate::location::{File, FileId, Notes, Path, TextRange, clean};
 use crate::merge::{merge, remove_reset};
 use crate::read::read;
+use crate::request::{Request, Source};
 use crate::tree::{Map, Node, Value};
-use crate::{Request, Source};
 
 /// All files as one document.
 pub(crate) struct Merged {
