@@ -432,3 +432,41 @@ fn an_ordinary_user_brings_a_project_up_and_updates_it() {
     ann.minictl("down -p shop").ok();
     ann.minictl("ps -aq").ok().prints("");
 }
+
+#[test]
+fn up_and_down_leave_alone_what_is_not_theirs() {
+    let shop = Shop::new(tests::host!());
+    let file = |external: bool, user: &str| {
+        shop.write(&format!(
+            "services: {{db: {{<<: *base, user: {user}, networks: [n], volumes: ['v:/v', 'rescued:/r']}}}}\n\
+             networks: {{n: {{name: shared, external: {external}}}}}\n\
+             volumes: {{v: {{name: kept, external: {external}}}, rescued: {{name: '${{RESCUED}}', external: true}}}}\n"
+        ));
+    };
+    shop.run(&format!("create --name old -v /r {} true", shop.image))
+        .ok();
+    shop.run("rm old").ok();
+    let rescued = shop.run("volume ls -q").ok().text();
+    shop.host
+        .write_file("shop/.env", format!("RESCUED={rescued}"));
+    file(false, "root");
+    shop.run("up -d").ok();
+    let db = shop.id("db");
+
+    // The image has the labels of the project.
+    shop.run("commit shop-db-1 snapshot").ok();
+    shop.run("create --name debug snapshot").ok();
+    shop.run("up -d").ok();
+    assert_eq!(shop.id("db"), db);
+
+    file(true, "nobody-at-all");
+    let failed = shop.run("up -d");
+    assert!(failed.stderr.contains("keeps running"), "{failed:?}");
+    assert_eq!(shop.containers(), "debug created, shop-db-1 running");
+
+    shop.run("down -p shop -v").ok();
+    assert_eq!(shop.containers(), "debug created");
+    shop.run("rm debug").ok();
+    shop.run(&format!("volume rm kept {rescued}")).ok();
+    shop.run("network rm shared").ok();
+}

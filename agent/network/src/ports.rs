@@ -278,7 +278,7 @@ mod tests {
             container_port: 53,
             protocol: Protocol::Udp,
         };
-        let (_held, mapping) = bound(&mapping, false, Ipv6Clients::Refused).unwrap();
+        let (_held, mapping) = bound(&mapping, Reuse::No, Ipv6Clients::Refused).unwrap();
         let port = mapping.host_port;
         let Ok(client) = UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)) else {
             println!("skipped: no IPv6 here");

@@ -34,6 +34,18 @@ pub enum Error {
         /// Why the new one failed.
         source: Box<Error>,
     },
+    /// A new container failed, and so did the restart of the one that was stopped for it.
+    #[error(
+        "{old} is down: it was stopped and can't be started again ({restart}), and its replacement failed"
+    )]
+    Down {
+        /// The name of the old container.
+        old: String,
+        /// Why it can't be started.
+        restart: String,
+        /// Why the new one failed.
+        source: Box<Error>,
+    },
     /// The caller cancelled the command.
     #[error("interrupted")]
     Cancelled,

@@ -28,10 +28,15 @@ pub(crate) const NETWORK: &str = "com.docker.compose.network";
 pub(crate) const VOLUME: &str = "com.docker.compose.volume";
 /// The dependencies with `required: false`, separated by commas. Docker Compose has no label for that.
 pub(crate) const OPTIONAL: &str = "mini.compose.optional";
+/// The anonymous volumes that a container has taken over from its predecessor, separated by commas.
+pub(crate) const INHERITED: &str = "mini.compose.inherited-volumes";
+/// `true` if the predecessor was running, so that it is started again if this container can't be.
+pub(crate) const REPLACES_ACTIVE: &str = "mini.compose.replaces-active";
 
-/// The value of a label; empty if the container doesn't have it.
+/// The value of a label; empty if the container doesn't have it. Labels of its image don't count: an image that was committed from a
+/// container of a project has them all.
 pub fn get<'a>(container: &'a Container, label: &str) -> &'a str {
-    let value = container.record.labels.get(label);
+    let value = container.record.spec.container.labels.get(label);
     value.map_or("", String::as_str)
 }
 

@@ -18,6 +18,8 @@ pub struct DownOptions {
     pub services: Vec<String>,
     /// Also remove anonymous volumes, and the named volumes that the project has created.
     pub volumes: bool,
+    /// The names of networks and volumes that are external now. They stay even if the project has once created them.
+    pub external: Vec<String>,
     /// Also remove the containers of services that are not in the files.
     pub remove_orphans: bool,
     /// Seconds between the stop signal and SIGKILL; `None` for those of each container.
@@ -46,10 +48,10 @@ impl Runner<'_> {
         self.remove_all(&containers, options.volumes)?;
         self.remove_unused_files()?;
         if options.services.is_empty() {
-            self.remove_networks(&self.containers()?)?;
+            self.remove_networks(&options.external)?;
         }
         if options.volumes {
-            self.remove_volumes(files, &options.services)?;
+            self.remove_volumes(files, options)?;
         }
         Ok(())
     }
@@ -165,8 +167,9 @@ impl Runner<'_> {
         Vec::new()
     }
 
-    /// Keeps the networks that the `left` containers need at their next start.
-    fn remove_networks(&self, left: &[Container]) -> Result<()> {
+    /// Keeps the networks that containers need at their next start.
+    fn remove_networks(&self, external: &[String]) -> Result<()> {
+        let left = self.engine.containers(true)?;
         for network in self.engine.networks()? {
             let mut attached = left.iter().flat_map(|one| &one.record.spec.networks);
             let is_needed = attached.any(
@@ -174,6 +177,7 @@ impl Runner<'_> {
             );
             if self.owns(&network.labels)
                 && !is_needed
+                && !external.contains(&network.name)
                 && self.unless_in_use(self.engine.remove_network(&network.name))?
             {
                 self.tell("Network", &network.name, "Removed");
@@ -182,9 +186,10 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Removes the volumes that the project has created. With files, only those that they declare and that are not external; with
-    /// `services`, only those that these mount.
-    fn remove_volumes(&self, files: Option<&Project>, services: &[String]) -> Result<()> {
+    /// Removes the volumes that the project has created, except external ones. With files, only those that they declare; with
+    /// services, only those that these mount.
+    fn remove_volumes(&self, files: Option<&Project>, options: &DownOptions) -> Result<()> {
+        let services = &options.services;
         let is_meant = |name: &str| {
             let Some(project) = files else {
                 return services.is_empty();
@@ -194,15 +199,13 @@ impl Runner<'_> {
                 .iter()
                 .filter(|one| services.contains(&one.name));
             let mut mounts = named.flat_map(|one| &one.spec.task.container.mounts);
-            project
-                .volumes
-                .iter()
-                .any(|volume| volume.name == name && !volume.external)
+            project.volumes.iter().any(|volume| volume.name == name)
                 && (services.is_empty() || mounts.any(|mount| mount.source == name))
         };
         for volume in self.engine.volumes()? {
             if self.owns(&volume.labels)
                 && is_meant(&volume.name)
+                && !options.external.contains(&volume.name)
                 && self.unless_in_use(self.engine.remove_volume(&volume.name, true))?
             {
                 self.tell("Volume", &volume.name, "Removed");

@@ -185,12 +185,28 @@ impl<'a> Replica<'a> {
 
     fn create_successor(&mut self, on_standby: bool) -> Result<()> {
         let old = &self.containers[0];
+        if let Ok(other) = self.runner.engine.container(&self.name)
+            && other.name() == self.name
+            && other.id() != old.id()
+        {
+            return Err(Error::Invalid(format!(
+                "the name {} is in use by container {}; remove or rename that one",
+                self.name,
+                other.short_id()
+            )));
+        }
         let mut spec = self.spec.clone();
         spec.name = Some(format!("{}_{}", old.short_id(), self.name));
         spec.replaces = on_standby.then(|| old.id().to_owned());
         let labels = &mut spec.container.labels;
         labels.insert(labels::REPLACES.to_owned(), old.id().to_owned());
-        for inherited in self.inherited_volumes(old) {
+        labels.insert(
+            labels::REPLACES_ACTIVE.to_owned(),
+            is_active(old).to_string(),
+        );
+        let (names, inherited): (Vec<_>, Vec<_>) = self.inherited_volumes(old).into_iter().unzip();
+        labels.insert(labels::INHERITED.to_owned(), names.join(","));
+        for inherited in inherited {
             let mounts = &mut spec.container.mounts;
             mounts.retain(|mount| mount.target != inherited.target);
             mounts.push(inherited);
@@ -200,22 +216,22 @@ impl<'a> Replica<'a> {
     }
 
     /// The anonymous volumes of the old container for whose paths the new one would get empty ones.
-    fn inherited_volumes(&self, old: &Container) -> Vec<MountSpec> {
+    fn inherited_volumes(&self, old: &Container) -> Vec<(String, MountSpec)> {
         if !self.rules.keeps_anonymous_volumes {
             return Vec::new();
         }
-        let inherited = |(_, mount): (String, MountSpec)| {
+        let inherited = |(name, mount): (String, MountSpec)| {
             let mut wanted = self.spec.container.mounts.iter();
             let Some(wanted) = wanted.find(|wanted| wanted.target == mount.target) else {
                 return self
                     .rules
                     .image_volumes
                     .contains(&mount.target)
-                    .then_some(mount);
+                    .then_some((name, mount));
             };
             let read_only = wanted.read_only;
             matches!(wanted.source, MountSource::Volume { name: None, .. })
-                .then_some(MountSpec { read_only, ..mount })
+                .then_some((name, MountSpec { read_only, ..mount }))
         };
         let volumes = self.runner.anonymous_volumes(old);
         volumes.into_iter().filter_map(inherited).collect()
@@ -269,17 +285,31 @@ impl<'a> Replica<'a> {
     }
 
     fn swap(&mut self) -> Result<()> {
-        let reason = self.why_stop_first().map(|why| format!(", because {why}"));
-        let reason = reason.unwrap_or_default();
-        self.tell(&format!("Replacing: the old container stops first{reason}"));
-        let (old, new) = (self.containers[0].id().to_owned(), self.containers[1].id());
-        self.runner.engine.stop(&old, self.rules.stop_timeout)?;
-        if let Err(error) = self.runner.start_container(new) {
-            self.discard()?;
-            self.runner.start_container(&old)?;
-            return Err(self.not_replaced(error));
+        let (old, new) = (self.containers[0].clone(), self.containers[1].clone());
+        if is_active(&old) {
+            let reason = self.why_stop_first().map(|why| format!(", because {why}"));
+            let reason = reason.unwrap_or_default();
+            self.tell(&format!("Replacing: the old container stops first{reason}"));
+            self.runner.engine.stop(old.id(), self.rules.stop_timeout)?;
         }
-        Ok(())
+        let Err(error) = self.runner.start_container(new.id()) else {
+            return Ok(());
+        };
+        // The old one matters more than what is left of the new one: the next `up` removes that.
+        if let Err(error) = self.discard() {
+            self.runner.warn(&error.to_string());
+        }
+        if labels::get(&new, labels::REPLACES_ACTIVE) != "true" {
+            return Err(error);
+        }
+        match self.runner.start_container(old.id()) {
+            Ok(()) => Err(self.not_replaced(error)),
+            Err(restart) => Err(Error::Down {
+                old: old.name().to_owned(),
+                restart: sys::error::chain(&restart),
+                source: Box::new(error),
+            }),
+        }
     }
 
     fn not_replaced(&self, error: Error) -> Error {
@@ -325,7 +355,8 @@ impl<'a> Replica<'a> {
     fn has_neighbours(&self, old: &Container) -> Result<bool> {
         let networks: BTreeSet<&str> = old.endpoints.iter().map(|on| &*on.network_id).collect();
         let is_sibling = |other: &Container| {
-            self.runner.owns(&other.record.labels) && labels::service(other) == labels::service(old)
+            self.runner.owns(&other.record.spec.container.labels)
+                && labels::service(other) == labels::service(old)
         };
         let running = self.runner.engine.containers(false)?;
         let others = running.iter().filter(|other| !is_sibling(other));

@@ -131,10 +131,17 @@ impl Runner<'_> {
     /// The mounts of a container's anonymous volumes, also of those that it has inherited from its predecessor.
     pub(crate) fn anonymous_volumes(&self, container: &Container) -> Vec<(String, MountSpec)> {
         let mount = |mount: &engine::Mount| {
-            let MountKind::Volume { name, .. } = &mount.kind else {
+            let MountKind::Volume {
+                name, anonymous, ..
+            } = &mount.kind
+            else {
                 return None;
             };
-            self.engine.volume(name).ok()?.anonymous_of?;
+            let mut inherited = labels::get(container, labels::INHERITED).split(',');
+            if !anonymous && !inherited.any(|other| other == name) {
+                return None;
+            }
+            self.engine.volume(name).ok()?;
             let spec = MountSpec {
                 source: MountSource::Volume {
                     name: Some(name.clone()),

@@ -97,12 +97,13 @@ fn replacing(old: &Observed, new: &Observed, goal: Goal) -> Step {
         Step::Retire
     } else if !new.is_current {
         Step::Discard
-    } else if !old.is_active || !goal.start {
-        Step::Retire
-    } else if new.is_on_standby {
+    } else if goal.start && !new.is_on_standby {
+        // Also if the old one is down: an interrupted swap may have stopped it, and needs it if the new one fails.
+        Step::Swap
+    } else if goal.start && old.is_active {
         Step::Switch
     } else {
-        Step::Swap
+        Step::Retire
     }
 }
 
@@ -141,7 +142,7 @@ mod tests {
             (&["active", "current"], "start", Step::Swap),
             (&["active", "current"], "", Step::Retire),
             (&["active", "current active"], "start", Step::Retire),
-            (&["exited", "current"], "start", Step::Retire),
+            (&["exited", "current"], "start", Step::Swap),
             (&["current active misnamed"], "start", Step::Rename),
             // An `up` was killed, and perhaps the files have changed since.
             (&["active", "current active standby"], "start", Step::Switch),

@@ -41,6 +41,7 @@ pub(crate) fn down(args: Args, project: &ProjectArgs, context: &Context) -> Outc
     let options = DownOptions {
         services: args.services,
         volumes: args.volumes,
+        external: project.external_names(),
         remove_orphans: args.remove_orphans,
         stop_timeout: args.timeout.seconds,
     };

@@ -64,6 +64,19 @@ impl ProjectArgs {
         if self.project_name.is_some() && self.files.is_empty() {
             return None;
         }
+        self.load_quietly()
+    }
+
+    /// The names of the external networks and volumes of the files, if there are any files.
+    pub(super) fn external_names(&self) -> Vec<String> {
+        let project = self.load_quietly().unwrap_or_default();
+        let networks = project.networks.into_iter().filter(|one| one.external);
+        let volumes = project.volumes.into_iter().filter(|one| one.external);
+        let networks = networks.map(|network| network.name);
+        networks.chain(volumes.map(|volume| volume.name)).collect()
+    }
+
+    fn load_quietly(&self) -> Option<Project> {
         let request = Request {
             profiles: vec!["*".to_owned()],
             ..self.request(&[]).ok()?

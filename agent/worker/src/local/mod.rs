@@ -85,7 +85,8 @@ struct Inner {
 /// The names of containers that run tasks on this host, whatever cluster they are of.
 pub fn running_tasks(config: Config) -> Result<Vec<String>, Failure> {
     let containers = Engine::open(config)?.containers(false)?.into_iter();
-    let tasks = containers.filter(|found| found.record.labels.contains_key(TASK_LABEL));
+    let tasks =
+        containers.filter(|found| found.record.spec.container.labels.contains_key(TASK_LABEL));
     Ok(tasks.map(|found| found.name().to_owned()).collect())
 }
 
@@ -240,7 +241,9 @@ impl Inner {
     /// Removes an exited container's in-memory files; a start writes them again.
     fn forget_files(&self, container: &str) -> Result<(), Failure> {
         let found = absent(self.engine.container(container))?;
-        let labels = found.as_ref().map(|found| &found.record.labels);
+        let labels = found
+            .as_ref()
+            .map(|found| &found.record.spec.container.labels);
         match labels.and_then(|labels| labels.get(TASK_LABEL)) {
             Some(task) => self.files.remove(task),
             None => Ok(()),
@@ -265,15 +268,16 @@ impl Inner {
     /// Finds a task's existing container by its unique name.
     fn known(&self, assigned: &AssignedTask) -> Result<Option<Container>, Failure> {
         let found = absent(self.engine.container(&assigned.container_name()))?;
-        let own =
-            found.filter(|found| found.record.labels.get(TASK_LABEL) == Some(&assigned.task.id));
+        let own = found.filter(|found| {
+            found.record.spec.container.labels.get(TASK_LABEL) == Some(&assigned.task.id)
+        });
         own.map(|found| self.settled(observed(&found))).transpose()
     }
 
     fn find(&self) -> Result<BTreeMap<String, Container>, Failure> {
         let mut result = BTreeMap::new();
         for found in self.engine.containers(true)? {
-            let Some(task) = found.record.labels.get(TASK_LABEL) else {
+            let Some(task) = found.record.spec.container.labels.get(TASK_LABEL) else {
                 continue;
             };
             let networks = found.record.spec.networks.iter();
