@@ -470,3 +470,20 @@ fn up_and_down_leave_alone_what_is_not_theirs() {
     shop.run(&format!("volume rm kept {rescued}")).ok();
     shop.run("network rm shared").ok();
 }
+
+#[test]
+fn an_interrupted_update_is_undone() {
+    let shop = Shop::new(tests::host!());
+    shop.write("services: {web: *base}\n");
+    shop.run("up -d").ok();
+    let old = shop.id("web");
+    shop.write("services: {web: {<<: *base, healthcheck: {test: 'false', interval: 1h}}}\n");
+    let up = shop.spawn("up -d");
+    eventually("the new container runs", || {
+        (shop.containers().matches("running").count() == 2).then_some(())
+    });
+    up.signal(libc::SIGINT);
+    assert_eq!(up.wait().code, 130);
+    assert_eq!(shop.id("web"), old);
+    shop.run("down").ok();
+}

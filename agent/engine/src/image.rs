@@ -58,7 +58,10 @@ impl Engine {
                 .inspect(|removed| self.record_removal(&image, removed))
                 .map_err(|error| conflicts::of_image(self, error));
         }
-        let image = self.image(name)?;
+        let image = self.find_image(name)?.ok_or_else(|| Error::NotFound {
+            what: "image",
+            name: name.to_owned(),
+        })?;
         let names: Vec<String> = store
             .list()?
             .into_iter()

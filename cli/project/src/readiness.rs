@@ -76,8 +76,8 @@ pub(crate) struct Expectation {
 
 /// Whether a new container that has run for `age`, and listens on `ports`, may take over.
 ///
-/// Its health check decides. Without one, it must listen where its predecessor does. If it listens elsewhere, or neither of them listens
-/// at all, it must have run for the monitor time.
+/// Its health check decides. Without one, it must listen where its predecessor does, and on a port that it publishes. If it
+/// listens elsewhere, or neither of them listens at all, it must have run for the monitor time.
 pub(crate) fn of_successor(
     expected: &Expectation,
     state: &State,
@@ -95,6 +95,14 @@ pub(crate) fn of_successor(
     if let Some(port) = missing.iter().find(is_needed) {
         return Verdict::Waiting(format!("does not listen on port {port}"));
     }
+    if let Some(port) = expected.published.first()
+        && expected.published.is_disjoint(ports)
+        && !expected.old_ports.is_empty()
+    {
+        return Verdict::Waiting(format!(
+            "does not listen on port {port}, which it publishes"
+        ));
+    }
     let listens = missing.is_empty() && !ports.is_empty() && expected.published.is_subset(ports);
     match listens || age >= expected.monitor {
         true => Verdict::Ready,
@@ -105,13 +113,14 @@ pub(crate) fn of_successor(
 fn health(state: &State) -> Option<Verdict> {
     let health = state.health.as_ref()?;
     let output = health.log.last().map_or("", |last| last.output.trim());
-    Some(match (health.status, output.lines().last()) {
-        (HealthStatus::Healthy, _) => Verdict::Ready,
-        (HealthStatus::Starting, _) => Verdict::Waiting("is not healthy yet".to_owned()),
-        (HealthStatus::Unhealthy, None) => Verdict::Failed("is unhealthy".to_owned()),
-        (HealthStatus::Unhealthy, Some(line)) => {
-            Verdict::Failed(format!("is unhealthy: its health check said {line:?}"))
-        }
+    Some(match health.status {
+        HealthStatus::Healthy => Verdict::Ready,
+        HealthStatus::Starting => Verdict::Waiting("is not healthy yet".to_owned()),
+        HealthStatus::Unhealthy if output.is_empty() => Verdict::Failed("is unhealthy".to_owned()),
+        HealthStatus::Unhealthy => Verdict::Failed(format!(
+            "is unhealthy; its health check printed:\n  {}",
+            output.replace('\n', "\n  ")
+        )),
     })
 }
 
@@ -205,7 +214,7 @@ mod tests {
     fn a_successor_takes_over_when_it_is_healthy_or_listens() {
         type Ports = &'static [u16];
         // Its state, the ports of the old one, the published ones, its own; verdicts before and after the monitor time.
-        let table: [(&str, Ports, Ports, Ports, &str); 10] = [
+        let table: [(&str, Ports, Ports, Ports, &str); 11] = [
             ("running healthy", &[80], &[80], &[], "RR"),
             ("running starting", &[80], &[80], &[80], "WW"),
             ("running unhealthy", &[80], &[80], &[80], "FF"),
@@ -215,6 +224,7 @@ mod tests {
             ("running", &[80, 90], &[80], &[90], "WW"),
             ("running", &[80], &[81], &[81], "WR"),
             ("running", &[80], &[80, 443], &[80], "WR"),
+            ("running", &[3000], &[80], &[3000], "WW"),
             ("running", &[], &[], &[], "WR"),
         ];
         for (text, old, published, own, expected) in table {

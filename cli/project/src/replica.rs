@@ -164,7 +164,10 @@ impl<'a> Replica<'a> {
             Step::Switch => self.switch()?,
             Step::Swap => self.swap()?,
             Step::Retire => self.retire()?,
-            Step::Discard => self.discard()?,
+            Step::Discard => {
+                self.discard()?;
+                self.tell("Removed the new container of an unfinished update");
+            }
             Step::TakeOver => engine.take_over(id)?,
             Step::Rename => {
                 engine.rename(id, &self.name)?;

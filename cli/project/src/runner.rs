@@ -244,7 +244,7 @@ impl<'a> Runner<'a> {
         let lines: String = log.lines().map(|line| format!("\n  {line}")).collect();
         Error::NotReady(match lines.is_empty() {
             true => why,
-            false => format!("{why}; its last output:{lines}"),
+            false => format!("{why}\nthe end of its log:{lines}"),
         })
     }
 

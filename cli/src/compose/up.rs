@@ -4,10 +4,12 @@ use std::os::fd::AsFd;
 use std::sync::OnceLock;
 use std::thread::{self, Scope, ScopedJoinHandle};
 use std::time::Duration;
+use std::{io, process};
 
 use compose::{Project, Service};
 use engine::{Container, Engine};
 use jiff::Timestamp;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use project::{Event, Recreate, Runner, UpOptions, is_active, labels};
 use sys::signals::Signals;
 
@@ -101,6 +103,8 @@ pub(crate) struct Args {
     services: Vec<String>,
 }
 
+const STOP_SIGNALS: [i32; 3] = [libc::SIGINT, libc::SIGTERM, libc::SIGHUP];
+
 /// The options with which no logs are shown.
 const DETACHED: [&str; 3] = ["detach", "wait", "no_start"];
 
@@ -128,12 +132,50 @@ pub(crate) fn up(args: &Args, source: &ProjectArgs, context: &Context) -> Outcom
     if args.detach || args.wait || args.no_start {
         let runner = Runner::new(&engine, &project.name, &report);
         let options = args.options(&services);
-        runner
-            .up(&project, &services, &options)
-            .map_err(report_all)?;
-        return Ok(0);
+        return interruptible(&runner, || runner.up(&project, &services, &options));
     }
     in_foreground(args, &engine, &project, &services)
+}
+
+/// Runs `work`. The first signal cancels it, so that an unfinished update is undone. A second one ends the process.
+fn interruptible(
+    runner: &Runner<'_>,
+    work: impl FnOnce() -> Result<(), Vec<project::Error>>,
+) -> Outcome {
+    let mut signals = Signals::catch(STOP_SIGNALS)?;
+    let (finished, working) = io::pipe()?;
+    let watch = move || {
+        let mut code = None;
+        loop {
+            let mut events =
+                [finished.as_fd(), signals.as_fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
+            // A signal interrupts the call, and is then taken below.
+            let _ = poll(&mut events, PollTimeout::NONE);
+            if events[0].any() == Some(true) {
+                return code;
+            }
+            if let Some(signal) = signals.take() {
+                if code.replace(128 + signal).is_some() {
+                    process::exit(128 + signal);
+                }
+                print_stderr("Cancelling; press Ctrl-C again to exit at once\n");
+                runner.cancel();
+            }
+        }
+    };
+    thread::scope(|scope| {
+        let watcher = scope.spawn(watch);
+        let result = {
+            let _working = working;
+            work()
+        };
+        let failure = result.err().map(report_all);
+        match (watcher.join().unwrap_or(None), failure) {
+            (Some(code), _) => Ok(code),
+            (None, Some(failure)) => Err(failure),
+            (None, None) => Ok(0),
+        }
+    })
 }
 
 impl Args {
@@ -244,7 +286,7 @@ impl<'a> Foreground<'a> {
         scope: &'scope Scope<'scope, 'a>,
         services: &'a [&Service],
     ) -> Outcome {
-        let mut signals = Signals::catch([libc::SIGINT, libc::SIGTERM, libc::SIGHUP])?;
+        let mut signals = Signals::catch(STOP_SIGNALS)?;
         let begun = Timestamp::now();
         let mut followers = Followers::new(scope, self.output, Some(begun));
         followers.skip_ended(&self.runner.replicas(&self.started)?);

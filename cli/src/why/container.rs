@@ -42,7 +42,7 @@ pub(super) fn diagnose(facts: &Facts, now: Timestamp) -> Report {
     };
     if facts.has_newer_image {
         findings.push(Finding::note(format!(
-            "{} has changed since the container was created; create it again to use the new image",
+            "its image {} has changed since it was created; to use the new one, create it again (with a compose file: `minictl up`)",
             container.record.image
         )));
     }
@@ -206,7 +206,7 @@ pub(super) fn health(container: &Container) -> Vec<Finding> {
         .as_ref()
         .and_then(|check| check.command());
     let advice = format!(
-        "try the check with `minictl exec {}`: {}",
+        "open a shell with `minictl exec -it {} sh`, and try the check there: {}",
         container.name(),
         command.unwrap_or_default().join(" ")
     );
@@ -240,7 +240,7 @@ fn ports(facts: &Facts) -> Vec<Finding> {
         && let Some(ports) = reachable_ports(listeners)
     {
         findings.push(Finding::note(format!(
-            "it listens on {ports}, but publishes no port: other hosts can't reach it without -p"
+            "it listens on {ports}, but publishes no port: only this host and containers on its networks can reach it"
         )));
     }
     let of_host =

@@ -120,7 +120,7 @@ fn everything_that_was_asked_for_is_handed_on() {
             container.dns_search = strings(&["example.org"]);
         },
         json!({
-            "entrypoint": ["/entry"], "env": ["A=1"], "hostname": "web-alpha", "user": "1000:1000",
+            "entrypoint": ["/entry"], "env": ["A=1"], "unset_env": ["OURS"], "hostname": "web-alpha", "user": "1000:1000",
             "group_add": ["audio"], "workdir": "/srv", "stop_timeout": 2, "stop_signal": "SIGQUIT",
             "tty": true, "init": true, "read_only": true, "privileged": true, "shm_size": 4096,
             "oom_score_adj": -5, "dns_search": ["example.org"],
