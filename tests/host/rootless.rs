@@ -52,7 +52,7 @@ fn a_user_pulls_and_runs_containers() {
         .whiteout("bin/notexec")
         .file("srv/.wh..wh..opq", 0o644, "")
         .file("srv/new", 0o644, "")
-        .entry("var/null", EntryType::Char, 0o600, (0, 0), "", &[]);
+        .device("var/null", 1, 3);
     let image = Image::busybox().layer(upper, Compression::Gzip);
     let image = host.registry().push("layered", "latest", &image);
     let accounts = Accounts::create(&host);

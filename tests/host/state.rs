@@ -213,7 +213,7 @@ fn version_and_help_need_no_root_nor_state() {
 }
 
 #[test]
-fn without_root_minictl_says_that_it_needs_root() {
+fn an_ordinary_user_is_refused_the_state_of_root() {
     let host = tests::host!();
     let binaries = tests::host::binary("minictl");
     let copied = host.path("minictl");
@@ -222,5 +222,5 @@ fn without_root_minictl_says_that_it_needs_root() {
         "chmod 755 {0}; setpriv --reuid 65534 --regid 65534 --clear-groups {0}/minictl ps; ",
         host.directory().display()
     ));
-    done.refused(1, &["root"]);
+    done.refused(1, &["belongs to another user", "sudo"]);
 }

@@ -105,6 +105,23 @@ impl Layer {
         self.file(&marker, 0o644, [])
     }
 
+    /// Adds a character device.
+    pub fn device(mut self, path: &str, major: u32, minor: u32) -> Layer {
+        let mut header = Header::new_gnu();
+        header.set_entry_type(EntryType::Char);
+        header.set_mode(0o600);
+        header.set_uid(0);
+        header.set_gid(0);
+        header.set_mtime(1_700_000_000);
+        header.set_size(0);
+        header.set_device_major(major).expect("a GNU header");
+        header.set_device_minor(minor).expect("a GNU header");
+        self.tar
+            .append_data(&mut header, path, std::io::empty())
+            .expect("an entry in memory");
+        self
+    }
+
     /// Adds any entry, with names as they are given, even invalid ones.
     pub fn entry(
         mut self,
@@ -122,11 +139,6 @@ impl Layer {
         header.set_gid(owner.1);
         header.set_mtime(1_700_000_000);
         header.set_size(content.len() as u64);
-        if kind.is_character_special() {
-            // The numbers of /dev/null.
-            header.set_device_major(1).expect("a GNU header");
-            header.set_device_minor(3).expect("a GNU header");
-        }
         let raw = header.as_gnu_mut().expect("a GNU header");
         assert!(
             path.len() <= raw.name.len() && link.len() <= raw.linkname.len(),

@@ -3,6 +3,8 @@
 use std::fs;
 use std::io;
 use std::os::unix::fs::symlink;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use runtime::Runtime;
 use spec::restart::RestartPolicy;
@@ -13,11 +15,13 @@ use crate::health;
 use crate::id;
 use crate::json;
 use crate::layout::Layout;
-use crate::lock::Lock;
+use crate::lock::{self, Lock};
 use crate::restart;
 
 /// Exit code of a container that was running when the host went down.
 pub(crate) const UNKNOWN_EXIT_CODE: i32 = 255;
+/// How long a monitor gets to record the exit of its container. It needs a millisecond unless it is frozen.
+const EXIT_RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The ids of all containers, also incomplete ones, sorted.
 pub(crate) fn ids(layout: &Layout) -> Result<Vec<String>> {
@@ -147,16 +151,30 @@ pub(crate) fn drop_name(layout: &Layout, name: &str, id: &str) -> Result<()> {
 /// The state of a container: the runtime knows whether it runs, `exit.json` how it exited. Don't check the monitor's lock here: a check
 /// holds the lock for a moment, and the monitor could fail to take it.
 pub(crate) fn observe(layout: &Layout, runtime: &Runtime, id: &str) -> Result<State> {
-    if layout.run_container(id).exists()
-        && !layout.exit(id).exists()
-        && let Some(state) = running(layout, runtime, id)
-    {
-        return Ok(state);
+    if layout.run_container(id).exists() && !layout.exit(id).exists() {
+        if let Some(state) = running(layout, runtime, id) {
+            return Ok(state);
+        }
+        wait_until_exit_is_recorded(layout, runtime, id)?;
     }
     Ok(match exit(layout, id)? {
         Some(exit) => ended(exit),
         None => State::new(Status::Created),
     })
+}
+
+/// Between the end of a container's process and the monitor's record of it, the container would look as if it had never been started.
+fn wait_until_exit_is_recorded(layout: &Layout, runtime: &Runtime, id: &str) -> Result<()> {
+    let deadline = Instant::now() + EXIT_RECORD_TIMEOUT;
+    if crate::run::has_stopped(runtime, id) {
+        while !layout.exit(id).exists()
+            && lock::is_held(&layout.monitor_lock(id))?
+            && Instant::now() < deadline
+        {
+            thread::sleep(Duration::from_millis(2));
+        }
+    }
+    Ok(())
 }
 
 /// How a container exited; `None` if it hasn't. The file isn't synced to the disk: if a power failure has damaged it, the container has

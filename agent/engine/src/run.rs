@@ -31,6 +31,12 @@ pub(crate) fn status(runtime: &Runtime, id: &str) -> Option<RunStatus> {
     })
 }
 
+/// Whether the runtime still knows a container whose process has ended.
+pub(crate) fn has_stopped(runtime: &Runtime, id: &str) -> bool {
+    let state = container_id(id).ok().and_then(|id| runtime.state(&id).ok());
+    state.is_some_and(|state| state.status == runtime::Status::Stopped)
+}
+
 /// A warning if the kernel has discarded one of the `requested` limits of a running container.
 pub(crate) fn ignored_limit(runtime: &Runtime, id: &str, requested: &Resources) -> Option<String> {
     requested.memory_reservation.filter(|size| size.0 > 0)?;
