@@ -1,6 +1,7 @@
 //! `minictl up`, also `minictl compose up`.
 
 use std::os::fd::AsFd;
+use std::panic::resume_unwind;
 use std::sync::OnceLock;
 use std::thread::{self, Scope, ScopedJoinHandle};
 use std::time::Duration;
@@ -140,11 +141,11 @@ pub(crate) fn up(args: &Args, source: &ProjectArgs, context: &Context) -> Outcom
 /// Runs `work`. The first signal cancels it, so that an unfinished update is undone. A second one ends the process.
 fn interruptible(
     runner: &Runner<'_>,
-    work: impl FnOnce() -> Result<(), Vec<project::Error>>,
+    work: impl FnOnce() -> Result<(), Vec<project::Error>> + Send,
 ) -> Outcome {
     let mut signals = Signals::catch(STOP_SIGNALS)?;
     let (finished, working) = io::pipe()?;
-    let watch = move || {
+    let mut watch = move || {
         let mut code = None;
         loop {
             let mut events =
@@ -164,13 +165,13 @@ fn interruptible(
         }
     };
     thread::scope(|scope| {
-        let watcher = scope.spawn(watch);
-        let result = {
+        let worker = scope.spawn(move || {
             let _working = working;
             work()
-        };
-        let failure = result.err().map(report_all);
-        match (watcher.join().unwrap_or(None), failure) {
+        });
+        let code = watch();
+        let result = worker.join().unwrap_or_else(|panic| resume_unwind(panic));
+        match (code, result.err().map(report_all)) {
             (Some(code), _) => Ok(code),
             (None, Some(failure)) => Err(failure),
             (None, None) => Ok(0),
