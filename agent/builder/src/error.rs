@@ -16,7 +16,7 @@ pub enum Error {
         place: String,
         /// The lines of the instruction, numbered; empty if it is about the whole file.
         excerpt: String,
-        /// What went wrong.
+        /// The cause.
         source: Box<Error>,
     },
     /// The request or the Dockerfile asks for something that can't be done. The text says what to change.
@@ -36,7 +36,7 @@ pub enum Error {
     External {
         /// Such as `download URL`.
         operation: String,
-        /// What the server or the program said.
+        /// The error message of the server or the program.
         why: String,
     },
     /// A file can't be read or written.

@@ -10,7 +10,7 @@ use crate::{chmod, path};
 /// Something that is mounted while one command runs. It doesn't become part of the image.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Mount {
-    /// What is mounted.
+    /// The type and source of the mount.
     pub kind: MountKind,
     /// An absolute path; `None` for a secret that is only a variable.
     pub target: Option<String>,
@@ -18,7 +18,7 @@ pub struct Mount {
     pub read_only: bool,
 }
 
-/// What is mounted.
+/// The type and source of the mount.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub enum MountKind {
     /// Files of the mount's input. Changes to them are discarded.
@@ -30,7 +30,7 @@ pub enum MountKind {
     Cache {
         /// Mounts with the same ID share the directory.
         id: String,
-        /// What happens if another command uses it.
+        /// How concurrent commands share the cache.
         sharing: CacheSharing,
         /// The path in the mount's input, if it has one, that a new directory is filled from.
         source: String,

@@ -215,7 +215,7 @@ impl Planner<'_> {
         Ok(planned)
     }
 
-    /// What a stage starts from.
+    /// Returns the base of a stage.
     fn base(&mut self, index: usize) -> Result<(Option<Input>, State), Error> {
         let text = &self.file.stages[index];
         let fail = Error::at(text.lines);
