@@ -50,14 +50,14 @@ fn a_service_is_created_updated_rolled_back_and_removed() {
     assert_eq!(colour(), "blue");
     let after = running(&cluster, "web");
     assert!(after.len() == 3 && !after.iter().any(kept), "{after:#?}");
-    let history = tasks(&cluster, "web");
-    let before = history
-        .iter()
-        .filter(|row| row.state.starts_with("Shutdown"));
-    assert!(
-        before.count() >= 3,
-        "it tells what was before: {history:#?}"
-    );
+    // An update is complete when the new tasks run. The old ones may still be stopping.
+    cluster.eventually("the replaced tasks have shut down", || {
+        let history = tasks(&cluster, "web");
+        let replaced = history
+            .iter()
+            .filter(|row| row.state.starts_with("Shutdown"));
+        (replaced.count() >= 3).then_some(())
+    });
     on("service update -q --env-rm MORE --args 'sleep 2000' web").ok();
     on("service exec web sh -c 'echo $MORE'").ok().prints("");
     on("service exec web.1 ps").ok().has("sleep 2000");
