@@ -10,11 +10,12 @@ TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 DEV_BIN    := $(abspath $(TARGET_DIR))/mini/debug
 RELEASE_BIN := $(abspath $(TARGET_DIR))/mini/release
 
-# $(call collect,PROFILE,DIRECTORY,OTHERS): minictl, minid and mini-ingress are one file with three names.
+# $(call collect,PROFILE,DIRECTORY,OTHERS): minictl, minid, mini-ingress and mini-docker-api are one file with four names.
 define collect
 	@install -D -C $(TARGET_DIR)/$(1)/mini $(2)/minictl
 	@ln -f $(2)/minictl $(2)/minid
 	@ln -f $(2)/minictl $(2)/mini-ingress
+	@ln -f $(2)/minictl $(2)/mini-docker-api
 	@install -C $(addprefix $(TARGET_DIR)/$(1)/,$(3)) $(2)
 endef
 

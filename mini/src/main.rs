@@ -1,6 +1,6 @@
 #![forbid(unsafe_code)]
-//! `minictl`, `minid` and `mini-ingress` in one file with three names (hard links). They share most of their code, which is then
-//! compiled, linked and installed once.
+//! `minictl`, `minid`, `mini-ingress` and `mini-docker-api` in one file with four names (hard links). They share most of their code,
+//! which is then compiled, linked and installed once.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -16,6 +16,7 @@ fn main() -> ExitCode {
     match Path::new(&started_as).file_name().and_then(OsStr::to_str) {
         Some("minid") => minid::main(),
         Some("mini-ingress") => ingress::command::main(),
+        Some("mini-docker-api") => docker_api::command::main(),
         _ => cli::main(),
     }
 }

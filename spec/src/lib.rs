@@ -7,11 +7,13 @@
 #![forbid(unsafe_code)]
 
 pub mod container;
+pub mod detach;
 pub mod device;
 pub mod duration;
 pub mod env_file;
 pub mod environment;
 pub mod fields;
+pub mod filter;
 pub mod health;
 pub mod limit;
 pub mod mode;

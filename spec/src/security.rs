@@ -1,5 +1,6 @@
 //! Capabilities, security options and sysctls.
 
+use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -124,6 +125,8 @@ pub enum SecurityOption {
     SeccompUnconfined,
     /// `seccomp=FILE`: a filter in OCI format.
     SeccompFile(PathBuf),
+    /// `seccomp={…}`: the content of such a file, as Docker's clients send it.
+    SeccompFilter(String),
     /// `apparmor=PROFILE`: a loaded profile, or `unconfined`.
     #[serde(rename = "apparmor")]
     AppArmor(String),
@@ -153,6 +156,9 @@ impl FromStr for SecurityOption {
             ("no-new-privileges", "false") => Ok(SecurityOption::NoNewPrivileges(false)),
             ("seccomp", "unconfined") => Ok(SecurityOption::SeccompUnconfined),
             ("seccomp", "") => Err(fail("the file is missing")),
+            ("seccomp", json) if json.starts_with('{') => {
+                Ok(SecurityOption::SeccompFilter(json.to_owned()))
+            }
             ("seccomp", file) => Ok(SecurityOption::SeccompFile(file.into())),
             ("systempaths", "unconfined") => Ok(SecurityOption::SystemPathsUnconfined),
             ("apparmor", "") => Err(fail("the profile is missing")),
@@ -160,6 +166,20 @@ impl FromStr for SecurityOption {
             ("label", "disable") => Ok(SecurityOption::NoLabel),
             ("label", _) => Err(fail("SELinux labels are not supported")),
             _ => Err(fail("it is unknown")),
+        }
+    }
+}
+
+impl fmt::Display for SecurityOption {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            SecurityOption::NoNewPrivileges(set) => write!(f, "no-new-privileges={set}"),
+            SecurityOption::SeccompUnconfined => f.write_str("seccomp=unconfined"),
+            SecurityOption::SeccompFile(file) => write!(f, "seccomp={}", file.display()),
+            SecurityOption::SeccompFilter(json) => write!(f, "seccomp={json}"),
+            SecurityOption::AppArmor(profile) => write!(f, "apparmor={profile}"),
+            SecurityOption::NoLabel | SecurityOption::Nothing => f.write_str("label=disable"),
+            SecurityOption::SystemPathsUnconfined => f.write_str("systempaths=unconfined"),
         }
     }
 }

@@ -7,6 +7,7 @@ mod caller;
 mod commit;
 mod compose;
 mod copy;
+mod docker_api;
 mod events;
 mod exec;
 mod faults;

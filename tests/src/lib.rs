@@ -22,6 +22,7 @@ pub mod cluster;
 pub mod cluster_registry;
 pub mod cluster_with_client;
 pub mod command;
+pub mod docker_socket;
 pub mod fake_registry;
 pub mod host;
 pub mod http;

@@ -2,6 +2,7 @@
 
 use engine::{RunSpec, Stdio};
 use project::{Runner, UpOptions};
+use spec::detach::DetachKeys;
 use spec::mount::MountSpec;
 use spec::network::NetworkAttach;
 use spec::port::PortSpec;
@@ -13,7 +14,6 @@ use crate::container::foreground::{self, Foreground};
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, from_start, print_id, warn};
 use crate::output::pairs;
-use crate::terminal::detach::DetachKeys;
 
 /// Run a command in a new container of a service, after starting the services that it depends on
 #[derive(Debug, clap::Args)]

@@ -1,10 +1,11 @@
 //! `minictl attach`: this terminal, to a container that already runs.
 
+use spec::detach::DetachKeys;
+
 use crate::container::foreground::{self, Foreground};
 use crate::container::suggest::explain;
 use crate::context::Context;
 use crate::failure::Outcome;
-use crate::terminal::detach::DetachKeys;
 
 /// Attach this terminal to a running container
 #[derive(Debug, clap::Args)]

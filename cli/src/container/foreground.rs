@@ -5,10 +5,10 @@ use std::io::{stderr, stdin, stdout};
 use std::os::fd::AsFd;
 
 use engine::{AttachClient, Engine, Stdio};
+use spec::detach::DetachKeys;
 
 use crate::failure::{Failure, Outcome, from_start, print_error, print_stderr};
 use crate::terminal::channel::Channel;
-use crate::terminal::detach::DetachKeys;
 use crate::terminal::raw::{RawMode, stdin_is_terminal};
 use crate::terminal::session::{self, SessionEnd, SessionOptions, Streams};
 use crate::terminal::signals::Signals;

@@ -1,13 +1,13 @@
 //! `minictl run`: creates and starts a container, and waits for its exit unless detached.
 
 use engine::Stdio;
+use spec::detach::DetachKeys;
 
 use crate::container::foreground::{self, Foreground};
 use crate::container::options::Options;
 use crate::container::{create, request};
 use crate::context::Context;
 use crate::failure::{Outcome, from_start, print_error, print_id};
-use crate::terminal::detach::DetachKeys;
 
 /// Create a container from an image and start it
 #[derive(Debug, clap::Args)]

@@ -1,12 +1,12 @@
 //! `minictl start`: containers that were created or have ended.
 
 use engine::Stdio;
+use spec::detach::DetachKeys;
 
 use crate::container::foreground::{self, Foreground};
 use crate::container::suggest::explain;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, for_each, print, print_error};
-use crate::terminal::detach::DetachKeys;
 
 /// Start stopped containers
 #[derive(Debug, clap::Args)]

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 pub(crate) mod age;
-pub(crate) mod filter;
 pub(crate) mod format;
 pub(crate) mod size;
 pub(crate) mod table;
 pub(crate) mod template;
+
+pub(crate) use spec::filter;
 
 /// Colours of names, one after another: cyan, yellow, green, magenta, blue, and the same brighter.
 pub(crate) const COLOURS: [u8; 10] = [36, 33, 32, 35, 34, 96, 93, 92, 95, 94];

@@ -8,9 +8,9 @@ use std::os::fd::{AsFd, BorrowedFd};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::Signal;
+use spec::detach::{DetachKeys, Watcher};
 
 use super::channel::{Channel, Packet, SendResult};
-use super::detach::{DetachKeys, Watcher};
 use super::output::{Output, WriteResult};
 use super::signals::Signals;
 use super::size;

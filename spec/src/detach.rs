@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 /// A sequence of keys as `--detach-keys` spells it: letters and `ctrl-X`, separated by commas.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct DetachKeys(Vec<u8>);
+pub struct DetachKeys(Vec<u8>);
 
 impl Default for DetachKeys {
     /// ctrl-p ctrl-q.
@@ -41,20 +41,20 @@ fn key(text: &str) -> Option<u8> {
 
 /// Watches the input for the detach keys.
 #[derive(Debug)]
-pub(crate) struct Watcher {
+pub struct Watcher {
     keys: DetachKeys,
     matched: usize,
 }
 
 impl Watcher {
     /// A watcher at the start of the input.
-    pub(crate) fn new(keys: DetachKeys) -> Self {
+    pub fn new(keys: DetachKeys) -> Self {
         Watcher { keys, matched: 0 }
     }
 
     /// Appends the input for the container to `forward`. Returns whether the detach keys are complete. The start of a possible sequence is
     /// held back until the next key.
-    pub(crate) fn feed(&mut self, typed: &[u8], forward: &mut Vec<u8>) -> bool {
+    pub fn feed(&mut self, typed: &[u8], forward: &mut Vec<u8>) -> bool {
         for &byte in typed {
             if byte != self.keys.0[self.matched] {
                 forward.extend_from_slice(&self.keys.0[..self.matched]);

@@ -1,21 +1,28 @@
-//! `-f KEY=VALUE` of the verbs that list.
+//! Filters of lists: `-f KEY=VALUE` on the command line, `filters` in the Docker Engine API.
 
 /// One filter as typed.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Filter {
-    pub(crate) key: String,
-    pub(crate) value: String,
+pub struct Filter {
+    /// The property that is compared, such as `name`.
+    pub key: String,
+    /// The value that it must have.
+    pub value: String,
 }
 
 impl Filter {
     /// Reads `KEY=VALUE` where the key is one of `known`.
-    pub(crate) fn parse(text: &str, known: &[&str]) -> Result<Self, String> {
+    pub fn parse(text: &str, known: &[&str]) -> Result<Self, String> {
         let (key, value) = text.split_once('=').ok_or_else(|| {
             format!(
                 "invalid filter {text:?}: use KEY=VALUE, such as {}=...",
                 known[0]
             )
         })?;
+        Filter::new(key, value, known)
+    }
+
+    /// Creates a filter. Fails if `key` is not one of `known`.
+    pub fn new(key: &str, value: &str, known: &[&str]) -> Result<Self, String> {
         if !known.contains(&key) {
             return Err(format!(
                 "unknown filter {key:?}: use one of {}",
@@ -30,7 +37,7 @@ impl Filter {
 }
 
 /// Reads all filters of a command line.
-pub(crate) fn parse_all(texts: &[String], known: &[&str]) -> Result<Vec<Filter>, String> {
+pub fn parse_all(texts: &[String], known: &[&str]) -> Result<Vec<Filter>, String> {
     texts
         .iter()
         .map(|text| Filter::parse(text, known))
@@ -38,7 +45,7 @@ pub(crate) fn parse_all(texts: &[String], known: &[&str]) -> Result<Vec<Filter>,
 }
 
 /// Whether an object matches. One filter of each key must match, but all filters for labels.
-pub(crate) fn passes(filters: &[Filter], holds: impl Fn(&str, &str) -> bool) -> bool {
+pub fn passes(filters: &[Filter], holds: impl Fn(&str, &str) -> bool) -> bool {
     filters.iter().all(|filter| match filter.key.as_str() {
         "label" => holds("label", &filter.value),
         key => filters
@@ -48,7 +55,7 @@ pub(crate) fn passes(filters: &[Filter], holds: impl Fn(&str, &str) -> bool) -> 
 }
 
 /// Whether `labels` have `KEY` or `KEY=VALUE`.
-pub(crate) fn has_label<'a>(
+pub fn has_label<'a>(
     labels: impl IntoIterator<Item = (&'a String, &'a String)>,
     filter: &str,
 ) -> bool {

@@ -1,0 +1,107 @@
+//! Connections that stop being HTTP, and carry the streams of a container in both directions.
+//!
+//! Docker does this with and without the header `Upgrade`, and hyper only with it. So the server takes the connection away from hyper
+//! before any response is written, and this file writes the head.
+
+use std::io;
+use std::os::fd::{AsFd, OwnedFd};
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use http::HeaderMap;
+use http::header::UPGRADE;
+use tokio::io::unix::AsyncFd;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Interest};
+use tokio::net::UnixStream;
+
+use super::frame::RAW_STREAM;
+use super::response::Response;
+use crate::descriptor;
+
+/// A connection of any kind.
+pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
+
+/// Notices that a client has closed its connection, as opposed to having finished writing. Only Unix sockets show the difference: the
+/// default, for other connections, never notices anything.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Hangup(Option<Arc<AsyncFd<OwnedFd>>>);
+
+impl Hangup {
+    pub(crate) fn of(stream: &UnixStream) -> io::Result<Hangup> {
+        // epoll reports a hangup whatever the interest is, and these sockets have no priority data.
+        let socket = stream.as_fd().try_clone_to_owned()?;
+        let socket = descriptor::register(socket, Interest::PRIORITY)?;
+        Ok(Hangup(Some(Arc::new(socket))))
+    }
+
+    pub(crate) fn is_noticed(&self) -> bool {
+        self.0.is_some()
+    }
+
+    pub(crate) async fn wait(&self) {
+        match &self.0 {
+            Some(socket) => drop(socket.ready(Interest::PRIORITY).await),
+            None => std::future::pending().await,
+        }
+    }
+}
+
+/// A connection after the head of the response. It is closed when this is dropped.
+pub(crate) struct Hijacked {
+    pub(crate) input: Box<dyn AsyncRead + Send + Unpin>,
+    pub(crate) output: Box<dyn AsyncWrite + Send + Unpin>,
+    pub(crate) hangup: Hangup,
+}
+
+type Session = Box<dyn FnOnce(Hijacked) -> BoxFuture<'static, ()> + Send>;
+
+/// A handler's wish to take over the connection. It travels as an extension of the response, which must be `Clone` and `Sync`.
+#[derive(Clone)]
+pub(crate) struct Hijack {
+    head: String,
+    session: Arc<Mutex<Option<Session>>>,
+}
+
+/// A response that hands the connection to `session`: 101 if the request has asked for an upgrade, otherwise 200.
+pub(crate) fn response<Served>(
+    request: &HeaderMap,
+    content_type: &str,
+    session: impl FnOnce(Hijacked) -> Served + Send + 'static,
+) -> Response
+where
+    Served: Future<Output = ()> + Send + 'static,
+{
+    let head = match request.contains_key(UPGRADE) {
+        true => format!(
+            "HTTP/1.1 101 UPGRADED\r\nContent-Type: {content_type}\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n"
+        ),
+        false => format!("HTTP/1.1 200 OK\r\nContent-Type: {RAW_STREAM}\r\n\r\n"),
+    };
+    let session: Session = Box::new(|connection| Box::pin(session(connection)));
+    let session = Arc::new(Mutex::new(Some(session)));
+    let mut response = Response::default();
+    response.extensions_mut().insert(Hijack { head, session });
+    response
+}
+
+impl Hijack {
+    /// Writes the head and runs the session. `unread` has what the client has sent after its request.
+    pub(crate) async fn run(self, transport: Box<dyn Transport>, unread: Bytes, hangup: Hangup) {
+        let Some(session) = self.session.lock().ok().and_then(|mut slot| slot.take()) else {
+            return;
+        };
+        let (input, mut output) = tokio::io::split(transport);
+        // If the client has gone, the session notices that itself, and cleans up.
+        let _ = output.write_all(self.head.as_bytes()).await;
+        let _ = output.flush().await;
+        session(Hijacked {
+            input: Box::new(io::Cursor::new(unread).chain(input)),
+            output: Box::new(output),
+            hangup,
+        })
+        .await;
+    }
+}

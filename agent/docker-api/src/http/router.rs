@@ -1,0 +1,130 @@
+//! From a method and a path to a handler. General routers can't match `/images/NAME/json`, whose name may contain slashes.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use futures_util::future::BoxFuture;
+use http::{HeaderValue, Method, Request, StatusCode};
+
+use super::api_version::ApiVersion;
+use super::call::{Call, Caller};
+use super::query::Query;
+use super::response::{self, Response};
+use crate::error::{ApiError, Result};
+use crate::state::State;
+
+const SERVER: &str = concat!("mini/", env!("CARGO_PKG_VERSION"), " (linux)");
+
+/// One operation of the API.
+pub(crate) struct Route {
+    method: Method,
+    path: &'static str,
+    handler: Box<dyn Fn(Call) -> BoxFuture<'static, Result<Response>> + Send + Sync>,
+}
+
+impl Route {
+    /// In `path`, `{}` stands for one segment and `{*}` for one or more. A path has at most one of them.
+    pub(crate) fn new<Answer>(
+        method: Method,
+        path: &'static str,
+        handler: impl Fn(Call) -> Answer + Send + Sync + 'static,
+    ) -> Route
+    where
+        Answer: Future<Output = Result<Response>> + Send + 'static,
+    {
+        Route {
+            method,
+            path,
+            handler: Box::new(move |call| Box::pin(handler(call))),
+        }
+    }
+}
+
+/// All operations, and the state that they share.
+pub(crate) struct Router {
+    state: Arc<State>,
+    routes: Vec<Route>,
+}
+
+impl Router {
+    /// The first route that matches a request gets it.
+    pub(crate) fn new(state: Arc<State>, routes: Vec<Route>) -> Router {
+        Router { state, routes }
+    }
+
+    pub(crate) async fn answer(&self, caller: &Caller, request: Request<Body>) -> Response {
+        let (method, path) = (request.method().clone(), request.uri().path().to_owned());
+        let answered = self.dispatch(request).await;
+        let mut response = answered.unwrap_or_else(|error| response::error(&error));
+        if !method.is_safe() {
+            let status = response.status().as_u16();
+            tracing::info!("{}: {method} {path}: {status}", caller.name);
+        }
+        let headers = response.headers_mut();
+        if let Ok(version) = ApiVersion::NEWEST.to_string().parse() {
+            headers.insert("api-version", version);
+        }
+        headers.insert("docker-experimental", HeaderValue::from_static("false"));
+        headers.insert("ostype", HeaderValue::from_static("linux"));
+        headers.insert("server", HeaderValue::from_static(SERVER));
+        response
+    }
+
+    async fn dispatch(&self, request: Request<Body>) -> Result<Response> {
+        let (head, body) = request.into_parts();
+        let (version, path) = ApiVersion::split(head.uri.path())?;
+        let path = decode(path);
+        let candidates = self.routes.iter();
+        let found = candidates
+            .filter(|route| route.method == head.method)
+            .find_map(|route| Some((route, capture(route.path, &path)?)));
+        let Some((route, name)) = found else {
+            let message = format!("page not found: {} {path} is not supported", head.method);
+            return Err(ApiError::new(StatusCode::NOT_FOUND, message));
+        };
+        let call = Call {
+            state: Arc::clone(&self.state),
+            version,
+            name: name.to_owned(),
+            query: Query::parse(head.uri.query().unwrap_or_default()),
+            headers: head.headers,
+            body,
+        };
+        (route.handler)(call).await
+    }
+}
+
+/// Decodes `%2F` and the like. Unlike in a query, `+`, `&` and `=` stand for themselves.
+fn decode(path: &str) -> String {
+    let escaped = path.replace('+', "%2B").replace('&', "%26");
+    let query = Query::parse(&format!("path={escaped}"));
+    query.text("path").unwrap_or_default().to_owned()
+}
+
+/// The name in `path`, if it matches `pattern`. A name may start with a slash, as `inspect` shows those of containers.
+fn capture<'a>(pattern: &str, path: &'a str) -> Option<&'a str> {
+    let Some((before, rest)) = pattern.split_once('{') else {
+        return (pattern == path.strip_suffix('/').unwrap_or(path)).then_some("");
+    };
+    let (wildcard, after) = rest.split_once('}')?;
+    let name = path.strip_prefix(before)?.strip_suffix(after)?;
+    let name = name.strip_prefix('/').unwrap_or(name);
+    (!name.is_empty() && (wildcard == "*" || !name.contains('/'))).then_some(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_match_patterns() {
+        assert_eq!(capture("/networks", "/networks/"), Some(""));
+        assert_eq!(capture("/networks/{}", "/networks/"), None);
+        assert_eq!(capture("/exec/{}/json", "/exec/a/json"), Some("a"));
+        assert_eq!(capture("/exec/{}/json", "/exec//a/json"), Some("a"));
+        assert_eq!(capture("/exec/{}/json", "/exec/a/b/json"), None);
+        assert_eq!(capture("/images/{*}/json", "/images/a/b/json"), Some("a/b"));
+        assert_eq!(capture("/images/{*}/json", "/images/json"), None);
+        assert_eq!(decode("/a%2Fb+c&d=e"), "/a/b+c&d=e");
+    }
+}

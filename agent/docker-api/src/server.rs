@@ -1,0 +1,89 @@
+//! Accepts connections, and serves HTTP/1.1 on them.
+
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::mpsc;
+
+use crate::http::hijack::{Hangup, Hijack, Transport};
+use crate::http::{Caller, Router};
+
+/// The pause after `accept` has failed, which it does while this process has no descriptors left.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Serves the clients of a Unix socket, for ever.
+pub(crate) async fn accept(listener: UnixListener, router: Arc<Router>) {
+    loop {
+        let accepted = listener.accept().await;
+        match accepted.and_then(|(stream, _)| Connection::unix(stream)) {
+            Ok(connection) => drop(tokio::spawn(connection.serve(Arc::clone(&router)))),
+            Err(error) => {
+                tracing::warn!("accept a connection: {error}");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+/// The connection of one client.
+pub(crate) struct Connection {
+    pub(crate) transport: Box<dyn Transport>,
+    pub(crate) hangup: Hangup,
+    pub(crate) caller: Caller,
+}
+
+impl Connection {
+    fn unix(stream: UnixStream) -> io::Result<Connection> {
+        let peer = stream.peer_cred()?;
+        let name = format!("uid {} (pid {})", peer.uid(), peer.pid().unwrap_or(0));
+        Ok(Connection {
+            hangup: Hangup::of(&stream)?,
+            transport: Box::new(stream),
+            caller: Caller { name },
+        })
+    }
+
+    /// Answers requests until the client goes away, or a handler has taken over the connection and is done with it.
+    pub(crate) async fn serve(self, router: Arc<Router>) {
+        let (hijacks, mut hijacked) = mpsc::channel::<Hijack>(1);
+        let caller = Arc::new(self.caller);
+        let service = service_fn(move |request: http::Request<Incoming>| {
+            let (router, caller, hijacks) = (router.clone(), caller.clone(), hijacks.clone());
+            Box::pin(async move {
+                let mut response = router.answer(&caller, request.map(Body::new)).await;
+                if let Some(hijack) = response.extensions_mut().remove() {
+                    let _ = hijacks.try_send(hijack);
+                    // hyper must not write a response.
+                    std::future::pending::<()>().await;
+                }
+                Ok::<_, Infallible>(response)
+            })
+        });
+        let mut http = http1::Builder::new()
+            // `nc` and `socat` close their side after the request, and still want the response.
+            .half_close(self.hangup.is_noticed())
+            .title_case_headers(true)
+            .serve_connection(TokioIo::new(self.transport), service);
+        let hijack = tokio::select! {
+            biased;
+            _ = &mut http => None,
+            hijack = hijacked.recv() => hijack,
+            () = self.hangup.wait() => None,
+        };
+        if let Some(hijack) = hijack {
+            let (transport, unread) = {
+                let parts = http.into_parts();
+                (parts.io.into_inner(), parts.read_buf)
+            };
+            hijack.run(transport, unread, self.hangup).await;
+        }
+    }
+}

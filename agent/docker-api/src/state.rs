@@ -1,0 +1,61 @@
+//! The state that all requests share.
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use engine::Engine;
+
+use crate::error::{ApiError, Result};
+
+/// The shortest time between two repairs.
+const HEAL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The engine, and what this process remembers between requests.
+#[derive(Debug)]
+pub(crate) struct State {
+    /// Most of its methods block: call those through [`State::blocking`].
+    pub(crate) engine: Engine,
+    healed: Mutex<Option<Instant>>,
+}
+
+impl State {
+    pub(crate) fn new(engine: Engine) -> Arc<State> {
+        Arc::new(State {
+            engine,
+            healed: Mutex::default(),
+        })
+    }
+
+    /// Runs `work` on a thread that may block. It runs to its end even if the client goes away, so nothing stays half done.
+    pub(crate) async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Engine) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let state = Arc::clone(self);
+        // Boxed, so that tokio's task is compiled once for each result instead of once for each caller.
+        let work: Box<dyn FnOnce() -> Result<T> + Send> = Box::new(move || {
+            state.heal();
+            work(&state.engine)
+        });
+        let done = tokio::task::spawn_blocking(work).await;
+        done.map_err(ApiError::internal)?
+    }
+
+    /// Repairs what killed processes have left, as every command of `minictl` does first.
+    fn heal(&self) {
+        let Ok(mut healed) = self.healed.try_lock() else {
+            return;
+        };
+        if healed.is_some_and(|last| last.elapsed() < HEAL_INTERVAL) {
+            return;
+        }
+        let problems = match self.engine.heal() {
+            Ok(report) => report.problems,
+            Err(error) => vec![sys::error::chain(&error)],
+        };
+        for problem in problems {
+            tracing::warn!("{problem}");
+        }
+        *healed = Some(Instant::now());
+    }
+}

@@ -1,0 +1,47 @@
+//! `/_ping` and `/version`, with which clients choose a version of the API.
+
+use http::{HeaderValue, Method, StatusCode};
+use serde_json::json;
+
+use crate::error::Result;
+use crate::http::{ApiVersion, Call, Response, Route, response};
+
+/// The release of Docker whose API is [`ApiVersion::NEWEST`]. Some clients compare it to decide which features they may use.
+pub(crate) const DOCKER_VERSION: &str = "28.3.0";
+
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::new(Method::GET, "/_ping", ping),
+        Route::new(Method::HEAD, "/_ping", ping),
+        Route::new(Method::GET, "/version", version),
+    ]
+}
+
+async fn ping(_: Call) -> Result<Response> {
+    let mut response = response::with_body(StatusCode::OK, response::TEXT, "OK");
+    let uncached = HeaderValue::from_static("no-cache, no-store, must-revalidate");
+    response.headers_mut().insert("cache-control", uncached);
+    Ok(response)
+}
+
+async fn version(_: Call) -> Result<Response> {
+    let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease")?;
+    let details = json!({
+        "ApiVersion": ApiVersion::NEWEST.to_string(),
+        "MinAPIVersion": ApiVersion::OLDEST.to_string(),
+        "Os": "linux",
+        "Arch": engine::Platform::host().architecture,
+        "KernelVersion": kernel.trim(),
+        "GitCommit": "",
+        "GoVersion": "",
+    });
+    let own = env!("CARGO_PKG_VERSION");
+    let mut version = details.clone();
+    version["Version"] = json!(DOCKER_VERSION);
+    version["Platform"] = json!({ "Name": format!("mini {own}") });
+    version["Components"] = json!([
+        { "Name": "Engine", "Version": DOCKER_VERSION, "Details": details },
+        { "Name": "mini", "Version": own },
+    ]);
+    Ok(response::json(&version))
+}

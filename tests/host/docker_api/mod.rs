@@ -1,0 +1,3 @@
+//! The Docker Engine API of one host, with Docker's own clients and with raw HTTP.
+
+mod protocol;

@@ -1,0 +1,28 @@
+//! Versions, and requests that are wrong or never end.
+
+use std::io::Write;
+use std::net::Shutdown;
+use std::os::unix::net::UnixStream;
+
+use tests::docker_socket::{DockerSocket, Reply};
+
+#[test]
+fn clients_agree_on_a_version() {
+    let host = tests::host!();
+    let socket = DockerSocket::start(&host);
+    for path in ["/_ping", "/v1.24/_ping", "/v1.51/_ping"] {
+        let reply = socket.request("HEAD", path, &[], b"").is(200);
+        assert_eq!(reply.header("Api-Version"), Some("1.51"));
+    }
+    socket.get("/v1.23/_ping").refused(400, "too old");
+    socket.get("/v1.52/_ping").refused(400, "version is 1.51");
+    socket.get("/nothing").refused(404, "GET /nothing");
+    let version = socket.docker(["version", "--format", "{{.Server.MinAPIVersion}}"]);
+    version.ok().prints("1.24");
+
+    // As `nc` does it.
+    let mut stream = UnixStream::connect(socket.path()).unwrap();
+    stream.write_all(b"GET /_ping HTTP/1.0\r\n\r\n").unwrap();
+    stream.shutdown(Shutdown::Write).unwrap();
+    assert_eq!(Reply::read(stream).is(200).text(), "OK");
+}
