@@ -82,6 +82,9 @@ pub(crate) fn find(registry: &str, source: &CredentialSource) -> Result<Credenti
     let path = match source {
         CredentialSource::Anonymous => return Ok(Credentials::Anonymous),
         CredentialSource::Given(credentials) => return Ok(credentials.clone()),
+        CredentialSource::ByRegistry(all) => {
+            return Ok(all.get(registry).cloned().unwrap_or(Credentials::Anonymous));
+        }
         CredentialSource::DockerConfig => default_path(),
         CredentialSource::File(path) => Some(path.clone()),
     };

@@ -48,8 +48,20 @@ pub fn log_in(
         username: username.to_owned(),
         password: password.to_owned(),
     };
-    registry::block_on(registry::check(registry, options, &credentials))??;
+    check_credentials(registry, &credentials, options)?;
     config_file::store(&path, registry, username, password)
+}
+
+/// Checks credentials at a registry, and stores nothing. Blocks until there is an answer.
+///
+/// # Errors
+/// [`Error::Login`] if the registry refuses them.
+pub fn check_credentials(
+    registry: &str,
+    credentials: &Credentials,
+    options: &PullOptions,
+) -> Result<()> {
+    registry::block_on(registry::check(registry, options, credentials))?
 }
 
 /// Removes the stored credentials for a registry. Returns whether there were any.

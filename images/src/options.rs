@@ -72,6 +72,8 @@ pub enum CredentialSource {
     Anonymous,
     /// These, for the registry of the image.
     Given(Credentials),
+    /// Those of the image's registry, such as `docker.io` or `localhost:5000`; none for other registries.
+    ByRegistry(BTreeMap<String, Credentials>),
     /// Docker's configuration: `$DOCKER_CONFIG/config.json`, or else `~/.docker/config.json`. The file may be missing.
     #[default]
     DockerConfig,

@@ -7,7 +7,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use images::Store;
+use images::{CredentialSource, Store};
 use network::Networks;
 use runtime::Runtime;
 
@@ -25,6 +25,7 @@ pub struct Engine {
     pub(crate) layout: Layout,
     pub(crate) networks: Networks,
     pub(crate) runtime: Runtime,
+    pub(crate) credentials: CredentialSource,
     store: OnceLock<Store>,
     host: OnceLock<Host>,
     minirun: OnceLock<OwnedFd>,
@@ -69,10 +70,25 @@ impl Engine {
             layout,
             networks,
             config,
+            credentials: CredentialSource::default(),
             store: OnceLock::new(),
             host: OnceLock::new(),
             minirun: OnceLock::new(),
         })
+    }
+
+    /// An engine on the same containers that pulls and pushes with other credentials than those of Docker's configuration.
+    pub fn with_credentials(&self, credentials: CredentialSource) -> Engine {
+        Engine {
+            config: self.config.clone(),
+            layout: self.layout.clone(),
+            networks: self.networks.clone(),
+            runtime: self.runtime.clone(),
+            credentials,
+            store: OnceLock::new(),
+            host: OnceLock::new(),
+            minirun: OnceLock::new(),
+        }
     }
 
     /// The configuration.

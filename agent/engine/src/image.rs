@@ -1,5 +1,6 @@
 //! Images as the engine uses them: found by name or id, pulled, listed, removed.
 
+use dockerfile::Pattern;
 use images::{Image, ImageSummary, Progress, PullOptions, Reference, Removed};
 use oci_spec::image::Config as ImageConfig;
 use spec::mode::PullPolicy;
@@ -33,6 +34,7 @@ impl Engine {
     pub fn pull_options(&self, platform: Option<&str>) -> Result<PullOptions> {
         let mut options = PullOptions {
             insecure: self.config.insecure_registries.clone(),
+            credentials: self.credentials.clone(),
             ..PullOptions::default()
         };
         if let Some(platform) = platform {
@@ -159,5 +161,32 @@ pub(crate) fn parse_tag(name: &str) -> Result<Reference> {
         Some(_) => Err(Error::Invalid(format!(
             "invalid name {name}: a digest can't be chosen; use REPOSITORY[:TAG]"
         ))),
+    }
+}
+
+/// Whether an image name matches a pattern such as `redis`, `redis:7` or `team/*:7.*`. As in Docker, `*` does not match a slash.
+pub fn matches_reference(repository: &str, tag: &str, pattern: &str) -> bool {
+    Pattern::for_paths(pattern).is_ok_and(|pattern| {
+        pattern.matches(repository) || pattern.matches(&format!("{repository}:{tag}"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patterns_match_names_with_and_without_the_tag() {
+        for (pattern, expected) in [
+            ("host:5000/shop", true),
+            ("host:5000/shop:2.1", true),
+            ("host:5000/shop:2", false),
+            ("host:5000/*", true),
+            ("*/s*p:2.*", true),
+            ("shop", false),
+        ] {
+            let matches = matches_reference("host:5000/shop", "2.1", pattern);
+            assert_eq!(matches, expected, "{pattern}");
+        }
     }
 }

@@ -39,6 +39,7 @@ mod id;
 mod image;
 mod image_config;
 mod image_copy;
+mod image_history;
 mod image_transfer;
 mod image_upkeep;
 mod in_root;
@@ -55,6 +56,7 @@ mod network_files;
 mod network_plan;
 mod oci;
 mod operations;
+pub mod predefined;
 mod private;
 mod prune;
 mod records;
@@ -64,9 +66,11 @@ mod restart;
 mod rootfs;
 pub mod rootless;
 mod run;
+pub mod socket;
 mod start;
 mod stats;
 mod stop;
+pub mod system;
 mod update;
 mod userns;
 mod users;
@@ -90,6 +94,8 @@ pub use events::{Event, EventKind, EventReader};
 pub use files::{ContainerFiles, CopyOptions};
 pub use heal::HealReport;
 pub use health::{Health, HealthLog, HealthStatus};
+pub use image::matches_reference;
+pub use image_history::HistoryEntry;
 pub use image_upkeep::{ImagePrune, ImagePruneReport};
 pub use images::layer::expand_xz_or_bzip2;
 pub use images::{
@@ -105,10 +111,13 @@ pub use network::{
     Driver, Endpoint, Listeners, Network, NetworkSpec, OverlaySpec, PortMapping, Protocol,
 };
 pub use private::private_directory;
-pub use prune::{PruneReport, PruneSpec};
+pub use prune::{PruneCondition, PruneReport, PruneSpec};
 pub use request::{ExecSpec, LogOptions, RunSpec, Stdio};
 pub use runtime::detach::reset_inherited;
 pub use start::Started;
 pub use stats::{ProcessTable, Stats};
 pub use volume::{Volume, size as size_of_tree};
 pub use writable_layer::ContainerSize;
+
+/// The label of this host's part of a network of the cluster. Its value is the cluster's ID of the network.
+pub const CLUSTER_NETWORK_LABEL: &str = "mini.network.id";

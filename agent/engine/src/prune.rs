@@ -1,7 +1,10 @@
 //! Removes unused objects.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use images::Image;
+use jiff::Timestamp;
+use spec::filter::has_label;
 use spec::network::NetworkAttach;
 
 use crate::container::Status;
@@ -29,6 +32,59 @@ pub struct PruneSpec {
     pub images: bool,
     /// Named ones too.
     pub all_images: bool,
+    /// Remove only objects that meet all of these.
+    pub conditions: Vec<PruneCondition>,
+}
+
+impl PruneSpec {
+    fn keeps(&self, created: Timestamp, labels: &BTreeMap<String, String>) -> bool {
+        let mut conditions = self.conditions.iter();
+        conditions.any(|condition| condition.objection(Some(created), labels).is_some())
+    }
+}
+
+/// A condition that an object must meet to be removed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PruneCondition {
+    /// It is older than this.
+    CreatedBefore(Timestamp),
+    /// It has the label `KEY` or `KEY=VALUE`.
+    HasLabel(String),
+    /// It does not have that label.
+    LacksLabel(String),
+}
+
+impl PruneCondition {
+    /// Says why an image stays, if it does not meet all of `conditions`.
+    pub fn keeps_image(conditions: &[PruneCondition], image: &Image) -> Option<String> {
+        let created = image.config.created().as_deref();
+        let created = created.and_then(|text| text.parse().ok());
+        let labels = image.config.labels_of_config().cloned().unwrap_or_default();
+        let labels = labels.into_iter().collect();
+        conditions
+            .iter()
+            .find_map(|condition| condition.objection(created, &labels))
+    }
+
+    /// Says why an object does not meet the condition.
+    pub fn objection(
+        &self,
+        created: Option<Timestamp>,
+        labels: &BTreeMap<String, String>,
+    ) -> Option<String> {
+        match (self, created) {
+            (Self::CreatedBefore(_), None) => Some("its age is unknown".to_owned()),
+            (Self::CreatedBefore(until), Some(created)) => {
+                (created >= *until).then(|| format!("it was created after {until:.0}"))
+            }
+            (Self::HasLabel(label), _) => {
+                (!has_label(labels, label)).then(|| format!("it does not have the label {label}"))
+            }
+            (Self::LacksLabel(label), _) => {
+                has_label(labels, label).then(|| format!("it has the label {label}"))
+            }
+        }
+    }
 }
 
 /// What was removed.
@@ -50,17 +106,18 @@ pub struct PruneReport {
 pub(crate) fn prune(engine: &Engine, spec: &PruneSpec) -> Result<PruneReport> {
     let mut report = PruneReport::default();
     if spec.containers {
-        containers(engine, &mut report)?;
+        containers(engine, spec, &mut report)?;
     }
     if spec.networks {
-        networks(engine, &mut report)?;
+        networks(engine, spec, &mut report)?;
     }
     if spec.volumes || spec.all_volumes {
-        volumes(engine, spec.all_volumes, &mut report)?;
+        volumes(engine, spec, &mut report)?;
     }
     if spec.images || spec.all_images {
         let images = engine.prune_images(&ImagePrune {
             all: spec.all_images,
+            keep: Some(&|image| PruneCondition::keeps_image(&spec.conditions, image)),
             ..ImagePrune::default()
         })?;
         report.images = images.removed;
@@ -69,11 +126,14 @@ pub(crate) fn prune(engine: &Engine, spec: &PruneSpec) -> Result<PruneReport> {
     Ok(report)
 }
 
-fn containers(engine: &Engine, report: &mut PruneReport) -> Result<()> {
+fn containers(engine: &Engine, spec: &PruneSpec, report: &mut PruneReport) -> Result<()> {
     let layout = &engine.layout;
     for record in records::all(layout)? {
         let state = records::observe(layout, &engine.runtime, &record.id)?;
-        if !matches!(state.status, Status::Created | Status::Exited) || record.spec.build_step {
+        if !matches!(state.status, Status::Created | Status::Exited)
+            || record.spec.build_step
+            || spec.keeps(record.created, &record.labels)
+        {
             continue;
         }
         let space = size(engine, layout, &record.id)?;
@@ -99,7 +159,7 @@ fn size(engine: &Engine, layout: &Layout, id: &str) -> Result<u64> {
     Ok(upper + volume::size(&layout.container(id)))
 }
 
-fn networks(engine: &Engine, report: &mut PruneReport) -> Result<()> {
+fn networks(engine: &Engine, spec: &PruneSpec, report: &mut PruneReport) -> Result<()> {
     let used: BTreeSet<String> = records::all(&engine.layout)?
         .iter()
         .flat_map(|record| record.spec.networks.clone())
@@ -111,6 +171,7 @@ fn networks(engine: &Engine, report: &mut PruneReport) -> Result<()> {
     for network in engine.networks.list()? {
         // Networks of the cluster are removed by the cluster.
         if network.default
+            || spec.keeps(network.created, &network.labels)
             || network.driver == network::Driver::Overlay
             || used.contains(&network.name)
             || used.iter().any(|id| network.id.starts_with(id.as_str()))
@@ -129,13 +190,14 @@ fn networks(engine: &Engine, report: &mut PruneReport) -> Result<()> {
     Ok(())
 }
 
-fn volumes(engine: &Engine, all: bool, report: &mut PruneReport) -> Result<()> {
+fn volumes(engine: &Engine, spec: &PruneSpec, report: &mut PruneReport) -> Result<()> {
     let volumes = engine.layout.volumes();
     let used = records::all(&engine.layout)?;
     for volume in volume::readable(&volumes)?.0 {
         let anonymous = volume.anonymous_of.is_some();
         if used.iter().any(|record| uses(record, &volume.name))
-            || !(all || anonymous)
+            || !(spec.all_volumes || anonymous)
+            || spec.keeps(volume.created, &volume.labels)
             || belongs_to_new_container(engine, &volume)
         {
             continue;

@@ -1,5 +1,6 @@
 //! `minictl history`: the steps that an image was built with.
 
+use engine::HistoryEntry;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -50,77 +51,30 @@ const COMMAND_WIDTH: usize = 45;
 pub(crate) fn history(args: &Args, context: &Context) -> Outcome {
     let engine = context.engine()?;
     let image = engine.image(&args.image)?;
-    let layers = engine
-        .store()?
-        .layers_of(&image)
-        .map_err(engine::Error::from)?;
-    let sizes: Vec<u64> = layers.iter().map(|layer| layer.size).collect();
-    let history = serde_json::to_value(image.config.history()).unwrap_or_default();
-    let steps = steps(history.as_array().map_or(&[], Vec::as_slice), &sizes);
+    let steps = engine.image_history(&image)?;
     let id = image.id.to_string();
     // Only the last step is an image of its own.
     let ids = std::iter::once(short_id(&id, args.no_trunc)).chain(std::iter::repeat("<missing>"));
     let now = Timestamp::now();
     let rows: Vec<Value> = steps
         .iter()
-        .rev()
         .zip(ids)
-        .map(|((step, size), id)| row(id, step, *size, args, now))
+        .map(|(step, id)| row(id, step, args, now))
         .collect();
     let format = args.format.as_deref().or(args.quiet.then_some("{{.ID}}"));
     print(&listing(&rows, &COLUMNS, format)?)?;
     Ok(0)
 }
 
-/// Pairs each entry of the history with the size of the layer that it has added. Layers that the history does not mention get an empty entry.
-fn steps(history: &[Value], layer_sizes: &[u64]) -> Vec<(Value, u64)> {
-    let mut sizes = layer_sizes.iter().copied();
-    let mut steps = Vec::new();
-    for entry in history {
-        let size = if entry["empty_layer"] == true {
-            None
-        } else {
-            sizes.next()
-        };
-        steps.push((entry.clone(), size.unwrap_or(0)));
-    }
-    steps.extend(sizes.map(|size| (Value::Null, size)));
-    steps
-}
-
-fn row(id: &str, step: &Value, size: u64, args: &Args, now: Timestamp) -> Value {
-    let text = |field: &str| one_line(step[field].as_str().unwrap_or_default());
-    let created = text("created").parse::<Timestamp>().ok();
+fn row(id: &str, step: &HistoryEntry, args: &Args, now: Timestamp) -> Value {
+    let (created, size) = (step.created, step.size);
     let created_at = created.map_or_else(|| "N/A".to_owned(), |then| format!("{then:.0}"));
     json!({
         "ID": id,
         "CreatedSince": created.filter(|_| args.human).map_or_else(|| created_at.clone(), |then| age::ago(then, now)),
         "CreatedAt": created_at,
-        "CreatedBy": ellipsis(&text("created_by"), if args.no_trunc { usize::MAX } else { COMMAND_WIDTH }),
+        "CreatedBy": ellipsis(&one_line(&step.created_by), if args.no_trunc { usize::MAX } else { COMMAND_WIDTH }),
         "Size": if args.human { decimal(size) } else { size.to_string() },
-        "Comment": text("comment"),
+        "Comment": one_line(&step.comment),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_layer_belongs_to_one_step() {
-        fn check(empty: &[bool], layers: &[u64], expected: &[u64]) {
-            let history: Vec<Value> = empty
-                .iter()
-                .map(|empty| json!({"empty_layer": empty}))
-                .collect();
-            let sizes: Vec<u64> = steps(&history, layers)
-                .iter()
-                .map(|(_, size)| *size)
-                .collect();
-            assert_eq!(sizes, expected);
-        }
-        check(&[false, true, false], &[1, 2], &[1, 0, 2]);
-        check(&[], &[1, 2], &[1, 2]);
-        check(&[false, false], &[1], &[1, 0]);
-    }
 }

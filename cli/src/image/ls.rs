@@ -1,6 +1,6 @@
 //! `minictl images`: lists the images in the store.
 
-use engine::ImageSummary;
+use engine::{ImageSummary, matches_reference};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -132,20 +132,6 @@ pub(crate) fn split(reference: &str) -> (String, String) {
     }
 }
 
-/// Whether a row matches `redis`, `redis:7` or `redis:*`.
-fn matches_reference(repository: &str, tag: &str, pattern: &str) -> bool {
-    let glob = |pattern: &str, text: &str| match pattern.split_once('*') {
-        None => pattern == text,
-        Some((start, end)) => {
-            text.len() >= start.len() + end.len() && text.starts_with(start) && text.ends_with(end)
-        }
-    };
-    match split(pattern) {
-        (name, none) if none == NONE => glob(&name, repository),
-        (name, version) => glob(&name, repository) && glob(&version, tag),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -160,22 +146,5 @@ mod tests {
         check("host:5000/a/b", "host:5000/a/b", NONE);
         check("redis@sha256:aa", "redis", NONE);
         check("redis:7@sha256:aa", "redis", "7");
-    }
-
-    #[test]
-    fn names_choose_rows() {
-        fn check(pattern: &str, expected: bool) {
-            assert_eq!(
-                matches_reference("host:5000/shop", "2.1", pattern),
-                expected,
-                "{pattern}"
-            );
-        }
-        check("host:5000/shop", true);
-        check("host:5000/shop:2.1", true);
-        check("host:5000/shop:2", false);
-        check("host:5000/*", true);
-        check("host:5000/shop:2.*", true);
-        check("shop", false);
     }
 }

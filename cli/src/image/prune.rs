@@ -1,8 +1,6 @@
 //! `minictl image prune`: removes images that nothing uses.
 
-use std::collections::BTreeMap;
-
-use engine::{Container, Image, ImagePrune, PruneReport};
+use engine::{Container, ImagePrune, PruneCondition, PruneReport};
 use jiff::Timestamp;
 use spec::size::ByteSize;
 
@@ -52,7 +50,7 @@ pub(crate) fn prune(args: Args, context: &Context) -> Outcome {
         all: args.all,
         dry_run: args.dry_run,
         min_free_space: args.min_free_space.map(|size| size.0),
-        keep: Some(&|image| reason_to_keep(&conditions, image)),
+        keep: Some(&|image| PruneCondition::keeps_image(&conditions, image)),
     })?;
     if (args.verbose || args.dry_run) && !report.kept.is_empty() {
         print(&format!(
@@ -115,60 +113,20 @@ fn kept(images: &[(String, String)], containers: &[Container]) -> Table {
     table
 }
 
-/// What an image must be like to be removed.
-#[derive(Debug, PartialEq)]
-enum Condition {
-    CreatedBefore(Timestamp),
-    HasLabel(String),
-    LacksLabel(String),
-}
-
-fn conditions(filters: &[String], now: Timestamp) -> Result<Vec<Condition>, String> {
+fn conditions(filters: &[String], now: Timestamp) -> Result<Vec<PruneCondition>, String> {
     let filters = filter::parse_all(filters, &["until", "label", "label!"])?;
     let condition = |filter: filter::Filter| match filter.key.as_str() {
-        "until" => age::parse_moment(&filter.value, now).map(Condition::CreatedBefore),
-        "label" => Ok(Condition::HasLabel(filter.value)),
-        _ => Ok(Condition::LacksLabel(filter.value)),
+        "until" => age::parse_moment(&filter.value, now).map(PruneCondition::CreatedBefore),
+        "label" => Ok(PruneCondition::HasLabel(filter.value)),
+        _ => Ok(PruneCondition::LacksLabel(filter.value)),
     };
     filters.into_iter().map(condition).collect()
 }
 
-fn reason_to_keep(conditions: &[Condition], image: &Image) -> Option<String> {
-    let created = image
-        .config
-        .created()
-        .as_deref()
-        .and_then(|text| text.parse().ok());
-    let labels = image.config.labels_of_config().cloned().unwrap_or_default();
-    let labels = labels.into_iter().collect();
-    conditions
-        .iter()
-        .find_map(|condition| condition.objection(created, &labels))
-}
-
-impl Condition {
-    /// Why an image does not meet the condition.
-    fn objection(
-        &self,
-        created: Option<Timestamp>,
-        labels: &BTreeMap<String, String>,
-    ) -> Option<String> {
-        match (self, created) {
-            (Condition::CreatedBefore(_), None) => Some("its age is unknown".to_owned()),
-            (Condition::CreatedBefore(until), Some(created)) => {
-                (created >= *until).then(|| format!("it was created after {until:.0}"))
-            }
-            (Condition::HasLabel(label), _) => (!filter::has_label(labels, label))
-                .then(|| format!("it does not have the label {label}")),
-            (Condition::LacksLabel(label), _) => {
-                filter::has_label(labels, label).then(|| format!("it has the label {label}"))
-            }
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
 
     #[test]

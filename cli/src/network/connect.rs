@@ -1,11 +1,11 @@
 //! `minictl network connect`: one more network for a container that exists.
 
+use engine::predefined;
 use spec::network::NetworkEndpoint;
 
 use crate::container::request::address;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print_error};
-use crate::network::predefined;
 
 /// Connect a container to a network, at once if it runs
 #[derive(Debug, clap::Args)]

@@ -1,11 +1,10 @@
 //! `minictl network create`: a bridge of one's own, or a network of the cluster.
 
 use api::v1::CreateNetworkRequest;
-use engine::NetworkSpec;
+use engine::{NetworkSpec, predefined};
 
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print_id};
-use crate::network::predefined;
 use crate::output::pairs;
 use crate::remote::Client;
 

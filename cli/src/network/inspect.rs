@@ -43,8 +43,8 @@ pub(crate) fn inspect(args: Args, context: &Context) -> Outcome {
 
 /// The network of this host of this name, in Docker's shape.
 pub(crate) fn object_of(engine: &Engine, name: &str) -> Result<Value, engine::Error> {
-    if let Some(network) = predefined::find(name) {
-        return Ok(network.object());
+    if let Some(network) = engine::predefined::find(name) {
+        return Ok(predefined::object(network));
     }
     let network = engine.network(name)?;
     let mut connected: BTreeMap<String, Value> = BTreeMap::new();

@@ -1,6 +1,6 @@
 //! `minictl network ls`: lists the networks of this host, and those of the cluster if there is a manager.
 
-use engine::Network;
+use engine::{CLUSTER_NETWORK_LABEL, Network};
 use serde_json::{Value, json};
 
 use crate::container::view::moment;
@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Outcome, print, print_error};
 use crate::network::cluster;
 use crate::network::inspect::scope;
-use crate::network::predefined::PREDEFINED;
+use crate::network::predefined;
 use crate::output::filter;
 use crate::output::format::{Columns, listing};
 use crate::output::{joined, short_id};
@@ -30,9 +30,6 @@ pub(crate) struct Args {
     #[arg(short, long = "filter", value_name = "FILTER")]
     filters: Vec<String>,
 }
-
-/// The label of cluster networks that a task on this host uses.
-pub(super) const OF_CLUSTER: &str = "mini.network.id";
 
 const COLUMNS: Columns = Columns {
     all: &[
@@ -57,17 +54,18 @@ pub(crate) fn list(args: Args, context: &Context) -> Outcome {
     }
     let of_cluster = cluster::all(context);
     // The cluster lists its own networks: one may have been removed a moment ago.
-    let is_shown =
-        |network: &&Network| of_cluster.is_none() || !network.labels.contains_key(OF_CLUSTER);
+    let is_shown = |network: &&Network| {
+        of_cluster.is_none() || !network.labels.contains_key(CLUSTER_NETWORK_LABEL)
+    };
     let mut rows: Vec<Value> = networks
         .iter()
         .filter(is_shown)
         .map(|network| row(network, args.no_trunc))
         .collect();
     rows.extend(
-        PREDEFINED
+        engine::predefined::ALL
             .iter()
-            .map(|network| network.row(short_id(network.id, args.no_trunc))),
+            .map(|network| predefined::row(network, short_id(network.id, args.no_trunc))),
     );
     let of_cluster = of_cluster.iter().flatten();
     rows.extend(

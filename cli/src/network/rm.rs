@@ -1,9 +1,10 @@
 //! `minictl network rm`: a network that nothing is connected to.
 
+use engine::{CLUSTER_NETWORK_LABEL, predefined};
+
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, for_each, print};
-use crate::network::ls::OF_CLUSTER;
-use crate::network::{cluster, predefined};
+use crate::network::cluster;
 
 /// Remove networks
 #[derive(Debug, clap::Args)]
@@ -27,7 +28,7 @@ pub(crate) fn remove(args: Args, context: &Context) -> Outcome {
         }
         // The local part of a cluster network is removed with it.
         let local = engine.network(name).ok();
-        let shared = local.and_then(|network| network.labels.get(OF_CLUSTER).cloned());
+        let shared = local.and_then(|network| network.labels.get(CLUSTER_NETWORK_LABEL).cloned());
         if let Some(removed) = shared.and_then(|id| cluster::remove(context, &id)) {
             removed?;
             return print(&format!("{name}\n"));

@@ -1,5 +1,6 @@
 //! `minictl info`: this host, summed up.
 
+use engine::system::{self, architecture};
 use engine::{Status, rootless};
 use serde_json::json;
 
@@ -8,8 +9,7 @@ use crate::failure::{Outcome, print};
 use crate::output::size::binary;
 use crate::output::table::Table;
 use crate::output::template::Template;
-use crate::system::version::architecture;
-use crate::system::{cluster, host};
+use crate::system::cluster;
 
 /// Show information about this host
 #[derive(Debug, clap::Args)]
@@ -56,14 +56,14 @@ pub(crate) fn info(args: Args, context: &Context) -> Outcome {
         "CgroupParent": config.cgroup_parent,
         "Rootless": rootless,
         "CgroupDriver": if has_cgroups { "cgroupfs" } else { "none" },
-        "CgroupVersion": host::cgroup_version(),
-        "KernelVersion": host::kernel(),
-        "OperatingSystem": host::distribution(),
+        "CgroupVersion": system::cgroup_version(),
+        "KernelVersion": system::kernel(),
+        "OperatingSystem": system::distribution(),
         "OSType": "linux",
         "Architecture": architecture(),
-        "NCPU": host::processors(),
-        "MemTotal": host::memory(),
-        "Name": host::name(),
+        "NCPU": system::processors(),
+        "MemTotal": system::memory(),
+        "Name": system::name(),
         "Runtime": config.minirun,
         "Swarm": cluster::object(&cluster),
     });
@@ -92,13 +92,13 @@ pub(crate) fn info(args: Args, context: &Context) -> Outcome {
                 false => "none (limits, pause and stats don't work)",
             };
             table.row(["Cgroup parent:", parent]);
-            table.row(["Cgroup version:", host::cgroup_version()]);
-            table.row(["Kernel:", &host::kernel()]);
-            table.row(["Operating system:", &host::distribution()]);
+            table.row(["Cgroup version:", system::cgroup_version()]);
+            table.row(["Kernel:", &system::kernel()]);
+            table.row(["Operating system:", &system::distribution()]);
             table.row(["Architecture:", architecture()]);
-            table.row(["Processors:", &host::processors().to_string()]);
-            table.row(["Memory:", &binary(host::memory())]);
-            table.row(["Name:", &host::name()]);
+            table.row(["Processors:", &system::processors().to_string()]);
+            table.row(["Memory:", &binary(system::memory())]);
+            table.row(["Name:", &system::name()]);
             for (name, value) in cluster::lines(&cluster) {
                 table.row([name, &value]);
             }

@@ -3,7 +3,6 @@
 pub(crate) mod cluster;
 pub(crate) mod df;
 pub(crate) mod doctor;
-pub(crate) mod host;
 pub(crate) mod info;
 pub(crate) mod prune;
 pub(crate) mod start_containers;

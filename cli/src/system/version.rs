@@ -2,13 +2,13 @@
 
 use std::env::consts;
 
+use engine::system::{self, architecture};
 use serde_json::json;
 
 use crate::context::Context;
 use crate::failure::{Outcome, print};
 use crate::output::table::Table;
 use crate::output::template::Template;
-use crate::system::host;
 
 /// Show version information
 #[derive(Debug, clap::Args)]
@@ -23,25 +23,25 @@ pub(crate) struct Args {
 pub(crate) fn version(args: Args, context: &Context) -> Outcome {
     let own = env!("CARGO_PKG_VERSION");
     let minirun = context.config()?.minirun;
-    let runtime = host::minirun_version(&minirun).unwrap_or_else(|error| error);
+    let runtime = system::minirun_version(&minirun).unwrap_or_else(|error| error);
     let platform = format!("{}/{}", consts::OS, architecture());
     let object = json!({
         "Version": own,
         "Runtime": runtime,
         "RuntimePath": minirun,
-        "Kernel": host::kernel(),
-        "Cgroup": host::cgroup_version(),
+        "Kernel": system::kernel(),
+        "Cgroup": system::cgroup_version(),
         "Platform": platform,
         "Client": { "Version": own },
-        "Server": { "Version": own, "Os": consts::OS, "Arch": architecture(), "KernelVersion": host::kernel() },
+        "Server": { "Version": own, "Os": consts::OS, "Arch": architecture(), "KernelVersion": system::kernel() },
     });
     let text = match args.format.as_deref() {
         None | Some("") => {
             let mut table = Table::bare();
             table.row(["minictl:", own]);
             table.row(["minirun:", &runtime]);
-            table.row(["Kernel:", &host::kernel()]);
-            table.row(["Cgroup version:", host::cgroup_version()]);
+            table.row(["Kernel:", &system::kernel()]);
+            table.row(["Cgroup version:", system::cgroup_version()]);
             table.row(["Platform:", &platform]);
             table.to_string()
         }
@@ -50,13 +50,4 @@ pub(crate) fn version(args: Args, context: &Context) -> Outcome {
     };
     print(&text)?;
     Ok(0)
-}
-
-/// The architecture as images name it.
-pub(crate) fn architecture() -> &'static str {
-    match consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        other => other,
-    }
 }

@@ -18,6 +18,17 @@ pub struct RemoteImage {
     pub platforms: Vec<Platform>,
 }
 
+/// The manifest or index that a name refers to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RemoteDescriptor {
+    /// Its digest and platforms.
+    pub image: RemoteImage,
+    /// Its media type, if the registry has named one.
+    pub media_type: Option<String>,
+    /// Its size in bytes.
+    pub size: usize,
+}
+
 /// Asks the registry what a name refers to. Stores nothing, and uses only the options about connections.
 ///
 /// Blocks until there is an answer, so don't call it from async code.
@@ -25,6 +36,11 @@ pub struct RemoteImage {
 /// # Errors
 /// The registry can't be reached, refuses the request, or does not know the image. See [`Error::kind`].
 pub fn look_up(reference: &Reference, options: &PullOptions) -> Result<RemoteImage> {
+    describe(reference, options).map(|descriptor| descriptor.image)
+}
+
+/// Like [`look_up`], but also returns the media type and the size of the manifest.
+pub fn describe(reference: &Reference, options: &PullOptions) -> Result<RemoteDescriptor> {
     let credentials = credentials(reference, &options.credentials)?;
     let client = Client::new(reference, options, &credentials)?;
     let fetched = block_on(client.manifest_of(reference))??;
@@ -33,11 +49,16 @@ pub fn look_up(reference: &Reference, options: &PullOptions) -> Result<RemoteIma
         object: format!("manifest of {reference} from {}", fetched.host),
         reason,
     })?;
-    Ok(RemoteImage {
+    let image = RemoteImage {
         digest: fetched.digest,
         platforms: match document {
             Document::Index(entries) => platforms(&entries),
             Document::Manifest(_) => Vec::new(),
         },
+    };
+    Ok(RemoteDescriptor {
+        image,
+        media_type: fetched.content_type,
+        size: fetched.bytes.len(),
     })
 }

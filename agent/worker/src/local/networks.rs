@@ -11,7 +11,7 @@ use crate::assigned_task::AssignedTask;
 use crate::failure::Failure;
 
 /// Marks a network that is one of the cluster's, and says which.
-pub(super) const NETWORK_LABEL: &str = "mini.network.id";
+pub(super) const NETWORK_LABEL: &str = engine::CLUSTER_NETWORK_LABEL;
 /// Options that set the MTU.
 const OPTIONS: [&str; 2] = ["mtu", "com.docker.network.driver.mtu"];
 

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use engine::apparmor_problem;
+use engine::system::minirun_version;
 use nix::sys::statvfs::statvfs;
 
 use super::containers::{self, BootUnit};
@@ -10,7 +11,6 @@ use super::finding::Finding;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::size::binary;
-use crate::system::host::minirun_version;
 
 /// Less room than this, and images cannot be pulled any more.
 const ROOM: u64 = 512 * 1024 * 1024;

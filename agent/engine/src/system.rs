@@ -1,16 +1,17 @@
-//! Facts of this host that `version` and `info` show.
+//! Facts about this host, for `version` and `info`.
 
+use std::env::consts;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 /// The kernel's release, `6.1.0-18-amd64`.
-pub(crate) fn kernel() -> String {
+pub fn kernel() -> String {
     read("/proc/sys/kernel/osrelease")
 }
 
 /// The distribution, `Debian GNU/Linux 12 (bookworm)`.
-pub(crate) fn distribution() -> String {
+pub fn distribution() -> String {
     let release = fs::read_to_string("/etc/os-release").unwrap_or_default();
     let name = release
         .lines()
@@ -21,8 +22,17 @@ pub(crate) fn distribution() -> String {
     )
 }
 
+/// The architecture as images name it.
+pub fn architecture() -> &'static str {
+    match consts::ARCH {
+        "x86_64" => "amd64",
+        "aarch64" => "arm64",
+        other => other,
+    }
+}
+
 /// Which cgroup hierarchies are mounted: `2`, `1`, or `1 (hybrid)`.
-pub(crate) fn cgroup_version() -> &'static str {
+pub fn cgroup_version() -> &'static str {
     let root = Path::new("/sys/fs/cgroup");
     match (
         root.join("cgroup.controllers").exists(),
@@ -35,7 +45,7 @@ pub(crate) fn cgroup_version() -> &'static str {
 }
 
 /// The version of minirun, or why it can't be executed.
-pub(crate) fn minirun_version(minirun: &Path) -> Result<String, String> {
+pub fn minirun_version(minirun: &Path) -> Result<String, String> {
     let output = Command::new(minirun).arg("--version").output();
     let output = output.map_err(|error| format!("not usable: {}: {error}", minirun.display()))?;
     let text = String::from_utf8_lossy(&output.stdout);
@@ -45,7 +55,7 @@ pub(crate) fn minirun_version(minirun: &Path) -> Result<String, String> {
 }
 
 /// Bytes of memory.
-pub(crate) fn memory() -> u64 {
+pub fn memory() -> u64 {
     let meminfo = fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let kilobytes = meminfo
         .lines()
@@ -56,12 +66,12 @@ pub(crate) fn memory() -> u64 {
 }
 
 /// How many processors we may run on.
-pub(crate) fn processors() -> usize {
+pub fn processors() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// The host's name.
-pub(crate) fn name() -> String {
+pub fn name() -> String {
     read("/proc/sys/kernel/hostname")
 }
 
