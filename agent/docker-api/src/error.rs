@@ -57,6 +57,7 @@ impl From<engine::Error> for ApiError {
             _ => {}
         }
         let status = match error.kind() {
+            _ if error.is_unauthorized() => StatusCode::UNAUTHORIZED,
             ErrorKind::NotFound => StatusCode::NOT_FOUND,
             ErrorKind::Conflict => StatusCode::CONFLICT,
             ErrorKind::Refused => StatusCode::FORBIDDEN,
@@ -66,6 +67,27 @@ impl From<engine::Error> for ApiError {
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
         ApiError::new(status, sys::error::chain(&error))
+    }
+}
+
+impl From<images::Error> for ApiError {
+    fn from(error: images::Error) -> ApiError {
+        engine::Error::from(error).into()
+    }
+}
+
+impl From<builder::Error> for ApiError {
+    fn from(error: builder::Error) -> ApiError {
+        let message = sys::error::chain(&error);
+        match error {
+            builder::Error::Instruction { excerpt, .. } => {
+                ApiError::invalid(format!("{message}\n{excerpt}").trim_end())
+            }
+            builder::Error::Invalid(_) => ApiError::invalid(message),
+            builder::Error::Engine(error) => error.into(),
+            builder::Error::Images(error) => error.into(),
+            _ => ApiError::internal(message),
+        }
     }
 }
 

@@ -6,11 +6,22 @@
 //! One thread serves all connections. The engine blocks, so each call of it borrows a thread from a pool. Clients that follow a stream
 //! don't occupy a thread while they wait.
 
+mod build;
 pub mod command;
 mod descriptor;
 mod error;
+mod filters;
 mod http;
+mod image;
+mod listeners;
+mod messages;
+mod network;
+mod refused;
+mod registry_auth;
 mod routes;
 mod server;
 mod state;
+mod system;
+mod tls;
 mod version;
+mod volume;

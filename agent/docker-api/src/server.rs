@@ -11,23 +11,66 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::net::{UnixListener, UnixStream};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use crate::http::hijack::{Hangup, Hijack, Transport};
 use crate::http::{Caller, Router};
 
 /// The pause after `accept` has failed, which it does while this process has no descriptors left.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Serves the clients of a Unix socket, for ever.
-pub(crate) async fn accept(listener: UnixListener, router: Arc<Router>) {
-    loop {
-        let accepted = listener.accept().await;
-        match accepted.and_then(|(stream, _)| Connection::unix(stream)) {
-            Ok(connection) => drop(tokio::spawn(connection.serve(Arc::clone(&router)))),
-            Err(error) => {
-                tracing::warn!("accept a connection: {error}");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+/// Serves the connections of all listeners.
+#[derive(Clone)]
+pub(crate) struct Server {
+    router: Arc<Router>,
+    connections: watch::Sender<usize>,
+}
+
+impl Server {
+    pub(crate) fn new(router: Router) -> Server {
+        Server {
+            router: Arc::new(router),
+            connections: watch::Sender::new(0),
+        }
+    }
+
+    /// Serves the clients of a Unix socket, for ever.
+    pub(crate) async fn accept(self, listener: UnixListener, read_only: bool) {
+        loop {
+            let accepted = listener.accept().await;
+            match accepted.and_then(|(stream, _)| Connection::unix(stream, read_only)) {
+                Ok(connection) => self.spawn(connection),
+                Err(error) => {
+                    tracing::warn!("accept a connection: {error}");
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    /// Serves a connection in a task of its own.
+    pub(crate) fn spawn(&self, connection: Connection) {
+        let Server {
+            router,
+            connections,
+        } = self.clone();
+        connections.send_modify(|count| *count += 1);
+        tokio::spawn(async move {
+            connection.serve(router).await;
+            connections.send_modify(|count| *count -= 1);
+        });
+    }
+
+    /// Waits until there has been no connection for this long.
+    pub(crate) async fn unused_for(&self, time: Duration) {
+        let mut connections = self.connections.subscribe();
+        loop {
+            let _ = connections.wait_for(|count| *count == 0).await;
+            if tokio::time::timeout(time, connections.changed())
+                .await
+                .is_err()
+            {
+                return;
             }
         }
     }
@@ -41,18 +84,18 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    fn unix(stream: UnixStream) -> io::Result<Connection> {
+    fn unix(stream: UnixStream, read_only: bool) -> io::Result<Connection> {
         let peer = stream.peer_cred()?;
         let name = format!("uid {} (pid {})", peer.uid(), peer.pid().unwrap_or(0));
         Ok(Connection {
             hangup: Hangup::of(&stream)?,
             transport: Box::new(stream),
-            caller: Caller { name },
+            caller: Caller { name, read_only },
         })
     }
 
     /// Answers requests until the client goes away, or a handler has taken over the connection and is done with it.
-    pub(crate) async fn serve(self, router: Arc<Router>) {
+    async fn serve(self, router: Arc<Router>) {
         let (hijacks, mut hijacked) = mpsc::channel::<Hijack>(1);
         let caller = Arc::new(self.caller);
         let service = service_fn(move |request: http::Request<Incoming>| {

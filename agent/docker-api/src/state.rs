@@ -1,5 +1,6 @@
 //! The state that all requests share.
 
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -15,13 +16,19 @@ const HEAL_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct State {
     /// Most of its methods block: call those through [`State::blocking`].
     pub(crate) engine: Engine,
+    /// The socket of `minid`, which may not be running.
+    pub(crate) minid_socket: PathBuf,
+    /// Whether clients see the containers of all nodes.
+    pub(crate) cluster_view: bool,
     healed: Mutex<Option<Instant>>,
 }
 
 impl State {
-    pub(crate) fn new(engine: Engine) -> Arc<State> {
+    pub(crate) fn new(engine: Engine, minid_socket: PathBuf, cluster_view: bool) -> Arc<State> {
         Arc::new(State {
             engine,
+            minid_socket,
+            cluster_view,
             healed: Mutex::default(),
         })
     }

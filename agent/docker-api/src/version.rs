@@ -21,17 +21,20 @@ async fn ping(_: Call) -> Result<Response> {
     let mut response = response::with_body(StatusCode::OK, response::TEXT, "OK");
     let uncached = HeaderValue::from_static("no-cache, no-store, must-revalidate");
     response.headers_mut().insert("cache-control", uncached);
+    // The classic builder, not BuildKit.
+    response
+        .headers_mut()
+        .insert("builder-version", HeaderValue::from_static("1"));
     Ok(response)
 }
 
 async fn version(_: Call) -> Result<Response> {
-    let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease")?;
     let details = json!({
         "ApiVersion": ApiVersion::NEWEST.to_string(),
         "MinAPIVersion": ApiVersion::OLDEST.to_string(),
         "Os": "linux",
         "Arch": engine::Platform::host().architecture,
-        "KernelVersion": kernel.trim(),
+        "KernelVersion": engine::system::kernel(),
         "GitCommit": "",
         "GoVersion": "",
     });

@@ -27,6 +27,8 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(300);
 pub(crate) struct Caller {
     /// For the log, such as `uid 1000 (pid 4242)`.
     pub(crate) name: String,
+    /// Whether it may only look.
+    pub(crate) read_only: bool,
 }
 
 /// One request.

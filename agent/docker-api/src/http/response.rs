@@ -68,6 +68,11 @@ pub(crate) fn with_body(
     response
 }
 
+/// A list that is `null` if it is empty, as many of Docker's are.
+pub(crate) fn null_if_empty<T>(items: Vec<T>) -> Option<Vec<T>> {
+    (!items.is_empty()).then_some(items)
+}
+
 /// A value as one line of JSON.
 pub(crate) fn json_line(value: &impl Serialize) -> Vec<u8> {
     // Only maps whose keys are not strings can fail, and the API has none.

@@ -15,10 +15,39 @@ use crate::state::State;
 
 const SERVER: &str = concat!("mini/", env!("CARGO_PKG_VERSION"), " (linux)");
 
+/// The paths that a read-only client may get. It gets no files of containers or images, and none of the cluster's keys and tokens.
+const READ_ONLY: &[&str] = &[
+    "/_ping",
+    "/version",
+    "/info",
+    "/events",
+    "/system/df",
+    "/containers/json",
+    "/containers/{}/json",
+    "/containers/{}/logs",
+    "/containers/{}/stats",
+    "/containers/{}/top",
+    "/images/json",
+    "/images/{*}/json",
+    "/images/{*}/history",
+    "/networks",
+    "/networks/{}",
+    "/volumes",
+    "/volumes/{}",
+    "/nodes",
+    "/nodes/{}",
+    "/services",
+    "/services/{}",
+    "/services/{}/logs",
+    "/tasks",
+    "/tasks/{}",
+    "/tasks/{}/logs",
+];
+
 /// One operation of the API.
 pub(crate) struct Route {
-    method: Method,
-    path: &'static str,
+    pub(crate) method: Method,
+    pub(crate) path: &'static str,
     handler: Box<dyn Fn(Call) -> BoxFuture<'static, Result<Response>> + Send + Sync>,
 }
 
@@ -53,12 +82,13 @@ impl Router {
     }
 
     pub(crate) async fn answer(&self, caller: &Caller, request: Request<Body>) -> Response {
-        let (method, path) = (request.method().clone(), request.uri().path().to_owned());
-        let answered = self.dispatch(request).await;
+        let (method, uri) = (request.method().clone(), request.uri().clone());
+        let answered = self.dispatch(caller, request).await;
         let mut response = answered.unwrap_or_else(|error| response::error(&error));
         if !method.is_safe() {
             let status = response.status().as_u16();
-            tracing::info!("{}: {method} {path}: {status}", caller.name);
+            let names = names(&Query::parse(uri.query().unwrap_or_default()));
+            tracing::info!("{}: {method} {}{names}: {status}", caller.name, uri.path());
         }
         let headers = response.headers_mut();
         if let Ok(version) = ApiVersion::NEWEST.to_string().parse() {
@@ -70,10 +100,17 @@ impl Router {
         response
     }
 
-    async fn dispatch(&self, request: Request<Body>) -> Result<Response> {
+    async fn dispatch(&self, caller: &Caller, request: Request<Body>) -> Result<Response> {
         let (head, body) = request.into_parts();
         let (version, path) = ApiVersion::split(head.uri.path())?;
         let path = decode(path);
+        if caller.read_only && !only_looks(&head.method, &path) {
+            let message = format!(
+                "this socket is read-only, and does not allow {} {path}",
+                head.method
+            );
+            return Err(ApiError::new(StatusCode::FORBIDDEN, message));
+        }
         let candidates = self.routes.iter();
         let found = candidates
             .filter(|route| route.method == head.method)
@@ -92,6 +129,20 @@ impl Router {
         };
         (route.handler)(call).await
     }
+}
+
+fn only_looks(method: &Method, path: &str) -> bool {
+    let mut allowed = READ_ONLY.iter();
+    matches!(*method, Method::GET | Method::HEAD)
+        && allowed.any(|known| capture(known, path).is_some())
+}
+
+/// The parameters that name the object of a request, for the log. Others may contain secrets.
+fn names(query: &Query) -> String {
+    let names = ["name", "container", "fromImage", "repo", "tag", "t"].into_iter();
+    names
+        .filter_map(|name| Some(format!(" {name}={:?}", query.text(name)?)))
+        .collect()
 }
 
 /// Decodes `%2F` and the like. Unlike in a query, `+`, `&` and `=` stand for themselves.

@@ -1,0 +1,51 @@
+//! Filters that several kinds of objects have. Pure.
+
+use engine::PruneCondition;
+use jiff::Timestamp;
+use spec::duration::Span;
+use spec::filter::Filter;
+
+use crate::error::{ApiError, Result};
+use crate::http::parse_time;
+
+/// The conditions that the filters `until`, `label` and `label!` set for pruning. Other filters are skipped.
+pub(crate) fn prune_conditions(filters: &[Filter], now: Timestamp) -> Result<Vec<PruneCondition>> {
+    let mut conditions = Vec::new();
+    for Filter { key, value } in filters {
+        conditions.push(match key.as_str() {
+            "until" => PruneCondition::CreatedBefore(moment(value, now)?),
+            "label" => PruneCondition::HasLabel(value.clone()),
+            "label!" => PruneCondition::LacksLabel(value.clone()),
+            _ => continue,
+        });
+    }
+    Ok(conditions)
+}
+
+/// Reads a time, or an age such as `24h`.
+pub(crate) fn moment(text: &str, now: Timestamp) -> Result<Timestamp> {
+    let age = || now.checked_sub(text.parse::<Span>().ok()?.0).ok();
+    parse_time(text).or_else(age).ok_or_else(|| {
+        ApiError::invalid(format!(
+            "invalid filter: {text:?} is neither a time nor an age such as 24h"
+        ))
+    })
+}
+
+/// The value of a filter that is true or false, if it is given.
+pub(crate) fn switch(filters: &[Filter], key: &str) -> Result<Option<bool>> {
+    let found = filters.iter().find(|filter| filter.key == key);
+    let parse = |filter: &Filter| match filter.value.to_ascii_lowercase().as_str() {
+        "true" | "1" => Ok(true),
+        "false" | "0" => Ok(false),
+        other => Err(ApiError::invalid(format!(
+            "invalid filter {key}={other}: use true or false"
+        ))),
+    };
+    found.map(parse).transpose()
+}
+
+/// Whether `name` contains `pattern`. `^` and `$` tie the pattern to the start and the end.
+pub(crate) fn name_matches(name: &str, pattern: &str) -> bool {
+    format!("^{name}$").contains(pattern)
+}

@@ -1,0 +1,129 @@
+//! Who may use the API, and how its server is started and ends.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::net::UnixStream;
+
+use tests::Running;
+use tests::docker_socket::{DockerSocket, client};
+use tests::host::binary;
+use tests::wait::eventually;
+
+#[test]
+fn the_read_only_socket_changes_nothing_and_gives_no_files() {
+    let host = tests::host!();
+    let path = host.path("read-only.sock").display().to_string();
+    let socket =
+        DockerSocket::start_with(&host, &["--read-only-socket", &path, "--group", "daemon"]);
+    socket.docker("volume create data").ok();
+    for path in [socket.path(), path.as_ref()] {
+        let file = fs::metadata(path).unwrap();
+        assert_eq!((file.mode() & 0o777, file.gid()), (0o660, 1));
+    }
+    let look = |line: &str| socket.docker(format!("-H unix://{path} {line}"));
+    look("volume ls -q").ok().prints("data");
+    for line in [
+        "volume rm data",
+        "cp web:/etc/shadow -",
+        "export web",
+        "save web",
+        "swarm unlock-key",
+    ] {
+        look(line).refused(1, &["read-only"]);
+    }
+    for line in [
+        r#"POST /volumes/create: 201"#,
+        r#"DELETE /volumes/data: 403"#,
+    ] {
+        eventually("the log says who has asked", || {
+            let log = socket.server.stderr().replace("/v1.45", "");
+            log.lines()
+                .any(|it| it.contains("uid 0 (pid ") && it.ends_with(line))
+                .then_some(())
+        });
+    }
+}
+
+#[test]
+fn tcp_answers_only_clients_with_a_certificate() {
+    let host = tests::host!();
+    let directory = host.directory().display();
+    host.sh(&format!(
+        r#"cd {directory}
+        new() {{ name=$1; shift; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$name -keyout $name.key -out $name.pem "$@"; }}
+        signed() {{ new $1 -CA $2.pem -CAkey $2.key -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1; }}
+        new ca; new other; signed server ca; signed ada ca; signed eve other"#
+    ))
+    .ok();
+    let server = binary("mini-docker-api").display().to_string();
+    host.sh(&format!("{server} --tcp 127.0.0.1:2376"))
+        .refused(2, &["--tlscacert"]);
+    let options = format!(
+        "--tcp 127.0.0.1:2376 --tlscacert {directory}/ca.pem --tlscert {directory}/server.pem --tlskey {directory}/server.key"
+    );
+    let socket = DockerSocket::start_with(&host, &options.split(' ').collect::<Vec<_>>());
+    socket.get("/_ping").is(200);
+    let remote = format!("-H tcp://127.0.0.1:2376 --tlsverify --tlscacert {directory}/ca.pem");
+    let as_user =
+        |name| format!("{remote} --tlscert {directory}/{name}.pem --tlskey {directory}/{name}.key");
+    for stranger in ["-H tcp://127.0.0.1:2376", &remote, &as_user("eve")] {
+        socket
+            .docker(format!("{stranger} volume create stolen"))
+            .code(1);
+    }
+    socket
+        .docker(format!("{} volume create data", as_user("ada")))
+        .ok();
+    socket.docker("volume ls -q").ok().prints("data");
+    eventually("the log names the client", || {
+        socket.server.stderr().contains("CN=ada").then_some(())
+    });
+}
+
+#[test]
+fn a_server_that_systemd_starts_ends_when_it_is_idle() {
+    let host = tests::host!();
+    let path = host.path("activated.sock");
+    let mut activate = host.command("systemd-socket-activate");
+    activate.args([
+        "-E",
+        "MINI_DATA_ROOT",
+        "-E",
+        "MINI_RUN_ROOT",
+        "-E",
+        "MINI_CGROUP_PARENT",
+        "-l",
+    ]);
+    activate.arg(&path).arg(binary("minictl"));
+    activate.args(["docker-socket", "--", "--idle-timeout", "2s"]);
+    let server = Running::start(activate);
+    let open = eventually("the socket listens", || UnixStream::connect(&path).ok());
+    let docker = client("docker").display().to_string();
+    host.sh(&format!(
+        "{docker} -H unix://{} volume create data",
+        path.display()
+    ))
+    .ok();
+    drop(open);
+    server.wait().ok();
+    assert!(path.exists(), "the socket is systemd's");
+    host.minictl("volume rm data").ok();
+}
+
+#[test]
+fn the_server_of_minid_ends_with_it() {
+    let host = tests::host!();
+    let path = host.path("minid-docker.sock");
+    let mut minid = host.command(binary("minid"));
+    minid.arg("--docker-socket").arg(&path);
+    let minid = Running::start(minid);
+    eventually("the socket listens", || UnixStream::connect(&path).ok());
+    let docker = client("docker").display().to_string();
+    let root = host.sh(&format!(
+        "{docker} -H unix://{} info -f {{{{.DockerRootDir}}}}",
+        path.display()
+    ));
+    root.ok().prints(&host.data_root().display().to_string());
+    minid.kill9();
+    eventually("the socket is removed", || (!path.exists()).then_some(()));
+}
