@@ -20,7 +20,7 @@ define collect
 endef
 
 BUILD_PACKAGES := gcc libc6-dev
-TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils
+TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl
 DEMO_PACKAGES  := $(TEST_PACKAGES)
 BENCH_PACKAGES := $(TEST_PACKAGES) e2fsprogs iptables
 # The programs that benchmarks compare us with: the command, and the Debian package to install if it is missing. Docker and containerd
@@ -33,16 +33,17 @@ SUDO := $(if $(ROOT),,sudo)
 # The profile that `make deb` packages: release, or debug, which builds much faster.
 PROFILE        ?= release
 
-.PHONY: help build dev deb demo shell test test-vm lab-test lab-files lab-tools bench bench-cluster bench-network chaos soak fuzz lint images install uninstall clean build-packages
+.PHONY: help build dev deb demo shell test test-vm lab-test lab-files lab-tools clients bench bench-cluster bench-network chaos soak fuzz lint images install uninstall clean build-packages
 
 help:
-	@echo 'make build      the programs, optimised: $(RELEASE_BIN)/{minictl,minid,minirun,mini-ingress}'
+	@echo 'make build      the programs, optimised: $(RELEASE_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
 	@echo 'make demo       runs two containers, a cluster that loses its leader, and a blog that is updated under load; leaves nothing behind'
 	@echo "make shell      opens a shell on the demo's host, to try things out; leaves nothing behind"
 	@echo 'make test       runs lint, unit tests and end-to-end tests (most of these need root, and are skipped without)'
 	@echo "make test-vm    tests a cluster of three virtual machines with Debian 12's kernel and systemd (part of make test)"
 	@echo 'make lab-test   the same, with power cuts, reboots, pulled cables, and the tests of single hosts on that kernel'
 	@echo 'make lab-files  builds what the machines of vagrant/ need: the package and the images of the demo'
+	@echo "make clients    lets real clients of Docker's API do a job each: Compose, Traefik, Testcontainers and others (JOBS='compose traefik')"
 	@echo 'make bench      measures time and memory, and compares with Docker, Swarm, containerd, runc, crun and etcd'
 	@echo 'make chaos      causes random failures for ten minutes, in a lab whose services are under load (SEED=17 MINUTES=1 ONLY=drained)'
 	@echo "make soak       simulates 6,000 clusters of managers with crashes and bad disks, and as many of services (SEEDS=0..6000; takes minutes)"
@@ -126,6 +127,11 @@ lab-files: deb
 	@install -m 644 tests/demo/blog.yaml vagrant/files/
 	@du -sh vagrant/files
 
+clients: dev
+	@command -v npm >/dev/null || tests/setup/packages 'the clients' nodejs npm
+	@tests/setup/packages 'the clients' $(TEST_PACKAGES) python3-venv tmux iptables
+	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' ENGINE='$(ENGINE)' tests/clients/run $(JOBS)
+
 bench: build
 	@missing=; for peer in $(PEERS); do \
 	    PATH=$$PATH:/usr/sbin:/sbin command -v $${peer%:*} >/dev/null || missing="$$missing $${peer#*:}"; \
@@ -201,22 +207,29 @@ fuzz: build-packages tests/fuzz/Cargo.lock
 tests/fuzz/Cargo.lock: Cargo.lock
 	@cp Cargo.lock $@
 
+SYSTEM_UNITS := minid.service mini-containers.service mini-docker.socket mini-docker.service
+# In packaging/, these are NAME.user.KIND.
+USER_UNITS   := mini-containers.service mini-docker.socket mini-docker.service
+
 install: build
 	install -D -m 755 $(RELEASE_BIN)/minictl $(DESTDIR)$(PREFIX)/bin/minictl
 	ln -f $(DESTDIR)$(PREFIX)/bin/minictl $(DESTDIR)$(PREFIX)/bin/minid
 	ln -f $(DESTDIR)$(PREFIX)/bin/minictl $(DESTDIR)$(PREFIX)/bin/mini-ingress
+	ln -f $(DESTDIR)$(PREFIX)/bin/minictl $(DESTDIR)$(PREFIX)/bin/mini-docker-api
 	install -m 755 $(RELEASE_BIN)/minirun $(DESTDIR)$(PREFIX)/bin/minirun
 	install -d $(DESTDIR)$(PREFIX)/lib/systemd/system
-	for unit in minid.service mini-containers.service; do \
+	for unit in $(SYSTEM_UNITS); do \
 		sed 's|@BINDIR@|$(PREFIX)/bin|' packaging/$$unit >$(DESTDIR)$(PREFIX)/lib/systemd/system/$$unit; \
 	done
 	install -d $(DESTDIR)$(PREFIX)/lib/systemd/user
-	sed 's|@BINDIR@|$(PREFIX)/bin|' packaging/mini-containers.user.service >$(DESTDIR)$(PREFIX)/lib/systemd/user/mini-containers.service
+	for unit in $(USER_UNITS); do \
+		sed 's|@BINDIR@|$(PREFIX)/bin|' packaging/$${unit%.*}.user.$${unit##*.} >$(DESTDIR)$(PREFIX)/lib/systemd/user/$$unit; \
+	done
 
 uninstall:
-	rm -f $(DESTDIR)$(PREFIX)/bin/minictl $(DESTDIR)$(PREFIX)/bin/minid $(DESTDIR)$(PREFIX)/bin/minirun $(DESTDIR)$(PREFIX)/bin/mini-ingress
-	rm -f $(DESTDIR)$(PREFIX)/lib/systemd/system/minid.service $(DESTDIR)$(PREFIX)/lib/systemd/system/mini-containers.service
-	rm -f $(DESTDIR)$(PREFIX)/lib/systemd/user/mini-containers.service
+	rm -f $(addprefix $(DESTDIR)$(PREFIX)/bin/,minictl minid minirun mini-ingress mini-docker-api)
+	rm -f $(addprefix $(DESTDIR)$(PREFIX)/lib/systemd/system/,$(SYSTEM_UNITS))
+	rm -f $(addprefix $(DESTDIR)$(PREFIX)/lib/systemd/user/,$(USER_UNITS))
 
 clean:
 	$(CARGO) clean

@@ -10,6 +10,7 @@ use crate::config::{self, ConfigCommand};
 use crate::container::{self, ContainerCommand};
 use crate::context::{Context, Global};
 use crate::contexts::{self, ContextCommand};
+use crate::docker_socket;
 use crate::events;
 use crate::failure::Outcome;
 use crate::image::{self, ImageCommand};
@@ -102,6 +103,7 @@ Diagnosis and installation:
   doctor      Check this host and its cluster
   version     Show version information
   completion  Generate the autocompletion script for a shell
+  docker-socket  Serve Docker's API, for tools that need a Docker socket
 
 Options:
 {options}
@@ -235,6 +237,7 @@ pub(crate) enum Command {
     Info(system::info::Args),
     Doctor(system::doctor::Args),
     Version(system::version::Args),
+    DockerSocket(docker_socket::Args),
     Completion(completion::Args),
     #[command(subcommand, hide = true)]
     Internal(InternalCommand),
@@ -293,6 +296,7 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Info(args) => return system::info::info(args, context),
         Command::Doctor(args) => return system::doctor::doctor(&args, context),
         Command::Version(args) => return system::version::version(args, context),
+        Command::DockerSocket(args) => return docker_socket::serve(args, context),
         Command::Completion(args) => return completion::completion(&args),
         Command::Cluster(command) => return cluster::perform(command, context),
         Command::Node(command) => return node::perform(command, context),

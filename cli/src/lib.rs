@@ -16,6 +16,7 @@ mod config;
 mod container;
 mod context;
 mod contexts;
+mod docker_socket;
 mod events;
 mod failure;
 mod image;

@@ -85,7 +85,15 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     (
         "mini",
-        &["api", "cli", "identity", "ingress", "minid", "model"],
+        &[
+            "api",
+            "cli",
+            "docker-api",
+            "identity",
+            "ingress",
+            "minid",
+            "model",
+        ],
     ),
     ("tests", &[]),
     ("load", &[]),

@@ -37,14 +37,16 @@ fn the_package_has_what_a_host_needs_and_the_same_binaries_make_the_same_package
         assert!(line.starts_with(&format!("{mode} root/root ")), "{line}");
     };
     has("-rwxr-xr-x", "/usr/bin/minirun");
-    has("-rwxr-xr-x", "/usr/bin/mini-ingress");
-    for name in ["minictl", "minid"] {
-        let link = format!("/usr/bin/{name} link to ./usr/bin/mini-ingress");
+    has("-rwxr-xr-x", "/usr/bin/mini-docker-api");
+    for name in ["minictl", "minid", "mini-ingress"] {
+        let link = format!("/usr/bin/{name} link to ./usr/bin/mini-docker-api");
         has("hrwxr-xr-x", &link);
     }
     for name in [
         "/etc/mini/minid.toml",
         "/lib/systemd/system/mini-containers.service",
+        "/lib/systemd/system/mini-docker.service",
+        "/lib/systemd/system/mini-docker.socket",
         "/lib/systemd/system/minid.service",
         "/usr/lib/modules-load.d/mini.conf",
         "/usr/lib/sysctl.d/60-mini.conf",
@@ -166,6 +168,7 @@ fn readable(root: &str) {
         ("man8/minid.8", "--data-root"),
         ("man8/minirun.8", "Create a container from a bundle"),
         ("man8/mini-ingress.8", "--take-over"),
+        ("man8/mini-docker-api.8", "--read-only-socket"),
     ] {
         let text = page(name);
         assert!(text.contains(words), "{words} in {name}:\n{text}");

@@ -28,7 +28,7 @@ impl Packages {
             strip.args([bin.join(name), binary(name)]);
             run(strip).ok();
         }
-        for name in ["minid", "mini-ingress"] {
+        for name in ["minid", "mini-ingress", "mini-docker-api"] {
             fs::hard_link(bin.join("minictl"), bin.join(name)).expect("another name");
         }
         Packages { directory }

@@ -6,6 +6,7 @@ mod addresses;
 mod cluster;
 mod daemon;
 mod description;
+mod docker_socket;
 mod files;
 mod gossip_task;
 mod host;
@@ -102,6 +103,7 @@ async fn run(options: Options) -> Result<(), String> {
     let daemon = Daemon::start(options).await;
     tokio::spawn(metrics.serve(daemon.clone()));
     let serving = tokio::spawn(socket.serve(daemon.clone()));
+    docker_socket::keep_serving(daemon.options());
     notify::ready();
     tokio::select! {
         _ = terminate.recv() => {}

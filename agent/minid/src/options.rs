@@ -73,6 +73,12 @@ struct Settings {
     /// Let this group use the socket, which gives it root access [default: mini, if the group exists]
     #[arg(long, value_name = "GROUP")]
     socket_group: Option<String>,
+    /// Serve Docker's API on this socket, such as /run/docker.sock, for the same group [default: not served]
+    #[arg(long, value_name = "PATH")]
+    docker_socket: Option<PathBuf>,
+    /// Choose the containers that Docker's API shows: those of this host, or of all nodes [default: host]
+    #[arg(long, value_name = "VIEW", value_parser = ["host", "cluster"])]
+    docker_view: Option<String>,
     /// Serve metrics on this address, HOST:PORT, at /metrics without TLS [default: no metrics]
     #[arg(long, value_name = "ADDR")]
     metrics_address: Option<SocketAddr>,
@@ -121,6 +127,8 @@ pub(crate) struct Options {
     pub(crate) insecure_registries: Vec<String>,
     pub(crate) socket: PathBuf,
     pub(crate) socket_group: Option<String>,
+    pub(crate) docker_socket: Option<PathBuf>,
+    pub(crate) docker_view: Option<String>,
     pub(crate) node: NodeSettings,
     pub(crate) cluster_port: u16,
     pub(crate) snapshot_every: Option<u64>,
@@ -262,6 +270,11 @@ fn complete(flags: Settings, file: Settings) -> Result<Options, String> {
     if snapshot_every.is_some_and(|every| every < 10) {
         return Err("--snapshot-every must be at least 10".to_owned());
     }
+    let docker_socket = flags.docker_socket.or(file.docker_socket);
+    let docker_view = flags.docker_view.or(file.docker_view);
+    if docker_view.is_some() && docker_socket.is_none() {
+        return Err("--docker-view needs --docker-socket".to_owned());
+    }
     let mut insecure_registries = file.insecure_registries;
     insecure_registries.extend(flags.insecure_registries);
     Ok(Options {
@@ -294,6 +307,8 @@ fn complete(flags: Settings, file: Settings) -> Result<Options, String> {
             .unwrap_or_else(|| run_root.join("minid.sock")),
         run_root,
         socket_group: flags.socket_group.or(file.socket_group),
+        docker_socket,
+        docker_view,
         node: NodeSettings {
             source: None,
             last: Arc::new(Mutex::new((names, String::new()))),
@@ -312,7 +327,7 @@ fn complete(flags: Settings, file: Settings) -> Result<Options, String> {
 }
 
 /// Finds one of our programs. Falls back to its bare name, which fails when it is needed.
-fn program(name: &str) -> PathBuf {
+pub(crate) fn program(name: &str) -> PathBuf {
     sys::program::find(name).unwrap_or_else(|| name.into())
 }
 

@@ -71,7 +71,7 @@ const MISSING: &[(&[&str], &[&str], Missing, &str)] = &[
         CREATING,
         &["--use-api-socket"],
         Missing::NotApplicable,
-        "there is no daemon with Docker's API; run minictl on the host instead",
+        "mount the socket of minictl docker-socket with -v /run/docker.sock:/var/run/docker.sock",
     ),
     (
         &["exec"],
