@@ -1,16 +1,17 @@
-//! Times and memory of ours beside those of Docker, containerd, runc and crun, measured in the same run on the same files.
+//! Times and memory of ours beside those of Docker, containerd, buildah, skopeo, runc and crun, measured in the same run.
 //!
 //! ```text
-//! bench [ROW]...      rows: none bridge memory pull runtime lifecycle compose cp idle logs (all without arguments)
+//! bench [ROW]...      rows: none bridge memory runtime lifecycle compose cp idle logs build push pull (all without arguments)
 //! ```
 //!
-//! `MINI_DOCKER` is the directory that `tests/setup/docker` prints. `MINI_BENCH_QUICK=1` shortens the last five rows.
+//! `MINI_DOCKER` is the directory that `tests/setup/docker` prints. `MINI_BENCH_QUICK=1` shortens the rows from `lifecycle` on.
 //!
 //! Ours and the peer take turns, round after round, with a pause before each start: back-to-back starts hide what a first start
 //! costs. A row says `ok` when it is within its bar. Everything runs on a host of its own, as in the tests.
 
 mod containers;
 mod docker;
+mod images;
 mod measure;
 mod rows;
 mod table;
@@ -22,17 +23,19 @@ use tests::Host;
 type Measure = fn(&rows::Bench<'_>) -> Vec<table::Row>;
 
 /// Every row, by the name that selects it.
-const ALL: [(&str, Measure); 10] = [
+const ALL: [(&str, Measure); 12] = [
     ("none", rows::none),
     ("bridge", rows::bridge),
     ("memory", rows::memory),
-    ("pull", rows::pull),
     ("runtime", rows::runtime),
     ("lifecycle", containers::lifecycle),
     ("compose", containers::compose),
     ("cp", containers::copy),
     ("idle", containers::idle),
     ("logs", containers::logs),
+    ("build", images::build),
+    ("push", images::push),
+    ("pull", images::pull),
 ];
 
 fn main() -> ExitCode {

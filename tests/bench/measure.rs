@@ -52,6 +52,37 @@ pub(crate) fn time(commands: impl IntoIterator<Item = Command>) -> f64 {
     start.elapsed().as_secs_f64()
 }
 
+/// The time and the memory that a command took.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Cost {
+    pub(crate) seconds: f64,
+    /// The peak of its resident set, or of that of a child that it has waited for, in MiB.
+    pub(crate) memory: f64,
+}
+
+/// Runs a command, which must succeed.
+#[expect(clippy::zombie_processes, reason = "wait4 reaps it")]
+pub(crate) fn cost(mut command: Command) -> Cost {
+    command.stdin(Stdio::null()).stdout(Stdio::null());
+    sleep(PAUSE);
+    let start = Instant::now();
+    let child = command.stderr(Stdio::piped()).spawn();
+    let mut child = child.expect("the command starts");
+    let said = std::io::read_to_string(child.stderr.take().expect("a pipe"));
+    let mut status = -1;
+    // SAFETY: all zeros are a valid `rusage`, and wait4 writes only to it and to `status`.
+    let usage = unsafe {
+        let mut usage = std::mem::zeroed();
+        libc::wait4(child.id().cast_signed(), &mut status, 0, &mut usage);
+        usage
+    };
+    assert!(status == 0, "{command:?}: {}", said.unwrap_or_default());
+    Cost {
+        seconds: start.elapsed().as_secs_f64(),
+        memory: usage.ru_maxrss as f64 / 1024.0,
+    }
+}
+
 /// A number of rounds or a size; a tenth of it with `MINI_BENCH_QUICK=1`.
 pub(crate) fn scaled(full: usize) -> usize {
     match std::env::var("MINI_BENCH_QUICK").as_deref() {
@@ -87,16 +118,17 @@ pub(crate) fn median(mut values: Vec<f64>) -> f64 {
 
 /// A process's proportional set size (PSS), in MiB.
 pub(crate) fn proportional_memory(pid: i32) -> f64 {
-    let rollup =
-        std::fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).expect("the process's memory");
-    let line = rollup
-        .lines()
-        .find(|line| line.starts_with("Pss:"))
-        .expect("a sum");
-    let kibibytes: f64 = line
-        .split_whitespace()
-        .nth(1)
-        .and_then(|number| number.parse().ok())
-        .expect("a number");
-    kibibytes / 1024.0
+    memory_in(&format!("/proc/{pid}/smaps_rollup"), "Pss:")
+}
+
+/// The peak of a process's resident set so far, in MiB.
+pub(crate) fn peak_memory(pid: i32) -> f64 {
+    memory_in(&format!("/proc/{pid}/status"), "VmHWM:")
+}
+
+fn memory_in(file: &str, field: &str) -> f64 {
+    let text = std::fs::read_to_string(file).expect("the process's memory");
+    let value = text.lines().find_map(|line| line.strip_prefix(field));
+    let kibibytes = value.and_then(|value| value.trim_end_matches("kB").trim().parse::<f64>().ok());
+    kibibytes.expect("a number of kB") / 1024.0
 }

@@ -19,7 +19,8 @@ pub(crate) struct Bench<'a> {
     pub(crate) host: &'a Host,
     pub(crate) docker: Docker,
     pub(crate) small: String,
-    large: String,
+    pub(crate) large: String,
+    pub(crate) debian: String,
     pub(crate) disk: PathBuf,
 }
 
@@ -30,6 +31,7 @@ impl Bench<'_> {
             .registry()
             .push("busybox", "latest", &tests::image::Image::busybox());
         let large = host.registry().serve("blog-app");
+        let debian = host.registry().serve("debian");
         let disk = host.path("disk");
         // A file system of its own, the same for both: what else the disk does shows less.
         host.sh(&format!(
@@ -46,6 +48,7 @@ impl Bench<'_> {
             docker,
             small,
             large,
+            debian,
             disk,
         }
     }
@@ -135,39 +138,6 @@ pub(crate) fn memory(bench: &Bench<'_>) -> Vec<Row> {
         peer: median(theirs),
         unit: "MB",
         bar: Bar::Below(0.5),
-    }]
-}
-
-pub(crate) fn pull(bench: &Bench<'_>) -> Vec<Row> {
-    let host = bench.host;
-    let settle = || {
-        host.sh("sync").ok();
-    };
-    let ours = Candidate::new(|| bench.minictl(&["pull", "-q", &bench.large])).after(|| {
-        run(bench.minictl(&["rmi", &bench.large]));
-        settle();
-    });
-    let theirs = Candidate::new(|| {
-        bench
-            .docker
-            .ctr(host, &["images", "pull", "--plain-http", &bench.large])
-    })
-    .after(|| {
-        run(bench
-            .docker
-            .ctr(host, &["images", "rm", "--sync", &bench.large]));
-        settle();
-    });
-    let times = in_turns(ROUNDS, &[ours, theirs]);
-    run(bench.minictl(&["rmi", &bench.large]));
-    vec![Row {
-        work: "pull and unpack of the 4-layer demo image (120 MB compressed)".to_owned(),
-        rounds: ROUNDS,
-        peer_name: "ctr",
-        ours: times[0],
-        peer: times[1],
-        unit: "s",
-        bar: Bar::Ratio(0.5),
     }]
 }
 
