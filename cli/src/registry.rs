@@ -2,7 +2,6 @@
 //! the credentials that nodes need to pull it.
 
 use std::collections::BTreeMap;
-use std::thread;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -201,23 +200,11 @@ type LookupResults = BTreeMap<String, Result<RemoteImage, String>>;
 
 /// All at once.
 fn look_up_all(lookups: &BTreeMap<String, Reference>, options: &PullOptions) -> LookupResults {
-    thread::scope(|scope| {
-        let threads: Vec<_> = lookups
-            .iter()
-            .map(|(image, reference)| {
-                let look = scope.spawn(move || {
-                    engine::look_up(reference, options).map_err(|error| chain(&error))
-                });
-                (image.clone(), look)
-            })
-            .collect();
-        let joined = threads.into_iter().map(|(image, look)| {
-            let answer = look.join();
-            let answer = answer.unwrap_or_else(|_| Err("the lookup ended unexpectedly".to_owned()));
-            (image, answer)
-        });
-        joined.collect()
-    })
+    let results = sys::parallel::in_parallel(lookups, |(image, reference)| {
+        let found = engine::look_up(reference, options).map_err(|error| chain(&error));
+        (image.clone(), found)
+    });
+    results.into_iter().collect()
 }
 
 /// What Docker's configuration has for the image's registry.

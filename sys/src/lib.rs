@@ -8,6 +8,7 @@ pub mod error;
 pub mod files;
 pub mod lock;
 pub mod mount;
+pub mod parallel;
 pub mod process;
 pub mod program;
 pub mod signals;

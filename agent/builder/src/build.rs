@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
-use std::thread;
 
 use dockerfile::{Dockerfile, Input, Options, Plan, Planned};
 use engine::Engine;
@@ -156,17 +155,10 @@ fn prepare(
     Ok(())
 }
 
-/// Does `work` for each item in its own thread.
+/// Does `work` for all items at once.
 fn in_parallel<I: Send, T: Send>(
     items: impl IntoIterator<Item = I>,
     work: impl Fn(I) -> Result<T> + Sync,
 ) -> Result<Vec<T>> {
-    thread::scope(|scope| {
-        let spawn = |item| scope.spawn(|| work(item));
-        let threads: Vec<_> = items.into_iter().map(spawn).collect();
-        progress::all(threads.into_iter().map(|thread| {
-            let result = thread.join();
-            result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-        }))
-    })
+    progress::all(sys::parallel::in_parallel(items, work))
 }

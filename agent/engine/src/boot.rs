@@ -1,11 +1,10 @@
 //! Starting containers when the host boots, and stopping them when it shuts down.
 
 use std::collections::BTreeSet;
-use std::panic::resume_unwind;
-use std::thread;
 
 use spec::mode::Sharing;
 use spec::network::NetworkAttach;
+use sys::parallel;
 
 use crate::container::{Container, Record, Status};
 use crate::engine::Engine;
@@ -25,10 +24,10 @@ impl Engine {
         let mut containers = self.containers(true)?;
         containers.retain(starts_at_boot);
         let waves = waves(containers.into_iter().map(|it| it.record).collect());
-        let batches = waves.iter().flat_map(|wave| wave.chunks(PARALLEL_STARTS));
-        let start = |record: &Record| start::at_boot(self, &record.id);
-        Ok(batches
-            .flat_map(|batch| in_parallel(batch, &start))
+        let start = |record: &Record| (record.name.clone(), start::at_boot(self, &record.id));
+        Ok(waves
+            .iter()
+            .flat_map(|wave| parallel::at_most(PARALLEL_STARTS, wave, start))
             .collect())
     }
 
@@ -38,11 +37,14 @@ impl Engine {
         let mut containers = self.containers(false)?;
         containers.retain(|container| !container.record.spec.of_cluster);
         let waves = waves(containers.into_iter().map(|it| it.record).collect());
-        let batches = waves.iter().rev();
-        let batches = batches.flat_map(|wave| wave.chunks(PARALLEL_STOPS));
-        let stop = |record: &Record| stop::stop_by(self, record, None, StoppedBy::Shutdown);
-        Ok(batches
-            .flat_map(|batch| in_parallel(batch, &stop))
+        let stop = |record: &Record| {
+            let stopped = stop::stop_by(self, record, None, StoppedBy::Shutdown);
+            (record.name.clone(), stopped)
+        };
+        Ok(waves
+            .iter()
+            .rev()
+            .flat_map(|wave| parallel::at_most(PARALLEL_STOPS, wave, stop))
             .collect())
     }
 }
@@ -87,22 +89,6 @@ fn joined(record: &Record) -> impl Iterator<Item = &String> {
         Sharing::Container(other) => Some(other),
         _ => None,
     }))
-}
-
-fn in_parallel(
-    records: &[Record],
-    work: &(impl Fn(&Record) -> Result<()> + Sync),
-) -> Vec<(String, Result<()>)> {
-    thread::scope(|scope| {
-        let threads: Vec<_> = records
-            .iter()
-            .map(|record| scope.spawn(move || (record.name.clone(), work(record))))
-            .collect();
-        threads
-            .into_iter()
-            .map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
-            .collect()
-    })
 }
 
 #[cfg(test)]

@@ -275,26 +275,12 @@ pub(crate) fn ignore_missing(result: engine::Result<()>) -> Result<()> {
     }
 }
 
-/// Calls `work` for all items at once, each in its own thread. Returns when all have ended, with their results in order.
-pub(crate) fn in_parallel<I: Send, T: Send>(
-    items: impl IntoIterator<Item = I>,
-    work: impl Fn(I) -> T + Sync,
-) -> Vec<T> {
-    thread::scope(|scope| {
-        let work = &work;
-        let spawn = |item| scope.spawn(move || work(item));
-        let threads: Vec<_> = items.into_iter().map(spawn).collect();
-        let results = threads.into_iter().map(|thread| thread.join());
-        results
-            .map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-            .collect()
-    })
-}
-
-/// The same for work that can fail. Returns the first error.
+/// Calls `work` for all items at once. Returns the first error when all have ended.
 pub(crate) fn try_in_parallel<I: Send, T: Send>(
     items: impl IntoIterator<Item = I>,
     work: impl Fn(I) -> Result<T> + Sync,
 ) -> Result<Vec<T>> {
-    in_parallel(items, work).into_iter().collect()
+    sys::parallel::in_parallel(items, work)
+        .into_iter()
+        .collect()
 }

@@ -10,13 +10,14 @@ use compose::{Owner, Project, Service};
 use engine::{Container, RunSpec};
 use spec::network::NetworkAttach;
 use spec::restart::RestartPolicy;
+use sys::parallel::in_parallel;
 
 use crate::desired::{self, Template};
 use crate::error::{Error, Result};
 use crate::labels;
 use crate::readiness::{self, Verdict};
 use crate::replica::{Replica, Rules};
-use crate::runner::{Runner, in_parallel, try_in_parallel};
+use crate::runner::{Runner, try_in_parallel};
 
 /// Options of [`Runner::up`].
 #[derive(Clone, Debug, Default)]

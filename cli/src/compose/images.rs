@@ -1,8 +1,6 @@
 //! Gets the images of services onto this host.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
-use std::thread;
 
 use builder::{Dockerfile, Secret, Source};
 use compose::{Build, BuildSecret, Project, Service};
@@ -198,8 +196,6 @@ pub(super) fn pull_all<'a>(
         })
         .collect();
     let count = images.len();
-    let queue = Mutex::new(images.into_iter());
-    let next = || queue.lock().ok()?.next();
     let pull_one = |(name, platform): (&'a str, Option<&str>)| {
         let tell = |text| {
             if !quiet {
@@ -220,18 +216,6 @@ pub(super) fn pull_all<'a>(
         let error = pulled.inspect(|_| tell("Pulled")).err()?;
         Some((name, Failure::from(error)))
     };
-    thread::scope(|scope| {
-        let work = || {
-            std::iter::from_fn(next)
-                .filter_map(pull_one)
-                .collect::<Vec<_>>()
-        };
-        let threads: Vec<_> = (0..count.min(PARALLEL_PULLS))
-            .map(|_| scope.spawn(work))
-            .collect();
-        let results = threads.into_iter().map(|thread| thread.join());
-        results
-            .flat_map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-            .collect()
-    })
+    let failures = sys::parallel::at_most(PARALLEL_PULLS, images, pull_one);
+    failures.into_iter().flatten().collect()
 }
