@@ -13,6 +13,36 @@ fn detached(host: &Host, name: &str, image: &str, command: &[&str]) -> String {
 }
 
 #[test]
+fn several_containers_are_stopped_at_the_same_time() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    // Each exits only after the other one has got its signal.
+    for (name, other) in [("one", "two"), ("two", "one")] {
+        let script = format!(
+            "trap 'touch /v/{name}; until [ -e /v/{other} ]; do sleep 0.05; done; exit 0' TERM; echo ready; sleep 1000 & wait"
+        );
+        let options = [
+            "run",
+            "-d",
+            "--name",
+            name,
+            "--network",
+            "none",
+            "-v",
+            "both:/v",
+        ];
+        host.minictl([&options[..], &[&image, "sh", "-c", &script]].concat())
+            .ok();
+        host.wait_for_log(name, "ready");
+    }
+    let stopped = host.minictl("stop -t 20 two absent one").code(1);
+    assert_eq!(stopped.lines(), ["two", "one"]);
+    host.minictl("wait one two").ok().prints("0\n0");
+    host.minictl("rm one two").ok().prints("one\ntwo");
+    host.minictl("volume rm both").ok();
+}
+
+#[test]
 fn run_detached_prints_the_id_and_exits() {
     let mut host = tests::host!();
     let image = host.busybox();

@@ -1,8 +1,8 @@
 //! `minictl kill`: a signal to the first process.
 
-use super::suggest::explain;
+use super::each::at_once;
 use crate::context::Context;
-use crate::failure::{Outcome, for_each, print};
+use crate::failure::Outcome;
 
 /// Kill running containers, or send them another signal
 #[derive(Debug, clap::Args)]
@@ -17,11 +17,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn kill(args: Args, context: &Context) -> Outcome {
-    let engine = context.engine()?;
-    for_each(&args.containers, |name| {
-        engine
-            .kill(name, Some(&args.signal))
-            .map_err(explain(context, "stop", name))?;
-        print(&format!("{name}\n"))
+    at_once(context, "stop", &args.containers, |engine, name| {
+        engine.kill(name, Some(&args.signal)).map(|()| true)
     })
 }

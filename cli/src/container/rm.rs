@@ -1,8 +1,8 @@
 //! `minictl rm`: containers and their writable layers go.
 
-use super::suggest::explain;
+use super::each::at_once;
 use crate::context::Context;
-use crate::failure::{Outcome, for_each, print};
+use crate::failure::Outcome;
 
 /// Remove containers
 #[derive(Debug, clap::Args)]
@@ -20,14 +20,13 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn remove(args: Args, context: &Context) -> Outcome {
-    let engine = context.engine()?;
-    for_each(&args.containers, |name| {
-        match engine.remove(name, args.force, args.volumes) {
-            Err(error) if args.force && error.kind() == engine::ErrorKind::NotFound => {
-                return Ok(());
-            }
-            other => other.map_err(explain(context, "rm", name))?,
-        }
-        print(&format!("{name}\n"))
-    })
+    at_once(
+        context,
+        "rm",
+        &args.containers,
+        |engine, name| match engine.remove(name, args.force, args.volumes) {
+            Err(error) if args.force && error.kind() == engine::ErrorKind::NotFound => Ok(false),
+            other => other.map(|()| true),
+        },
+    )
 }

@@ -1,8 +1,8 @@
 //! `minictl stop`: the stop signal, then SIGKILL when the time is over.
 
-use super::suggest::explain;
+use super::each::at_once;
 use crate::context::Context;
-use crate::failure::{Outcome, for_each, print};
+use crate::failure::Outcome;
 
 /// Stop running containers
 #[derive(Debug, clap::Args)]
@@ -23,11 +23,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn stop(args: Args, context: &Context) -> Outcome {
-    let engine = context.engine()?;
-    for_each(&args.containers, |name| {
-        engine
-            .stop(name, args.time)
-            .map_err(explain(context, "stop", name))?;
-        print(&format!("{name}\n"))
+    at_once(context, "stop", &args.containers, |engine, name| {
+        engine.stop(name, args.time).map(|()| true)
     })
 }
