@@ -7,8 +7,8 @@ use std::error::Error as _;
 use std::ffi::OsString;
 use std::num::{IntErrorKind, ParseIntError};
 
+use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{CommandFactory, Parser};
 
 use crate::command::CommandLine;
 use crate::failure::{Failure, print, print_error, print_stderr};
@@ -47,11 +47,6 @@ fn resolve_switch(error: &clap::Error, words: &mut Vec<OsString>) -> Option<()> 
 /// Prints what is wrong with the command line, or the help that was asked for, and returns the exit code: 0 for help,
 /// 125 for what isn't understood, as Docker has it, 1 for what is missing (125 in the verbs that start a process).
 pub(crate) fn refuse(error: &clap::Error) -> i32 {
-    let typed: Vec<String> = std::env::args_os()
-        .skip(1)
-        .map(|word| word.to_string_lossy().into_owned())
-        .collect();
-    let (command, path) = command_of(error, &typed);
     let text = without_global_options(&error.render().to_string());
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
@@ -63,18 +58,40 @@ pub(crate) fn refuse(error: &clap::Error) -> i32 {
         }
         _ => {}
     }
-    print_error(&message(error, &command, &path));
+    let typed: Vec<String> = std::env::args_os()
+        .skip(1)
+        .map(|word| word.to_string_lossy().into_owned())
+        .collect();
+    let (command, path) = command_of(error, &typed);
+    print_error(&message(error, command, &path));
     code(error, &path)
 }
 
 /// A verb's help without the options that all verbs have: they would be half of it.
 fn without_global_options(help: &str) -> String {
-    let Some((before, rest)) = help.split_once("\nGlobal options:\n") else {
+    // A section is a line that is not indented, with the indented and empty lines after it.
+    let mut sections: Vec<String> = Vec::new();
+    for line in help.split_inclusive('\n') {
+        match sections.last_mut() {
+            Some(section) if line.starts_with([' ', '\n']) => section.push_str(line),
+            _ => sections.push(line.to_owned()),
+        }
+    }
+    let is_global = |section: &String| section.starts_with("Global options:\n");
+    let lists_options = |section: &String| {
+        let first = section.lines().nth(1);
+        first.is_some_and(|line| line.trim_start().starts_with('-'))
+    };
+    let (Some(global), Some(last)) = (
+        sections.iter().position(is_global),
+        sections.iter().rposition(lists_options),
+    ) else {
         return help.to_owned();
     };
-    let after = rest.split_once("\n\n").map_or("", |(_, after)| after);
-    let gap = if after.is_empty() { "" } else { "\n" };
-    format!("{before}\nGlobal options: see minictl --help\n{gap}{after}")
+    sections.remove(global);
+    let (before, after) = (sections[..last].concat(), sections[last..].concat());
+    let (before, gap) = (before.trim_end(), if after.is_empty() { "" } else { "\n" });
+    format!("{before}\n\nGlobal options: see minictl --help\n{gap}{after}")
 }
 
 fn code(error: &clap::Error, path: &str) -> i32 {
@@ -189,9 +206,9 @@ fn context(error: &clap::Error, kind: ContextKind) -> String {
 }
 
 /// The command that refused what was typed, and how it is called: `minictl network create`.
-fn command_of(error: &clap::Error, typed: &[String]) -> (clap::Command, String) {
+fn command_of(error: &clap::Error, typed: &[String]) -> (&'static clap::Command, String) {
     let unknown = context(error, ContextKind::InvalidSubcommand);
-    let mut command = CommandLine::command();
+    let mut command = CommandLine::tree();
     let mut path = "minictl".to_owned();
     for word in typed {
         if !command.has_subcommands() || *word == unknown {
@@ -199,7 +216,7 @@ fn command_of(error: &clap::Error, typed: &[String]) -> (clap::Command, String) 
         }
         if let Some(verb) = command.find_subcommand(word) {
             path = format!("{path} {}", verb.get_name());
-            command = verb.clone();
+            command = verb;
         }
     }
     (command, path)
@@ -256,7 +273,7 @@ mod tests {
             let (command, path) = command_of(&error, &typed);
             assert_eq!(
                 (
-                    message(&error, &command, &path).as_str(),
+                    message(&error, command, &path).as_str(),
                     code(&error, &path)
                 ),
                 (expected, expected_code),

@@ -1,6 +1,8 @@
 //! The tree of verbs: what is typed, and the file that does it.
 
-use clap::{ArgAction, Parser, Subcommand};
+use std::sync::OnceLock;
+
+use clap::{ArgAction, CommandFactory, Parser, Subcommand};
 
 use crate::build_cache::{self, BuilderCommand};
 use crate::cluster::{self, ClusterCommand};
@@ -141,8 +143,21 @@ pub(crate) struct CommandLine {
     pub(crate) command: Command,
 }
 
+impl CommandLine {
+    /// All commands with their options. A parser describes only the command that was typed, which saves each start a millisecond or two.
+    pub(crate) fn tree() -> &'static clap::Command {
+        static TREE: OnceLock<clap::Command> = OnceLock::new();
+        TREE.get_or_init(|| {
+            let mut tree = Self::command().disable_help_subcommand(true);
+            tree.build();
+            tree
+        })
+    }
+}
+
 /// Every verb that stands alone, and the nouns.
 #[derive(Debug, Subcommand)]
+#[command(defer = true)]
 pub(crate) enum Command {
     Up(Box<compose::up::AtTop>),
     Down(compose::down::AtTop),

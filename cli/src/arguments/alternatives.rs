@@ -496,24 +496,22 @@ pub(super) fn flag(command: &clap::Command, path: &str, typed: &str) -> Option<S
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
     use crate::command::CommandLine;
 
     /// The command of these words, as far as they are verbs, and the words after it.
-    fn at<'a>(words: &[&'a str]) -> (clap::Command, Vec<&'a str>) {
-        let mut command = CommandLine::command();
+    fn at<'a>(words: &[&'a str]) -> (&'static clap::Command, Vec<&'a str>) {
+        let mut command = CommandLine::tree();
         for (number, word) in words.iter().enumerate() {
             match command.find_subcommand(word) {
-                Some(verb) => command = verb.clone(),
+                Some(verb) => command = verb,
                 None => return (command, words[number..].to_vec()),
             }
         }
         (command, Vec::new())
     }
 
-    fn path(path: &str) -> clap::Command {
+    fn path(path: &str) -> &'static clap::Command {
         let words: Vec<&str> = path.split_whitespace().collect();
         let (command, rest) = at(&words);
         assert!(rest.is_empty(), "minictl has no {path:?}");

@@ -43,7 +43,8 @@ fn check(name: &str, helps: &[(String, String)]) {
 #[test]
 fn help_texts() {
     let root = CommandLine::command().term_width(100);
-    let (nouns, verbs): (Vec<&Command>, Vec<&Command>) = root
+    let tree = CommandLine::tree();
+    let (nouns, verbs): (Vec<&Command>, Vec<&Command>) = tree
         .get_subcommands()
         .filter(|command| !command.is_hide_set())
         .partition(|command| command.has_subcommands());

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use clap::{Arg, Command, CommandFactory};
+use clap::{Arg, Command};
 
 use super::CommandLine;
 
@@ -35,8 +35,8 @@ fn lines(text: &str) -> Vec<String> {
 
 /// The first word that minictl doesn't know: a verb, or an option of it.
 fn unknown(line: &str) -> Option<String> {
-    let root = CommandLine::command();
-    let mut command = root.clone();
+    let root = CommandLine::tree();
+    let mut command = root;
     let mut words = line.split_whitespace().skip(1);
     while let Some(word) = words.next() {
         let word = word.trim_matches(['[', ']', ',', '\'', '"', '.', '\\']);
@@ -48,7 +48,7 @@ fn unknown(line: &str) -> Option<String> {
             let (name, given) = flag
                 .split_once('=')
                 .map_or((flag, false), |(name, _)| (name, true));
-            let known = option(&command, name).or_else(|| option(&root, name));
+            let known = option(command, name).or_else(|| option(root, name));
             match known {
                 None => return Some(word.to_owned()),
                 Some(known) if known.get_action().takes_values() && !given => {
@@ -63,7 +63,7 @@ fn unknown(line: &str) -> Option<String> {
             }
         } else if command.has_subcommands() {
             match command.find_subcommand(word) {
-                Some(verb) => command = verb.clone(),
+                Some(verb) => command = verb,
                 None if word.is_empty() || word.chars().all(|letter| !letter.is_lowercase()) => {
                     return None;
                 }

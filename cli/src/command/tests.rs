@@ -14,7 +14,7 @@ fn the_tree_is_sound() {
 
 #[test]
 fn every_verb_stands_in_the_help() {
-    let mut command = CommandLine::command();
+    let mut command = CommandLine::tree().clone();
     let help = command.render_help().to_string();
     for verb in command.get_subcommands().filter(|verb| !verb.is_hide_set()) {
         let listed = help
@@ -39,7 +39,7 @@ fn every_verb_has_an_example() {
         }
     }
     let mut found = Vec::new();
-    without(&CommandLine::command(), "minictl", &mut found);
+    without(CommandLine::tree(), "minictl", &mut found);
     assert_eq!(found, Vec::<String>::new());
 }
 
@@ -93,7 +93,7 @@ fn every_example_can_be_typed() {
         }
     }
     let mut seen = 0;
-    check(&CommandLine::command(), &mut seen);
+    check(CommandLine::tree(), &mut seen);
     assert!(seen > 80, "{seen} examples were found");
 }
 

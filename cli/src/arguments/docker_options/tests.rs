@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use clap::{CommandFactory, Parser};
+use clap::Parser;
 
 use super::{Missing, missing};
 use crate::arguments::{command_of, message};
@@ -217,7 +217,7 @@ fn outcome(verb: &str, options: &[&str]) -> Result<String, String> {
 }
 
 fn help(verb: &str, long: &str) -> String {
-    let minictl = CommandLine::command();
+    let minictl = CommandLine::tree();
     let own = minictl.find_subcommand(verb).unwrap().get_arguments();
     let mut options = own.chain(minictl.get_arguments());
     let option = options.find(|option| option.get_long() == Some(long));

@@ -96,7 +96,7 @@ pub(crate) struct Args {
     _remove: bool,
     /// Build context: a directory, a tar archive, a URL, a Git repository, or - for standard input
     #[arg(value_name = "PATH")]
-    context: String,
+    path: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -119,7 +119,7 @@ impl Args {
         let from_environment = |name: &str| std::env::var(name).ok();
         let given = [&["SOURCE_DATE_EPOCH".to_owned()], &self.args[..]].concat();
         let args = spec::environment::resolve(&given, &from_environment).map_err(String::from)?;
-        let context = Source::parse(&self.context, Path::new(""));
+        let context = Source::parse(&self.path, Path::new(""));
         let secret = |text: &String| {
             secret(text, |name| std::env::var_os(name).is_some())
                 .map_err(|why| format!("invalid --secret {text}: {why}"))
