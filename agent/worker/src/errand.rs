@@ -1,4 +1,4 @@
-//! One-off requests from a manager: read a log, run a process in a container, or store or send an image.
+//! One-off requests from a manager: read a log, run a process in a container, dial the Docker Engine API, or store or send an image.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,19 +6,17 @@ use std::time::Duration;
 
 use api::v1::dispatcher_client::DispatcherClient;
 use api::v1::errand::What;
-use api::v1::{
-    Errand, ExecErrand, ExecInput, ExecOutput, LogsErrand, NodeExec, NodeLogLine, NodeLogs,
-};
+use api::v1::{Errand, ExecInput, ExecOutput, LogsErrand, NodeExec, NodeLogLine, NodeLogs};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
-use crate::cluster_images;
 use crate::executor::{Executor, LogLine, LogOptions, Logs};
 use crate::failure::Failure;
 use crate::worker::Worker;
+use crate::{cluster_images, docker_socket};
 
 /// Limits per message: lines, and (roughly) bytes.
 const LINES: usize = 256;
@@ -76,7 +74,20 @@ impl Errands {
                 let container = container(&request.task_id);
                 let errand = id.clone();
                 self.jobs.spawn(async move {
-                    exec(dispatcher, executor, &errand, container, request).await;
+                    let spec = request.spec.unwrap_or_default();
+                    let run = |input, output| async move {
+                        executor.exec(&container?, &spec, input, output).await
+                    };
+                    call_back(dispatcher, &errand, run).await;
+                    errand
+                })
+            }
+            Some(What::Docker(_)) => {
+                let errand = id.clone();
+                self.jobs.spawn(async move {
+                    let socket = executor.docker_socket();
+                    let run = |input, output| docker_socket::relay(socket, input, output);
+                    call_back(dispatcher, &errand, run).await;
                     errand
                 })
             }
@@ -183,12 +194,11 @@ fn wire(line: LogLine) -> NodeLogLine {
     }
 }
 
-async fn exec(
+/// Connects the input and output of `run` to the caller of an errand.
+async fn call_back<F: Future<Output = Result<(), Failure>>>(
     mut dispatcher: DispatcherClient<Channel>,
-    executor: Arc<dyn Executor>,
     errand: &str,
-    container: Result<String, Failure>,
-    request: ExecErrand,
+    run: impl FnOnce(mpsc::Receiver<ExecInput>, mpsc::Sender<ExecOutput>) -> F,
 ) {
     let (tx, rx) = mpsc::channel(AHEAD);
     let first = NodeExec {
@@ -236,16 +246,7 @@ async fn exec(
             tx.send(message).await.map_err(|_| Gone)?;
         }
     };
-    let spec = request.spec.unwrap_or_default();
-    let running = async {
-        Ok(match container {
-            Ok(container) => executor.exec(&container, &spec, inputs, output).await,
-            Err(failure) => {
-                drop(output);
-                Err(failure)
-            }
-        })
-    };
+    let running = async { Ok(run(inputs, output).await) };
     let done = tokio::select! {
         Err(Gone) = receiving => return,
         done = async { tokio::try_join!(running, sending) } => done,

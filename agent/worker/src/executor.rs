@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -62,6 +63,11 @@ pub trait Executor: Send + Sync + 'static {
 
     /// The engine that has this node's images, if there is one. Images of the cluster go to and from it over the worker's session.
     fn image_store(&self) -> Option<Arc<Engine>> {
+        None
+    }
+
+    /// The socket on which this node may serve the Docker Engine API.
+    fn docker_socket(&self) -> Option<PathBuf> {
         None
     }
 

@@ -13,6 +13,7 @@ mod actor;
 mod assigned_task;
 mod assignments;
 mod cluster_images;
+mod docker_socket;
 mod drain;
 mod entry;
 mod errand;

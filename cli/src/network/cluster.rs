@@ -3,6 +3,7 @@
 use api::v1::control_client::ControlClient;
 use api::v1::{GetNetworkRequest, ListNetworksRequest, NetworkReply, RemoveNetworkRequest};
 use model::Network;
+use model::network::INGRESS;
 use serde_json::{Value, json};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -14,9 +15,6 @@ use crate::failure::{Failure, print_error};
 use crate::output::age::moment_of;
 use crate::output::{joined, short_id};
 use crate::remote::{hint, once};
-
-/// The network of ports that every node answers: the cluster makes it, and keeps it.
-const INGRESS: &str = "ingress";
 
 /// All networks; `None` if there is no manager. An error is printed, and doesn't keep the caller from listing other networks.
 pub(super) fn all(context: &Context) -> Option<Vec<Network>> {

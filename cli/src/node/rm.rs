@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use api::refusal::{Reason, reason};
+use api::retry::is_outcome_unknown;
 use api::v1::{GetNodeRequest, RemoveNodeRequest};
 use tonic::{Code, Status};
 
 use crate::context::Context;
 use crate::failure::{Outcome, for_each, print, print_error};
-use crate::remote::{Client, is_outcome_unknown};
+use crate::remote::Client;
 use crate::terminal::confirmed;
 use crate::terminal::raw::stdin_is_terminal;
 

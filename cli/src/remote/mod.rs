@@ -5,14 +5,11 @@ mod endpoint;
 mod manager;
 pub(crate) mod saved;
 
-use std::error::Error;
 use std::future::Future;
-use std::io;
-use std::time::Duration;
 
+use api::retry::{connection_error, message};
 use api::v1::host_client::HostClient;
 use api::v1::{GetHostRequest, HostReply};
-use sys::error::root;
 use tokio::runtime::Runtime;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
@@ -22,12 +19,6 @@ pub(crate) use manager::{hint, manager, once};
 
 use crate::context::Context;
 use crate::failure::Failure;
-
-/// How long a request is retried if there is no leader. A manager waits as long for one itself.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause between two attempts: the first, doubled each time up to the longest.
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// A way to a daemon.
 pub(crate) struct Client {
@@ -79,25 +70,7 @@ impl Client {
     where
         F: Future<Output = Result<Response<A>, Status>>,
     {
-        let id = identity::new_id();
-        let deadline = tokio::time::Instant::now() + RETRY_TIMEOUT;
-        let mut pause = FIRST_PAUSE;
-        loop {
-            let mut request = Request::new(message.clone());
-            if let Ok(id) = id.parse() {
-                request.metadata_mut().insert(api::metadata::REQUEST_ID, id);
-            }
-            let status = match call(self.channel.clone(), request).await {
-                Ok(response) => return Ok(response.into_inner()),
-                Err(status) => status,
-            };
-            let again = is_outcome_unknown(&status) && connection_error(&status).is_none();
-            if !again || tokio::time::Instant::now() + pause > deadline {
-                return Err(status);
-            }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(MAX_PAUSE);
-        }
+        api::retry::call(&self.channel, &identity::new_id(), message, call).await
     }
 
     /// Carries work out to its end.
@@ -144,36 +117,4 @@ impl Client {
             None => Failure::new(message(status)),
         }
     }
-}
-
-/// The daemon's message; for connection errors also their cause.
-fn message(status: &Status) -> String {
-    let text = status.message();
-    match status.source().map(|cause| root(cause).to_string()) {
-        Some(cause) if !text.contains(&cause) => format!("{text}: {cause}"),
-        _ => text.to_owned(),
-    }
-}
-
-/// Whether the request may or may not have been carried out: no manager could take it, or the leader was lost.
-pub(crate) fn is_outcome_unknown(status: &Status) -> bool {
-    matches!(status.code(), Code::Unavailable | Code::Unknown)
-}
-
-/// Why the connection failed; `None` if the daemon has answered. Retries don't help against such errors.
-fn connection_error(status: &Status) -> Option<io::ErrorKind> {
-    let mut cause: Option<&(dyn Error + 'static)> = status.source();
-    while let Some(error) = cause {
-        if let Some(error) = error.downcast_ref::<io::Error>() {
-            let kind = error.kind();
-            let nobody = [
-                io::ErrorKind::NotFound,
-                io::ErrorKind::ConnectionRefused,
-                io::ErrorKind::PermissionDenied,
-            ];
-            return nobody.contains(&kind).then_some(kind);
-        }
-        cause = error.source();
-    }
-    None
 }

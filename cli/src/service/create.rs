@@ -60,7 +60,7 @@ pub(crate) fn create(args: &Args, context: &Context) -> Outcome {
     let image = args.image_and_command.first().map_or("", String::as_str);
     let name = match &args.name {
         Some(name) => name.clone(),
-        None => made_up(image, &identity::new_id()),
+        None => model::notation::service_name(image, &identity::new_id()),
     };
     let mut files = Vec::new();
     for path in &args.env_files {
@@ -101,35 +101,4 @@ pub(crate) fn create(args: &Args, context: &Context) -> Outcome {
     };
     let ended = args.wait.with(&client, &made)?;
     report(&format!("service {name}"), "the service", &ended)
-}
-
-/// The last part of the image's name and something that no other service has.
-fn made_up(image: &str, id: &str) -> String {
-    let name = image.split('@').next().unwrap_or_default();
-    let last = name.rsplit('/').next().unwrap_or_default();
-    let last = last.split(':').next().unwrap_or_default();
-    let kept: String = last
-        .chars()
-        .filter(|letter| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_' | '.'))
-        .collect();
-    let tail: String = id.chars().take(6).collect();
-    match kept.as_str() {
-        "" => format!("service-{tail}"),
-        kept => format!("{kept}-{tail}"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::made_up;
-
-    #[test]
-    fn a_name_is_made_up_from_the_images() {
-        fn check(image: &str, expected: &str) {
-            assert_eq!(made_up(image, "0123456789"), expected);
-        }
-        check("nginx", "nginx-012345");
-        check("host:5000/team/api:2@sha256:aa", "api-012345");
-        check("", "service-012345");
-    }
 }

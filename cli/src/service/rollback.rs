@@ -29,6 +29,7 @@ pub(crate) fn roll_back(args: &Args, context: &Context) -> Outcome {
 pub(super) fn return_to_previous(client: &Client, name: &str, wait: WaitArgs) -> Outcome {
     let request = RollbackServiceRequest {
         service: name.to_owned(),
+        version: 0,
     };
     let reply = client.call(request, |channel, request| async move {
         api::control(channel).rollback_service(request).await

@@ -6,6 +6,7 @@ pub mod codec;
 pub mod connect;
 pub mod metadata;
 pub mod refusal;
+pub mod retry;
 
 /// Messages and services, generated from `proto/`.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
@@ -15,6 +16,8 @@ pub mod v1 {
 
 /// The port of the cluster's listener, as in Docker Swarm.
 pub const CLUSTER_PORT: u16 = 2377;
+/// A node's socket of the Docker Engine API, to which managers connect their clients: the name of a link in its run root.
+pub const DOCKER_SOCKET: &str = "docker.sock";
 /// The maximum size of a request, in bytes.
 pub const MAX_MESSAGE_BYTES: usize = 16 << 20;
 /// The maximum size of a reply, in bytes. A node's assignments contain all of its secrets and configs.

@@ -13,6 +13,7 @@ pub mod http;
 mod meta;
 pub mod network;
 pub mod node;
+pub mod notation;
 mod port;
 pub mod rollout;
 pub mod secret;

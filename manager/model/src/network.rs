@@ -31,6 +31,9 @@ pub struct Network {
     pub slices: Vec<Slice>,
 }
 
+/// ID and name of the network that carries published ports for services without another suitable network. The managers create it.
+pub const INGRESS: &str = "ingress";
+
 /// Options that set the MTU.
 const MTU: [&str; 2] = ["mtu", "com.docker.network.driver.mtu"];
 /// The minimum MTU of IPv6, in bytes.

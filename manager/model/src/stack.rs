@@ -16,12 +16,19 @@ pub struct Stack {
     /// Unique.
     #[prost(string, tag = "3")]
     pub name: String,
-    /// Number of the newest deployment, from 1.
+    /// Number of the newest deployment, from 1; 0 if it has none.
     #[prost(uint64, tag = "4")]
     pub deployment: u64,
     /// Whether it is being removed: services in reverse order of their dependencies, then the stack.
     #[prost(bool, tag = "5")]
     pub removing: bool,
+}
+
+impl Stack {
+    /// Whether it exists only because services have its label, as after `docker stack deploy`.
+    pub fn is_implicit(&self) -> bool {
+        self.deployment == 0
+    }
 }
 
 /// One deployment of a stack. The newest ten are kept.

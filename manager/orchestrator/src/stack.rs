@@ -13,6 +13,7 @@ mod deploy;
 mod error;
 mod feasible;
 mod history;
+mod implicit;
 mod objects;
 mod plan;
 #[cfg(test)]
@@ -24,6 +25,7 @@ mod waves;
 
 pub use error::StackError;
 pub use history::{running, trouble};
+pub use implicit::join;
 pub use plan::{ChangeKind, DeploymentPlan, PlannedChange};
 
 /// The changes that a deployment needs. Empty, and without a new deployment, if the stack already matches.
@@ -98,6 +100,7 @@ pub fn remove(_view: &View, stack: &Stack) -> Vec<Change> {
 pub fn reconcile(view: &View, stack_id: &str, _now_ms: i64) -> Plan {
     match view.stacks().get(stack_id) {
         Some(stack) if stack.removing => removal::carry_on(view, stack),
+        Some(stack) if stack.is_implicit() => implicit::remove_if_empty(view, stack),
         Some(stack) => removal::prune_networks(view, stack),
         None => Plan::default(),
     }

@@ -84,6 +84,17 @@ impl Replica {
         Ok((found, events.ring.newest()))
     }
 
+    /// The events of one version; none if they are no longer kept.
+    pub(crate) fn events_of(&self, version: u64) -> Vec<Event> {
+        let events = self.events();
+        let since = events.ring.after(version.saturating_sub(1));
+        let found = since.into_iter().flatten();
+        found
+            .take_while(|event| event.version == version)
+            .cloned()
+            .collect()
+    }
+
     /// Follows all events from now on. The first call of `take` returns the whole view.
     pub(crate) fn follow(&self) -> Follower {
         let inbox = Arc::new(Mutex::new(Inbox {

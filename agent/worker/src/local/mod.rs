@@ -75,6 +75,7 @@ struct Inner {
     programmer: Arc<NetworkProgrammer>,
     tunnel: Tunnel,
     proxy: Proxy,
+    docker_socket: PathBuf,
     network_changes: NetworkChanges,
     /// The task of each container that was made or found.
     tasks: Mutex<BTreeMap<String, String>>,
@@ -100,6 +101,7 @@ impl EngineExecutor {
     ) -> Result<Self, Failure> {
         let secrets = config.run_root.join("secrets");
         let socket = config.run_root.join("ingress").join("ingress.sock");
+        let docker_socket = config.run_root.join(api::DOCKER_SOCKET);
         let engine = Engine::open(config)?;
         match engine.heal() {
             Ok(report) => report
@@ -112,6 +114,7 @@ impl EngineExecutor {
         Ok(EngineExecutor(Arc::new(Inner {
             programmer: Arc::new(NetworkProgrammer::new(engine.clone(), tunnel.clone())),
             tunnel,
+            docker_socket,
             proxy: Proxy::new(engine.launcher(), ingress, socket),
             network_changes: NetworkChanges::default(),
             tasks: Mutex::default(),
@@ -314,6 +317,10 @@ impl Executor for EngineExecutor {
 
     fn image_store(&self) -> Option<Arc<Engine>> {
         Some(self.0.engine.clone())
+    }
+
+    fn docker_socket(&self) -> Option<PathBuf> {
+        Some(self.0.docker_socket.clone())
     }
 
     fn pulled(&self) -> Pulled {

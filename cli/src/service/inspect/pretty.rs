@@ -1,11 +1,12 @@
 //! A service for people. Pure.
 
 use api::v1::ServiceView;
+use model::notation::{self, duration};
 use model::{ContainerSpec, MountKind, Network, PublishMode, Service, ServiceMode, UpdateConfig};
 
+use super::super::spec::port;
 use super::super::spec::settings::restart::word as restart;
 use super::super::spec::settings::rollout::{action_word, order_word};
-use super::super::spec::{gates, port};
 use super::super::view::mode;
 use crate::output::age::{moment_of, words};
 use crate::output::size::binary;
@@ -84,13 +85,6 @@ fn pair((key, value): (&String, &String)) -> String {
     format!("{key}={value}")
 }
 
-fn duration(ms: u64) -> String {
-    match ms {
-        ms if ms % 1000 == 0 => format!("{}s", ms / 1000),
-        ms => format!("{ms}ms"),
-    }
-}
-
 fn replicas(service: &Service, view: &ServiceView) -> String {
     match &service.spec.mode {
         Some(ServiceMode::ReplicatedJob(job)) => format!(
@@ -122,7 +116,7 @@ fn waiting(page: &mut Page, service: &Service) {
         page.head("Depends on");
     }
     for of in &spec.depends_on {
-        let mut condition = gates::word(of.condition()).to_owned();
+        let mut condition = notation::word(of.condition()).to_owned();
         if of.optional {
             condition.push_str(", optional");
         }

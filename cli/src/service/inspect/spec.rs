@@ -1,12 +1,12 @@
 //! The spec of a service as JSON, with Docker's names and additional ones. Without registry credentials. Pure.
 
+use model::notation;
 use model::{
     ContainerSpec, FileReference, HealthCheck, MountKind, PortSpec, PublishMode, ServiceMode,
     ServiceSpec, UpdateConfig,
 };
 use serde_json::{Value, json};
 
-use super::super::spec::gates;
 use super::super::spec::port::word as protocol;
 use super::super::spec::settings::restart::word as restart;
 use super::super::spec::settings::rollout::{action_word, order_word};
@@ -40,7 +40,7 @@ pub(super) fn of(spec: &ServiceSpec) -> Value {
         .map(|of| {
             json!({
                 "Service": of.service,
-                "Condition": gates::word(of.condition()),
+                "Condition": notation::word(of.condition()),
                 "Required": !of.optional,
                 "Restart": of.restart,
             })

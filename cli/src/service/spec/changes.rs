@@ -1,6 +1,7 @@
 //! The changes of lists that `service update` is given.
 
 use clap::Args;
+use model::notation::dependency;
 use model::{
     CommandLine, Dependency, FileReference, MountSpec, NetworkAttachment, ServiceMode, ServiceSpec,
     SpreadPreference,
@@ -13,7 +14,6 @@ use spec::security::Sysctl;
 use spec::shell_words::split;
 
 use super::file::file;
-use super::gates::dependency;
 use super::lists::{
     checked, host, mount, name_of, put, put_environment, put_pairs, take, take_keys,
 };

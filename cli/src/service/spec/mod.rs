@@ -2,7 +2,6 @@
 
 mod changes;
 mod file;
-pub(crate) mod gates;
 mod lists;
 mod new;
 mod placement;

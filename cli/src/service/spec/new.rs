@@ -1,6 +1,7 @@
 //! The lists that `service create` is given, and the spec of a new service.
 
 use clap::Args;
+use model::notation::dependency;
 use model::{
     CommandLine, Dependency, FileReference, MountSpec, NetworkAttachment, ServiceSpec,
     SpreadPreference,
@@ -11,7 +12,6 @@ use spec::network::NameServer;
 use spec::security::Sysctl;
 
 use super::file::file;
-use super::gates::dependency;
 use super::lists::{checked, host, mount, put, put_environment, put_pairs};
 use super::placement::{constraint, network, preference};
 use super::port::{Ports, ports, put_port};

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+pub use model::network::INGRESS;
 use model::{Network, NetworkAttachment, PortSpec, PublishMode, ServiceSpec, TaskSpec};
 use store::View;
 
-/// ID and name of the network that carries published ports for services without another suitable network.
-pub const INGRESS: &str = "ingress";
 /// Networks of the node itself, not of the cluster.
 const NODE_NETWORKS: [&str; 2] = ["host", "none"];
 

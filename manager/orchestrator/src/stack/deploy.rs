@@ -347,7 +347,7 @@ pub(super) fn newest<'a>(view: &'a View, stack_id: &str) -> Option<&'a Deploymen
         .map(|deployment| &**deployment)
 }
 
-fn check_name(name: &str) -> Result<(), StackError> {
+pub(super) fn check_name(name: &str) -> Result<(), StackError> {
     let is_inner = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
     let begins = name.starts_with(|first: char| first.is_ascii_alphanumeric());
     match begins && name.chars().all(is_inner) && name.len() <= 63 {
@@ -430,7 +430,7 @@ fn shortened(error: StackError, stack: &str) -> StackError {
     }
 }
 
-fn removing(noun: &'static str, name: &str) -> StackError {
+pub(super) fn removing(noun: &'static str, name: &str) -> StackError {
     StackError::Removing {
         noun,
         name: name.to_owned(),

@@ -12,7 +12,7 @@ use super::deploy::Draft;
 use super::{ChangeKind, StackError};
 
 /// Whether the labels belong to a stack.
-fn is_labelled(labels: &BTreeMap<String, String>, stack: &str) -> bool {
+pub(super) fn is_labelled(labels: &BTreeMap<String, String>, stack: &str) -> bool {
     labels.get(STACK_LABEL).is_some_and(|name| name == stack)
 }
 

@@ -1,10 +1,10 @@
-//! Runs another process in a task's container, and connects the streams of caller and node.
+//! Runs another process in a task's container or dials a node's Docker Engine API, and connects the streams of caller and node.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::v1::{ExecErrand, ExecInput, ExecOutput, ExecSpec, errand};
-use model::{NodeState, Task};
+use api::v1::{DockerErrand, ExecErrand, ExecInput, ExecOutput, ExecSpec, errand};
+use model::{Node, NodeState, Task};
 use store::View;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
@@ -13,7 +13,7 @@ use tonic::Status;
 
 use super::{CallerChannels, ErrandHandle};
 use crate::manager::Manager;
-use crate::services::find;
+use crate::services::{find, nodes};
 
 /// How long a node may take to call back.
 const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -34,19 +34,6 @@ pub(crate) async fn exec(
     }
     let view = manager.read().await?;
     let task = running_task(&view, &spec.task)?;
-    let node = view
-        .nodes()
-        .get(&task.node_id)
-        .filter(|node| node.status.state() == NodeState::Ready);
-    let streams = node.and_then(|node| manager.sessions().streams(&node.id));
-    let (Some(node), Some(streams)) = (node, streams) else {
-        return Err(Status::unavailable(format!(
-            "the node of task {} is down",
-            task.id
-        )));
-    };
-    let (typing, input) = mpsc::channel(CHANNEL_SIZE);
-    let (output, printed) = mpsc::channel(CHANNEL_SIZE);
     let what = errand::What::Exec(ExecErrand {
         task_id: task.id.clone(),
         spec: Some(ExecSpec {
@@ -54,6 +41,36 @@ pub(crate) async fn exec(
             ..spec
         }),
     });
+    let node = view.nodes().get(&task.node_id);
+    node.and_then(|node| connect(manager, node, what, typed))
+        .ok_or_else(|| Status::unavailable(format!("the node of task {} is down", task.id)))
+}
+
+/// Connects the caller to the Docker Engine API of the node that the first message names.
+pub(crate) async fn dial_docker(
+    manager: &Manager,
+    mut sent: impl Stream<Item = Result<ExecInput, Status>> + Send + Unpin + 'static,
+) -> Result<ReceiverStream<Result<ExecOutput, Status>>, Status> {
+    let first = sent.next().await.transpose()?.unwrap_or_default();
+    let view = manager.read().await?;
+    let node = nodes::find(&view, &first.node)?;
+    connect(manager, node, errand::What::Docker(DockerErrand {}), sent)
+        .ok_or_else(|| Status::unavailable(format!("node {} is down", node.description.hostname)))
+}
+
+/// Gives a node the errand, and returns its output; `None` if the node is down.
+fn connect(
+    manager: &Manager,
+    node: &Node,
+    what: errand::What,
+    typed: impl Stream<Item = Result<ExecInput, Status>> + Send + Unpin + 'static,
+) -> Option<ReceiverStream<Result<ExecOutput, Status>>> {
+    if node.status.state() != NodeState::Ready {
+        return None;
+    }
+    let streams = manager.sessions().streams(&node.id)?;
+    let (typing, input) = mpsc::channel(CHANNEL_SIZE);
+    let (output, printed) = mpsc::channel(CHANNEL_SIZE);
     let (ends_with, ended) = oneshot::channel();
     let ends = CallerChannels::Exec {
         input,
@@ -70,7 +87,7 @@ pub(crate) async fn exec(
         output,
         ended,
     ));
-    Ok(ReceiverStream::new(printed))
+    Some(ReceiverStream::new(printed))
 }
 
 /// Forwards the caller's input, and reports if the node is lost. Returns when the caller has disconnected or the process has ended.

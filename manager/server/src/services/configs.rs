@@ -1,12 +1,14 @@
 //! Configuration files, kept for services.
 
-use api::v1::{ConfigReply, CreateConfigRequest, ListConfigsReply, RemoveConfigReply};
+use api::v1::{
+    ConfigReply, CreateConfigRequest, ListConfigsReply, RemoveConfigReply, UpdateFileRequest,
+};
 use model::{Config, ConfigSpec, TaskSpec};
 use store::{Change, View};
 use tonic::Status;
 
 use super::find::find;
-use super::request::check_name;
+use super::request::{check_file_update, check_name};
 use super::{strip, uses};
 use crate::manager::Manager;
 
@@ -38,6 +40,33 @@ pub(crate) async fn create(
         })
         .await?;
     get_from(&manager.replica().view(), &name)
+}
+
+pub(crate) async fn update(
+    manager: &Manager,
+    request_id: &str,
+    request: &UpdateFileRequest,
+) -> Result<ConfigReply, Status> {
+    manager
+        .change(request_id, |view| {
+            let mut config = Config::clone(find(view.configs(), &request.file)?);
+            let spec = &mut config.spec;
+            check_file_update(
+                "config",
+                request,
+                config.meta.version,
+                &spec.name,
+                &spec.data,
+            )?;
+            let labels = request.labels.clone().into_iter().collect();
+            if spec.labels == labels {
+                return Ok(Vec::new());
+            }
+            spec.labels = labels;
+            Ok(vec![Change::update(config)])
+        })
+        .await?;
+    get_from(&manager.replica().view(), &request.file)
 }
 
 pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<ConfigReply, Status> {

@@ -22,6 +22,7 @@ impl Service for Control {
     type WatchStream = Pin<Box<dyn Stream<Item = Result<WatchEvent, Status>> + Send>>;
     type LogsStream = Pin<Box<dyn Stream<Item = Result<LogsReply, Status>> + Send>>;
     type ExecStream = Pin<Box<dyn Stream<Item = Result<ExecOutput, Status>> + Send>>;
+    type DialDockerStream = Self::ExecStream;
 
     async fn get_cluster(&self, _: Request<GetClusterRequest>) -> Answer<ClusterView> {
         cluster::get(&self.0).await.map(Response::new)
@@ -121,7 +122,7 @@ impl Service for Control {
         request: Request<RollbackServiceRequest>,
     ) -> Answer<ServiceReply> {
         let id = request_id(&request)?;
-        services::roll_back(&self.0, &id, &request.get_ref().service)
+        services::roll_back(&self.0, &id, request.get_ref())
             .await
             .map(Response::new)
     }
@@ -224,9 +225,24 @@ impl Service for Control {
         Ok(Response::new(Box::pin(stream)))
     }
 
+    async fn dial_docker(
+        &self,
+        request: Request<Streaming<ExecInput>>,
+    ) -> Answer<Self::ExecStream> {
+        let stream = exec::dial_docker(&self.0, request.into_inner()).await?;
+        Ok(Response::new(Box::pin(stream)))
+    }
+
     async fn create_secret(&self, request: Request<CreateSecretRequest>) -> Answer<SecretReply> {
         let id = request_id(&request)?;
         secrets::create(&self.0, &id, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
+    async fn update_secret(&self, request: Request<UpdateFileRequest>) -> Answer<SecretReply> {
+        let id = request_id(&request)?;
+        secrets::update(&self.0, &id, request.get_ref())
             .await
             .map(Response::new)
     }
@@ -281,6 +297,13 @@ impl Service for Control {
     async fn create_config(&self, request: Request<CreateConfigRequest>) -> Answer<ConfigReply> {
         let id = request_id(&request)?;
         configs::create(&self.0, &id, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
+    async fn update_config(&self, request: Request<UpdateFileRequest>) -> Answer<ConfigReply> {
+        let id = request_id(&request)?;
+        configs::update(&self.0, &id, request.get_ref())
             .await
             .map(Response::new)
     }

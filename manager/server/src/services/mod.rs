@@ -11,7 +11,7 @@ pub(crate) mod find;
 pub mod fuzz;
 mod membership;
 mod networks;
-mod nodes;
+pub(crate) mod nodes;
 mod problems;
 mod raft;
 mod request;

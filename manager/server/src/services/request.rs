@@ -1,6 +1,7 @@
 //! Properties of requests: the caller, the request ID, and whether names and sizes are valid.
 
 use api::metadata::REQUEST_ID;
+use api::v1::UpdateFileRequest;
 use prost::Message;
 use store::Change;
 use tonic::{Request, Status};
@@ -56,4 +57,27 @@ pub(super) fn request_id<T>(request: &Request<T>) -> Result<String, Status> {
         )));
     }
     Ok(id.to_owned())
+}
+
+/// Refuses an update of a secret or config that changes more than its labels, or is based on another version.
+pub(super) fn check_file_update(
+    noun: &str,
+    request: &UpdateFileRequest,
+    version: u64,
+    name: &str,
+    data: &[u8],
+) -> Result<(), Status> {
+    if request.version != 0 && request.version != version {
+        return Err(Status::aborted(format!(
+            "{noun} `{name}` was changed in the meantime; check it and try again"
+        )));
+    }
+    let keeps_name = request.name.is_empty() || request.name == name;
+    let keeps_data = request.data.is_empty() || request.data == data;
+    match keeps_name && keeps_data {
+        true => Ok(()),
+        false => Err(Status::invalid_argument(format!(
+            "only the labels of {noun} `{name}` can be changed; create a {noun} with another name"
+        ))),
+    }
 }

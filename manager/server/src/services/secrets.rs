@@ -1,12 +1,14 @@
 //! Secrets: they come in, and are never shown again.
 
-use api::v1::{CreateSecretRequest, ListSecretsReply, RemoveSecretReply, SecretReply};
+use api::v1::{
+    CreateSecretRequest, ListSecretsReply, RemoveSecretReply, SecretReply, UpdateFileRequest,
+};
 use model::{Secret, SecretSpec, ServiceSpec, TaskSpec, http};
 use store::Change;
 use tonic::Status;
 
 use super::find::find;
-use super::request::check_name;
+use super::request::{check_file_update, check_name};
 use super::{strip, uses};
 use crate::manager::{Manager, SERVICES_LEVEL};
 
@@ -40,6 +42,33 @@ pub(crate) async fn create(
         .await?;
     let view = manager.replica().view();
     show(find(view.secrets(), &name)?)
+}
+
+pub(crate) async fn update(
+    manager: &Manager,
+    request_id: &str,
+    request: &UpdateFileRequest,
+) -> Result<SecretReply, Status> {
+    manager
+        .change(request_id, |view| {
+            let mut secret = Secret::clone(find(view.secrets(), &request.file)?);
+            let spec = &mut secret.spec;
+            check_file_update(
+                "secret",
+                request,
+                secret.meta.version,
+                &spec.name,
+                &spec.data,
+            )?;
+            let labels = request.labels.clone().into_iter().collect();
+            if spec.labels == labels {
+                return Ok(Vec::new());
+            }
+            spec.labels = labels;
+            Ok(vec![Change::update(secret)])
+        })
+        .await?;
+    show(find(manager.replica().view().secrets(), &request.file)?)
 }
 
 pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<SecretReply, Status> {

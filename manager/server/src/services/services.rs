@@ -1,12 +1,12 @@
 //! What people ask of services.
 
 use api::v1::{
-    CreateServiceRequest, ListServicesReply, RemoveServiceReply, ServiceReply, ServiceView,
-    UpdateServiceRequest,
+    CreateServiceRequest, ListServicesReply, RemoveServiceReply, RollbackServiceRequest,
+    ServiceReply, ServiceView, UpdateServiceRequest,
 };
 use model::{Service, ServiceSpec};
-use orchestrator::{allocator, check, endpoints, service, status};
-use store::{Change, View};
+use orchestrator::{allocator, check, endpoints, service, stack, status};
+use store::{Change, EventObject, View};
 use tonic::Status;
 
 use super::find::find;
@@ -54,12 +54,7 @@ pub(crate) async fn update(
         .change(request_id, |view| {
             Manager::require_level(view, SERVICES_LEVEL)?;
             let known = changeable(view, &request.service)?;
-            if request.version != 0 && known.meta.version != request.version {
-                return Err(Status::aborted(format!(
-                    "service `{}` was changed in the meantime; check it and try again",
-                    request.service
-                )));
-            }
+            check_version(manager, known, request.version)?;
             let mut spec = spec.clone();
             if spec.name != known.spec.name {
                 return Err(Status::invalid_argument(format!(
@@ -80,16 +75,17 @@ pub(crate) async fn update(
 pub(crate) async fn roll_back(
     manager: &Manager,
     request_id: &str,
-    name_or_id: &str,
+    request: &RollbackServiceRequest,
 ) -> Result<ServiceReply, Status> {
     manager
         .change(request_id, |view| {
-            let known = changeable(view, name_or_id)?;
+            let known = changeable(view, &request.service)?;
+            check_version(manager, known, request.version)?;
             let changes = service::roll_back(view, known, now_ms());
             changes.map_err(Status::failed_precondition)
         })
         .await?;
-    reply(manager, name_or_id, Vec::new())
+    reply(manager, &request.service, Vec::new())
 }
 
 pub(crate) async fn promote(
@@ -235,12 +231,31 @@ fn changeable<'a>(view: &'a View, name_or_id: &str) -> Result<&'a Service, Statu
     Ok(known)
 }
 
+/// Refuses a change that is based on a spec that the service no longer has. The managers raise its version too, when they allocate ports
+/// or record the progress of a rollout. That is no conflict.
+fn check_version(manager: &Manager, known: &Service, version: u64) -> Result<(), Status> {
+    let had_this_spec = || {
+        let events = manager.replica().events_of(version);
+        events.iter().any(|event| {
+            matches!(&event.object, EventObject::Service(then) if then.id == known.id && then.spec == known.spec)
+        })
+    };
+    if version == 0 || version == known.meta.version || had_this_spec() {
+        return Ok(());
+    }
+    Err(Status::aborted(format!(
+        "service `{}` was changed in the meantime; check it and try again",
+        known.spec.name
+    )))
+}
+
 fn specify(view: &View, known: Option<&Service>, spec: ServiceSpec) -> Result<Vec<Change>, Status> {
-    let stack_id = known.map_or("", |known| &known.stack_id);
-    let specified =
-        service::apply_spec(view, known, spec, stack_id, now_ms(), &mut identity::new_id);
-    check_size("the service", &specified.changes)?;
-    Ok(specified.changes)
+    let ids = &mut identity::new_id;
+    let (stack_id, mut changes) = stack::join(view, known, &spec, ids)
+        .map_err(|error| Status::invalid_argument(error.to_string()))?;
+    changes.extend(service::apply_spec(view, known, spec, &stack_id, now_ms(), ids).changes);
+    check_size("the service", &changes)?;
+    Ok(changes)
 }
 
 fn reply(

@@ -1,7 +1,7 @@
 //! Removes what must not be shown: contents of secrets, registry credentials, and, in lists, contents of configs.
 
 use bytes::Bytes;
-use model::{Config, Deployment, Secret, Service, ServiceSpec};
+use model::{Config, Deployment, Revision, Secret, Service, ServiceSpec};
 
 /// A service without what registries ask for.
 pub(super) fn service(service: &Service) -> Service {
@@ -16,6 +16,13 @@ pub(super) fn service(service: &Service) -> Service {
 /// The same for what is wanted of it.
 fn spec(spec: &mut ServiceSpec) {
     spec.task.container.registry_auth = None;
+}
+
+/// A revision without registry credentials.
+pub(super) fn revision(revision: &Revision) -> Revision {
+    let mut revision = revision.clone();
+    revision.task.container.registry_auth = None;
+    revision
 }
 
 /// A secret without its content.
@@ -87,6 +94,10 @@ mod tests {
             spec: spec(),
             previous: Some(Box::new(spec())),
             ..Service::default()
+        }));
+        check(&super::revision(&model::Revision {
+            task: spec().task,
+            ..model::Revision::default()
         }));
         check(&super::secret(&Secret {
             spec: secret(),

@@ -1,5 +1,6 @@
 //! What people ask of tasks.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -10,7 +11,7 @@ use store::View;
 use tonic::Status;
 
 use super::find::{self, find};
-use super::nodes;
+use super::{nodes, strip};
 use crate::clock::now_ms;
 use crate::manager::Manager;
 
@@ -22,6 +23,15 @@ pub(crate) async fn list(
     let (now, instant) = (now_ms(), Instant::now());
     let chosen = choose(&view, request)?;
     let mut tasks: Vec<TaskView> = chosen.iter().map(|task| show(&view, task, now)).collect();
+    let in_use: BTreeSet<(&str, u64)> = chosen
+        .iter()
+        .map(|task| (task.service_id.as_str(), task.revision))
+        .collect();
+    let revisions = in_use
+        .into_iter()
+        .filter_map(|(service, number)| view.revision(service, number))
+        .map(|revision| strip::revision(revision))
+        .collect();
     // The lock is only held for this, because heartbeats need it too.
     let usages = manager.dispatcher().usages();
     for (shown, task) in tasks.iter_mut().zip(chosen) {
@@ -36,6 +46,7 @@ pub(crate) async fn list(
     Ok(ListTasksReply {
         tasks,
         version: view.version(),
+        revisions,
     })
 }
 

@@ -2,9 +2,8 @@
 
 use clap::Args;
 use model::ServiceSpec;
+use model::notation::{Canaries, canary};
 use spec::duration::milliseconds;
-
-use super::super::gates::{Canaries, canary};
 
 /// Flags about balancing and about tasks that are taken out.
 #[derive(Debug, Default, Args)]

@@ -2,9 +2,8 @@
 
 use clap::Args;
 use model::ServiceSpec;
+use model::notation::{Scaling, scaling};
 use spec::duration::milliseconds;
-
-use super::super::gates::{Scaling, scaling};
 
 /// Flags about gates, schedules and automatic scaling.
 #[derive(Debug, Default, Args)]

@@ -145,7 +145,7 @@ impl Dirty {
             self.services.extend(dependents.iter().cloned());
         }
         let stack = view.stacks().get(&service.stack_id);
-        if stack.is_some_and(|stack| stack.removing) {
+        if stack.is_some_and(|stack| stack.removing || (removed && stack.is_implicit())) {
             self.stacks.insert(service.stack_id.clone());
         }
     }

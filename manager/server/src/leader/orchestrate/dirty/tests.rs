@@ -41,6 +41,7 @@ impl World {
             Change::create(Stack {
                 id: "s".to_owned(),
                 name: "s".to_owned(),
+                deployment: 1,
                 ..Stack::default()
             }),
             Change::create(Node {

@@ -1,12 +1,16 @@
-//! `--depends-on db:service_healthy`, `--autoscale min=1,max=9,cpu=60%`, `--canary replicas=1,for=30s`.
+//! Dependencies, autoscaling and canaries as options and labels spell them: `db:service_healthy`, `min=1,max=9,cpu=60%`,
+//! `replicas=1,for=30s`. Also the default name of a service.
 
-use model::{Autoscale, Canary, Dependency, DependencyCondition};
+use std::fmt;
+
 use spec::duration::milliseconds;
 use spec::fields::{fields, needed};
 use spec::share::share;
 
+use crate::{Autoscale, Canary, Dependency, DependencyCondition};
+
 /// Reads `NAME[:CONDITION][:optional][:restart]`.
-pub(super) fn dependency(text: &str) -> Result<Dependency, String> {
+pub fn dependency(text: &str) -> Result<Dependency, String> {
     let mut parts = text.split(':');
     let mut dependency = Dependency {
         service: needed("the service", parts.next().map(str::to_owned))?,
@@ -37,7 +41,7 @@ fn condition(word: &str) -> Result<DependencyCondition, String> {
 }
 
 /// The condition as compose files spell it.
-pub(crate) fn word(condition: DependencyCondition) -> &'static str {
+pub fn word(condition: DependencyCondition) -> &'static str {
     match condition {
         DependencyCondition::Started => "service_started",
         DependencyCondition::Healthy => "service_healthy",
@@ -47,13 +51,15 @@ pub(crate) fn word(condition: DependencyCondition) -> &'static str {
 
 /// Automatic scaling, or `none`.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Scaling {
+pub enum Scaling {
+    /// `none`.
     Off,
+    /// Limits and targets.
     On(Autoscale),
 }
 
 /// Reads `min=1,max=9,cpu=60%,memory=70%,rps=100,cooldown=1m`, or `none`.
-pub(super) fn scaling(text: &str) -> Result<Scaling, String> {
+pub fn scaling(text: &str) -> Result<Scaling, String> {
     if text == "none" {
         return Ok(Scaling::Off);
     }
@@ -105,13 +111,15 @@ fn read(text: &str) -> Result<Autoscale, String> {
 
 /// Canaries, or `none`.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Canaries {
+pub enum Canaries {
+    /// `none`.
     Off,
+    /// How many, and for how long.
     On(Canary),
 }
 
 /// Reads `replicas=1,for=30s`, or `none`.
-pub(super) fn canary(text: &str) -> Result<Canaries, String> {
+pub fn canary(text: &str) -> Result<Canaries, String> {
     if text == "none" {
         return Ok(Canaries::Off);
     }
@@ -137,6 +145,73 @@ pub(super) fn canary(text: &str) -> Result<Canaries, String> {
     read()
         .map(Canaries::On)
         .map_err(|why| format!("{why}; use replicas=1,for=30s, or none"))
+}
+
+/// A name for a service that was given none: the last part of the image's name, and the start of a new ID.
+pub fn service_name(image: &str, id: &str) -> String {
+    let name = image.split('@').next().unwrap_or_default();
+    let last = name.rsplit('/').next().unwrap_or_default();
+    let last = last.split(':').next().unwrap_or_default();
+    let kept: String = last
+        .chars()
+        .filter(|letter| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_' | '.'))
+        .collect();
+    let tail: String = id.chars().take(6).collect();
+    match kept.as_str() {
+        "" => format!("service-{tail}"),
+        kept => format!("{kept}-{tail}"),
+    }
+}
+
+/// Writes milliseconds as `30s` or `1500ms`.
+pub fn duration(ms: u64) -> String {
+    match ms {
+        ms if ms % 1000 == 0 => format!("{}s", ms / 1000),
+        ms => format!("{ms}ms"),
+    }
+}
+
+impl fmt::Display for Dependency {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.service, word(self.condition()))?;
+        if self.optional {
+            f.write_str(":optional")?;
+        }
+        if self.restart {
+            f.write_str(":restart")?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Autoscale {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "min={},max={}", self.min, self.max)?;
+        let targets = [
+            ("cpu", self.cpu),
+            ("memory", self.memory),
+            ("rps", self.requests_per_second),
+        ];
+        for (key, target) in targets {
+            if target > 0.0 {
+                write!(f, ",{key}={target}")?;
+            }
+        }
+        if self.cooldown_ms > 0 {
+            write!(f, ",cooldown={}", duration(self.cooldown_ms))?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Canary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "replicas={}", self.replicas)?;
+        if self.for_ms > 0 {
+            write!(f, ",for={}", duration(self.for_ms))?;
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]
@@ -189,5 +264,15 @@ mod tests {
         check("max=3,cpu=lots", Err("percentage"));
         check("max=3,disk=50%", Err("unknown"));
         assert_eq!(scaling("none"), Ok(Scaling::Off));
+    }
+
+    #[test]
+    fn a_name_is_made_up_from_the_images() {
+        fn check(image: &str, expected: &str) {
+            assert_eq!(service_name(image, "0123456789"), expected);
+        }
+        check("nginx", "nginx-012345");
+        check("host:5000/team/api:2@sha256:aa", "api-012345");
+        check("", "service-012345");
     }
 }
