@@ -46,6 +46,11 @@ impl Container {
     pub fn is_alive(&self) -> bool {
         matches!(self.state.status, Status::Running | Status::Paused)
     }
+
+    /// Whether it runs, is paused, or is about to be restarted.
+    pub fn is_active(&self) -> bool {
+        self.is_alive() || self.state.status == Status::Restarting
+    }
 }
 
 pub(crate) fn short(id: &str) -> &str {

@@ -4,6 +4,7 @@ use std::ffi::CString;
 use std::fs::File;
 use std::io::Write;
 use std::os::fd::{AsRawFd, OwnedFd};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use nix::sys::memfd::{MFdFlags, memfd_create};
@@ -28,8 +29,43 @@ use crate::stop::not_running;
 use crate::userns;
 use crate::users::Identity;
 
+/// A command that starts a process in a container, and always waits for its exit. With `detach`, the process has no streams.
+#[derive(Debug)]
+pub struct TrackedExec {
+    /// It exits with the code of the process, and passes signals on to it.
+    pub command: Command,
+    /// Appears as soon as the process runs, and contains its ID. The caller removes it.
+    pub pid_file: PathBuf,
+}
+
 pub(crate) fn command(engine: &Engine, name: &str, requested: &ExecSpec) -> Result<Command> {
     let record = records::find(&engine.layout, name)?;
+    let mut command = without_container(engine, &record, requested)?;
+    if requested.detach {
+        command.arg("--detach");
+    }
+    command.arg(&record.id);
+    for action in ["exec_create", "exec_start"] {
+        engine.record_event(Event::exec(action, &record, &requested.command));
+    }
+    Ok(command)
+}
+
+pub(crate) fn tracked(
+    engine: &Engine,
+    record: &Record,
+    requested: &ExecSpec,
+    id: &str,
+) -> Result<TrackedExec> {
+    let mut command = without_container(engine, record, requested)?;
+    let pid_file = engine.layout.exec_pid(&record.id, id);
+    command.arg("--pid-file").arg(&pid_file).arg(&record.id);
+    engine.record_event(Event::exec("exec_start", record, &requested.command).with("execID", id));
+    Ok(TrackedExec { command, pid_file })
+}
+
+/// `minirun exec` with its options. The container's ID is still to be added.
+fn without_container(engine: &Engine, record: &Record, requested: &ExecSpec) -> Result<Command> {
     if requested.command.is_empty() {
         return Err(Error::Invalid(format!(
             "no command given; add one after the container {}",
@@ -37,7 +73,7 @@ pub(crate) fn command(engine: &Engine, name: &str, requested: &ExecSpec) -> Resu
         )));
     }
     let status = run::status(&engine.runtime, &record.id)
-        .ok_or_else(|| not_running("execute in", &record))?;
+        .ok_or_else(|| not_running("execute in", record))?;
     if status.status == Status::Paused {
         return Err(Error::State {
             operation: "execute in",
@@ -56,9 +92,9 @@ pub(crate) fn command(engine: &Engine, name: &str, requested: &ExecSpec) -> Resu
         &record.spec.container.group_add
     };
     let identity = rootfs::identity(&root, user, further)?;
-    userns::check_identity(&record, &identity)?;
+    userns::check_identity(record, &identity)?;
     let env = create::environment(&requested.env_files, &requested.env)?;
-    let process = process(&record, requested, &identity, env, engine.host()?)?;
+    let process = process(record, requested, &identity, env, engine.host()?)?;
     // The process gets the container's AppArmor profile. Load it again if it was unloaded.
     apparmor::profile(&engine.layout, &record.spec)?;
     let descriptor = write(&process)?;
@@ -69,21 +105,16 @@ pub(crate) fn command(engine: &Engine, name: &str, requested: &ExecSpec) -> Resu
         .arg(engine.layout.runtime())
         .args(["exec", "--reset-inherited", "--process"])
         .arg(format!("/proc/self/fd/{}", descriptor.as_raw_fd()));
-    command.args(match (requested.detach, requested.tty) {
-        (true, _) => &["--detach", "--null-stdio"][..],
-        (false, true) => &["--tty"],
+    command.arg(match (requested.detach, requested.tty) {
+        (true, _) => "--null-stdio",
+        (false, true) => "--tty",
         // Never pass on the caller's streams: a container could truncate a file of the host that it gets as a stream.
-        (false, false) => &["--pipe-stdio"],
+        (false, false) => "--pipe-stdio",
     });
     if !requested.stdin {
         command.stdin(Stdio::null());
     }
-    command.arg(&record.id);
     inherit(&mut command, vec![descriptor]);
-    for action in ["exec_create", "exec_start"] {
-        let action = format!("{action}: {}", requested.command.join(" "));
-        engine.record_event(Event::container(&action, &record));
-    }
     Ok(command)
 }
 

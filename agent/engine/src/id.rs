@@ -8,7 +8,7 @@ use spec::ParseError;
 use crate::error::{Error, Result};
 
 /// 64 random hexadecimal digits.
-pub(crate) fn random_id() -> Result<String> {
+pub fn random_id() -> Result<String> {
     let bytes: [u8; 32] = random()?;
     Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }

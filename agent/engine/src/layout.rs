@@ -156,6 +156,11 @@ impl Layout {
         self.run_container(id).join("attach.sock")
     }
 
+    /// Written by the runtime when a further process of a container runs.
+    pub(crate) fn exec_pid(&self, id: &str, exec_id: &str) -> PathBuf {
+        self.run_container(id).join(format!("exec-{exec_id}.pid"))
+    }
+
     /// The reserved ports of a running container, published or not.
     pub(crate) fn ports(&self, id: &str) -> PathBuf {
         self.run_container(id).join("ports.json")

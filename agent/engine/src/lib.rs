@@ -24,6 +24,7 @@ mod connect;
 mod container;
 mod container_network;
 mod create;
+pub mod docker;
 mod engine;
 mod env_file;
 mod error;
@@ -71,6 +72,7 @@ mod start;
 mod stats;
 mod stop;
 pub mod system;
+pub mod terminal;
 mod update;
 mod userns;
 mod users;
@@ -91,9 +93,11 @@ pub use engine::Engine;
 pub use env_file::read_env_file;
 pub use error::{Error, ErrorKind, Result};
 pub use events::{Event, EventKind, EventReader};
-pub use files::{ContainerFiles, CopyOptions};
+pub use exec::TrackedExec;
+pub use files::{ContainerFiles, CopyOptions, FileInfo};
 pub use heal::HealReport;
 pub use health::{Health, HealthLog, HealthStatus};
+pub use id::random_id;
 pub use image::matches_reference;
 pub use image_history::HistoryEntry;
 pub use image_upkeep::{ImagePrune, ImagePruneReport};
@@ -105,17 +109,17 @@ pub use images::{
     StoredObject, UploadState, credentials, log_in, log_out, look_up, registry_of, remote_manifest,
     search,
 };
-pub use logs::{LogEntry, LogStream};
+pub use logs::{LogCursor, LogEntry, LogProgress, LogStream};
 pub use network::resolver::TTL as NAME_TTL_SECONDS;
 pub use network::{
     Driver, Endpoint, Listeners, Network, NetworkSpec, OverlaySpec, PortMapping, Protocol,
 };
 pub use private::private_directory;
 pub use prune::{PruneCondition, PruneReport, PruneSpec};
-pub use request::{ExecSpec, LogOptions, RunSpec, Stdio};
+pub use request::{DockerOptions, ExecSpec, LogOptions, RunSpec, Stdio};
 pub use runtime::detach::reset_inherited;
 pub use start::Started;
-pub use stats::{ProcessTable, Stats};
+pub use stats::{InterfaceStats, ProcessTable, Stats};
 pub use volume::{Volume, size as size_of_tree};
 pub use writable_layer::ContainerSize;
 

@@ -1,6 +1,7 @@
 //! Reading a container's log. With `follow`, inotify and the container's pidfd report news.
 
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use jiff::Timestamp;
@@ -45,15 +46,6 @@ pub(crate) fn logs(
     each: &mut dyn FnMut(LogEntry<'_>) -> bool,
 ) -> Result<()> {
     let record = records::find(&engine.layout, name)?;
-    if record.spec.discard_logs {
-        return Err(Error::State {
-            operation: "show the log of",
-            object: format!("container {}", record.name),
-            why: "it was created with --log-driver none; use `minictl attach` to see its output"
-                .to_owned(),
-        });
-    }
-    let path = engine.layout.log(&record.id);
     // Watch first, so that no write is missed.
     let mut watch = match options.follow {
         true => Watch::new(engine, &record)?,
@@ -63,22 +55,10 @@ pub(crate) fn logs(
         // It has just ended, perhaps, and its last lines are still being written.
         stop::wait_for_cleanup(engine, &record)?;
     }
-    let opened = match options.tail {
-        Some(lines) => LogReader::tail(&path, usize::try_from(lines).unwrap_or(usize::MAX)),
-        None => LogReader::open(&path),
-    };
-    let mut reader = opened.map_err(Error::io("read", &path))?;
+    let mut cursor = LogCursor::open(engine, &record, options)?;
     loop {
-        while let Some(line) = reader.next_entry().map_err(Error::io("read", &path))? {
-            match take(&line, options) {
-                Take::Skip => {}
-                Take::Stop => return Ok(()),
-                Take::Show(time) => {
-                    if !show(&line, time, each) {
-                        return Ok(());
-                    }
-                }
-            }
+        if cursor.read(each)? != LogProgress::AtEnd {
+            return Ok(());
         }
         match &mut watch {
             Some(watching) => match watching.wait(stop)? {
@@ -93,14 +73,86 @@ pub(crate) fn logs(
             None => break,
         }
     }
-    for line in reader.unfinished() {
-        if let Take::Show(time) = take(&line, options)
-            && !show(&line, time, each)
-        {
-            break;
+    cursor.finish(each);
+    Ok(())
+}
+
+/// A position in the log of a container. Reading never waits for new entries.
+#[derive(Debug)]
+pub struct LogCursor {
+    reader: LogReader,
+    directory: PathBuf,
+    options: LogOptions,
+}
+
+/// Why [`LogCursor::read`] has returned.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogProgress {
+    /// Everything that was written so far is read.
+    AtEnd,
+    /// The caller has had enough for now.
+    Interrupted,
+    /// The next entry is later than `until`.
+    Complete,
+}
+
+impl LogCursor {
+    pub(crate) fn open(
+        engine: &Engine,
+        record: &Record,
+        options: &LogOptions,
+    ) -> Result<LogCursor> {
+        if record.spec.discard_logs {
+            return Err(Error::State {
+                operation: "show the log of",
+                object: format!("container {}", record.name),
+                why:
+                    "it was created with --log-driver none; use `minictl attach` to see its output"
+                        .to_owned(),
+            });
+        }
+        let path = engine.layout.log(&record.id);
+        let opened = match options.tail {
+            Some(lines) => LogReader::tail(&path, usize::try_from(lines).unwrap_or(usize::MAX)),
+            None => LogReader::open(&path),
+        };
+        Ok(LogCursor {
+            reader: opened.map_err(Error::io("read", &path))?,
+            directory: engine.layout.container(&record.id),
+            options: options.clone(),
+        })
+    }
+
+    /// The directory in which a file is modified whenever there are new entries.
+    pub fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// Passes the next whole lines to `each`, as long as it returns true.
+    pub fn read(&mut self, each: &mut dyn FnMut(LogEntry<'_>) -> bool) -> Result<LogProgress> {
+        let failed = |error| Error::io("read the log in", &self.directory)(error);
+        while let Some(line) = self.reader.next_entry().map_err(failed)? {
+            match take(&line, &self.options) {
+                Take::Stop => return Ok(LogProgress::Complete),
+                Take::Show(time) if !show(&line, time, each) => {
+                    return Ok(LogProgress::Interrupted);
+                }
+                Take::Show(_) | Take::Skip => {}
+            }
+        }
+        Ok(LogProgress::AtEnd)
+    }
+
+    /// Passes the lines to `each` that have no newline yet.
+    pub fn finish(mut self, each: &mut dyn FnMut(LogEntry<'_>) -> bool) {
+        for line in self.reader.unfinished() {
+            if let Take::Show(time) = take(&line, &self.options)
+                && !show(&line, time, each)
+            {
+                break;
+            }
         }
     }
-    Ok(())
 }
 
 /// What to do with a line.

@@ -3,6 +3,7 @@
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::SystemTime;
 
 use network::{Network, NetworkSpec, Networks, OverlaySpec};
 use spec::network::NetworkEndpoint;
@@ -14,10 +15,12 @@ use crate::container::{Container, ExitStatus, Record, Status};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::Event;
+use crate::exec::TrackedExec;
 use crate::heal::HealReport;
-use crate::logs::LogEntry;
+use crate::logs::{LogCursor, LogEntry};
 use crate::prune::{PruneReport, PruneSpec};
 use crate::request::{ExecSpec, LogOptions, RunSpec, Stdio};
+use crate::restart::StoppedBy;
 use crate::start::Started;
 use crate::stats::{ProcessTable, Stats};
 use crate::{
@@ -38,8 +41,7 @@ impl Engine {
         let mut result = Vec::new();
         for record in records::readable(&self.layout)?.0 {
             let container = records::container(&self.layout, &self.runtime, record, &endpoints)?;
-            let is_active = container.is_alive() || container.state.status == Status::Restarting;
-            if (all || is_active) && !container.record.spec.build_step {
+            if (all || container.is_active()) && !container.record.spec.build_step {
                 result.push(container);
             }
         }
@@ -50,6 +52,17 @@ impl Engine {
                 .then_with(|| a.id().cmp(b.id()))
         });
         Ok(result)
+    }
+
+    /// The IDs of all containers, each with a time that changes when it is started, exits or is reconfigured. Much cheaper than
+    /// [`containers`](Self::containers); it also has containers that are incomplete or damaged, and those of builds.
+    pub fn change_times(&self) -> Result<Vec<(String, SystemTime)>> {
+        let ids = records::ids(&self.layout)?.into_iter();
+        let with_time = |id: String| {
+            let directory = self.layout.container(&id).metadata().ok()?;
+            Some((id, directory.modified().ok()?))
+        };
+        Ok(ids.filter_map(with_time).collect())
     }
 
     /// One error for each container that [`containers`](Self::containers) leaves out because its record is damaged.
@@ -94,6 +107,14 @@ impl Engine {
         stop::stop(self, name, timeout)
     }
 
+    /// The same, with another signal than the container's stop signal.
+    pub fn stop_with(&self, name: &str, signal: &str, timeout: Option<i64>) -> Result<()> {
+        spec::signal::parse(signal)?;
+        let mut record = records::find(&self.layout, name)?;
+        signal.clone_into(&mut record.process.stop_signal);
+        stop::stop_by(self, &record, timeout, StoppedBy::Person)
+    }
+
     /// Stops and starts again. On a disk that has no room for the start, the container is left as it is.
     pub fn restart(&self, name: &str, timeout: Option<i64>) -> Result<()> {
         let record = records::find(&self.layout, name)?;
@@ -114,6 +135,12 @@ impl Engine {
     /// Waits until the container doesn't run any more. For one that is restarting, that is its next exit.
     pub fn wait(&self, name: &str) -> Result<ExitStatus> {
         stop::wait(self, name)
+    }
+
+    /// Waits until the log and the events of a container whose process has ended are complete, even if its monitor was killed. Returns
+    /// at once if it runs.
+    pub fn wait_for_cleanup(&self, record: &Record) -> Result<()> {
+        stop::wait_for_cleanup(self, record)
     }
 
     /// Freezes a container.
@@ -174,6 +201,11 @@ impl Engine {
         logs::logs(self, name, options, Some(stop), each)
     }
 
+    /// Opens a container's log, for a caller that waits for new entries itself. `follow` is ignored.
+    pub fn open_log(&self, record: &Record, options: &LogOptions) -> Result<LogCursor> {
+        LogCursor::open(self, record, options)
+    }
+
     /// A descriptor of a container's first process: polls readable once that has ended. `None` when it doesn't run.
     pub fn process(&self, name: &str) -> Result<Option<OwnedFd>> {
         let record = records::find(&self.layout, name)?;
@@ -183,6 +215,11 @@ impl Engine {
     /// The command that starts a process in a running container: run it, or exec into it.
     pub fn exec_command(&self, name: &str, spec: &ExecSpec) -> Result<Command> {
         exec::command(self, name, spec)
+    }
+
+    /// The same, for a caller that stays, and that has recorded the event `exec_create` with this `id`.
+    pub fn tracked_exec(&self, record: &Record, spec: &ExecSpec, id: &str) -> Result<TrackedExec> {
+        exec::tracked(self, record, spec, id)
     }
 
     /// The current resource usage of a container.

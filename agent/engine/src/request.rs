@@ -74,6 +74,27 @@ pub struct RunSpec {
     pub linger: Option<Duration>,
     /// Annotations handed to the runtime, `KEY=VALUE`.
     pub annotations: Vec<String>,
+    /// Set if a client of the Docker Engine API has created it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub docker: Option<DockerOptions>,
+}
+
+/// Options that only the Docker Engine API uses. The engine stores them.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DockerOptions {
+    /// The client means to attach to standard input.
+    pub attach_stdin: bool,
+    /// The client means to attach to standard output.
+    pub attach_stdout: bool,
+    /// The client means to attach to standard error.
+    pub attach_stderr: bool,
+    /// Standard input is closed when the input of an attached client ends.
+    pub stdin_once: bool,
+    /// Rows and columns of the terminal at a start; zero for the default.
+    pub console_size: (u16, u16),
+    /// Fields of `HostConfig` that have several notations. Tools compare them to what they have sent, so `inspect` repeats them.
+    pub as_given: serde_json::Map<String, serde_json::Value>,
 }
 
 impl RunSpec {

@@ -380,7 +380,7 @@ fn write_spec(
         devices.retain(|device| own.iter().all(|own| own.path != device.path));
         devices.extend(own);
     }
-    let seccomp_file = seccomp_file(&request.container.security_opt)?;
+    let seccomp_file = seccomp_filter(&request.container.security_opt)?;
     let mut config = oci::generate(&Input {
         record,
         identity: &identity,
@@ -435,12 +435,17 @@ fn write_health_check(
     Ok(false)
 }
 
-fn seccomp_file(options: &[SecurityOption]) -> Result<Option<oci_spec::runtime::LinuxSeccomp>> {
-    let file = options.iter().rev().find_map(|option| match option {
-        SecurityOption::SeccompFile(file) => Some(file),
-        _ => None,
-    });
-    let Some(file) = file else { return Ok(None) };
+fn seccomp_filter(options: &[SecurityOption]) -> Result<Option<oci_spec::runtime::LinuxSeccomp>> {
+    use SecurityOption::{SeccompFile, SeccompFilter};
+    let mut options = options.iter();
+    let file = match options.rfind(|option| matches!(option, SeccompFile(_) | SeccompFilter(_))) {
+        Some(SeccompFile(file)) => file,
+        Some(SeccompFilter(text)) => {
+            let invalid = |error| Error::Invalid(format!("invalid seccomp filter: {error}"));
+            return serde_json::from_str(text).map_err(invalid);
+        }
+        _ => return Ok(None),
+    };
     match json::read(file)? {
         Some(filter) => Ok(Some(filter)),
         None => Err(Error::NotFound {

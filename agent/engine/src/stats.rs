@@ -34,6 +34,19 @@ pub struct Stats {
     pub block_written: u64,
     /// Processes and threads.
     pub pids: u64,
+    /// All counters of its cgroup.
+    pub cgroup: runtime::cgroup::Stats,
+    /// The counters of each network interface but loopback.
+    pub interfaces: BTreeMap<String, InterfaceStats>,
+}
+
+/// The counters of a network interface. Each has bytes, packets, errors and dropped packets, in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
+pub struct InterfaceStats {
+    /// Towards the container.
+    pub received: [u64; 4],
+    /// From the container.
+    pub sent: [u64; 4],
 }
 
 /// Processes, one a row.
@@ -53,7 +66,7 @@ pub(crate) fn stats(engine: &Engine, name: &str) -> Result<Stats> {
     };
     let used = run::stats(engine, &record)?;
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
-    let (network_received, network_sent) = traffic(&read(&format!("/proc/{}/net/dev", status.pid)));
+    let interfaces = interfaces(&read(&format!("/proc/{}/net/dev", status.pid)));
     let since_boot = nix::time::clock_gettime(nix::time::ClockId::CLOCK_BOOTTIME)
         .map_err(Error::errno("read", "the clock"))?;
     Ok(Stats {
@@ -62,11 +75,13 @@ pub(crate) fn stats(engine: &Engine, name: &str) -> Result<Stats> {
         cpus: engine.host()?.cpus,
         memory: used.memory.working_set(),
         memory_limit: limit(used.memory.limit, host_memory(&read("/proc/meminfo"))),
-        network_received,
-        network_sent,
+        network_received: interfaces.values().map(|one| one.received[0]).sum(),
+        network_sent: interfaces.values().map(|one| one.sent[0]).sum(),
         block_read: used.io.iter().map(|device| device.read_bytes).sum(),
         block_written: used.io.iter().map(|device| device.write_bytes).sum(),
         pids: used.pids.current,
+        cgroup: used,
+        interfaces,
     })
 }
 
@@ -75,9 +90,9 @@ fn limit(set: Option<u64>, host: u64) -> u64 {
     set.map_or(host, |set| set.min(host))
 }
 
-/// Bytes received and sent on all interfaces but loopback, from /proc/PID/net/dev.
-fn traffic(text: &str) -> (u64, u64) {
-    let mut total = (0, 0);
+/// All interfaces but loopback, from /proc/PID/net/dev.
+fn interfaces(text: &str) -> BTreeMap<String, InterfaceStats> {
+    let mut interfaces = BTreeMap::new();
     for line in text.lines() {
         let Some((name, numbers)) = line.split_once(':') else {
             continue;
@@ -89,12 +104,12 @@ fn traffic(text: &str) -> (u64, u64) {
             .split_whitespace()
             .map_while(|n| n.parse().ok())
             .collect();
-        if let (Some(received), Some(sent)) = (numbers.first(), numbers.get(8)) {
-            total.0 += received;
-            total.1 += sent;
+        if let ([received, _, sent, ..], _) = numbers.as_chunks() {
+            let (received, sent) = (*received, *sent);
+            interfaces.insert(name.trim().to_owned(), InterfaceStats { received, sent });
         }
     }
-    total
+    interfaces
 }
 
 /// Bytes of memory, from /proc/meminfo.
@@ -238,8 +253,10 @@ mod tests {
     #[test]
     fn traffic_leaves_loopback_out() {
         let text = "Inter-|   Receive\n face |bytes packets\n    lo: 100 1 0 0 0 0 0 0 100 1 0 0 0 0 0 0\n  eth0: 2000 5 0 0 0 0 0 0 300 4 0 0 0 0 0 0\n  eth1:1 1 0 0 0 0 0 0 2 1 0 0 0 0 0 0\n";
-        assert_eq!(traffic(text), (2001, 302));
-        assert_eq!(traffic(""), (0, 0));
+        let found = interfaces(text);
+        assert_eq!(found.keys().collect::<Vec<_>>(), ["eth0", "eth1"]);
+        assert_eq!(found["eth0"].received, [2000, 5, 0, 0]);
+        assert_eq!(found["eth1"].sent, [2, 1, 0, 0]);
     }
 
     #[test]

@@ -129,6 +129,7 @@ fn spec(options: Options) -> Result<RunSpec, Failure> {
         discard_logs: discards_logs(options.log_driver.as_deref())?,
         linger: duration("--linger", &network.linger)?,
         annotations: options.annotations,
+        docker: None,
     })
 }
 

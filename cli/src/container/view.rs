@@ -1,9 +1,9 @@
 //! How a container is shown in one row: Docker's words for its state, ports and command. Pure.
 
-use engine::{Container, ContainerSize, HealthStatus, MountKind, PortMapping, Status};
+use engine::docker::status::{networks, status};
+use engine::{Container, ContainerSize, MountKind, PortMapping};
 use jiff::Timestamp;
 use serde_json::{Value, json};
-use spec::network::NetworkAttach;
 
 use crate::output::format::Columns;
 use crate::output::size::decimal;
@@ -105,72 +105,6 @@ pub(crate) fn moment(time: Timestamp) -> String {
     time.strftime("%Y-%m-%d %H:%M:%S +0000 UTC").to_string()
 }
 
-/// What [`health`] may be.
-pub(crate) const HEALTHS: [&str; 4] = ["starting", "healthy", "unhealthy", "none"];
-
-/// The health in one word, `none` when the container doesn't run or isn't probed.
-pub(crate) fn health(container: &Container) -> &'static str {
-    match container.state.health.as_ref().map(|health| health.status) {
-        Some(HealthStatus::Starting) => "starting",
-        Some(HealthStatus::Healthy) => "healthy",
-        Some(HealthStatus::Unhealthy) => "unhealthy",
-        None => "none",
-    }
-}
-
-/// `Up 3 seconds`, `Up 3 seconds (healthy)`, `Exited (0) 2 minutes ago`, `Created`.
-pub(crate) fn status(container: &Container, now: Timestamp) -> String {
-    let state = &container.state;
-    let up = || {
-        state.started_at.map_or_else(
-            || "Up".to_owned(),
-            |then| format!("Up {}", age::between(then, now)),
-        )
-    };
-    let ended = |word: &str| {
-        let code = state
-            .exit_code
-            .map_or_else(|| "?".to_owned(), |code| code.to_string());
-        match state.finished_at {
-            Some(then) => format!("{word} ({code}) {}", age::ago(then, now)),
-            None => format!("{word} ({code})"),
-        }
-    };
-    match state.status {
-        Status::Created => "Created".to_owned(),
-        Status::Running => match health(container) {
-            "none" => up(),
-            "starting" => format!("{} (health: starting)", up()),
-            health => format!("{} ({health})", up()),
-        },
-        Status::Paused => format!("{} (Paused)", up()),
-        Status::Restarting => ended("Restarting"),
-        Status::Exited => ended("Exited"),
-    }
-}
-
-/// The names of the networks a container is, or will be, on.
-pub(crate) fn networks(container: &Container) -> Vec<String> {
-    if !container.endpoints.is_empty() {
-        return container
-            .endpoints
-            .iter()
-            .map(|endpoint| endpoint.network.clone())
-            .collect();
-    }
-    let networks = &container.record.spec.networks;
-    if networks.is_empty() {
-        return vec!["bridge".to_owned()];
-    }
-    let name = |network: &NetworkAttach| match network {
-        NetworkAttach::None => "none".to_owned(),
-        NetworkAttach::Host => "host".to_owned(),
-        NetworkAttach::Container(name) => format!("container:{name}"),
-        NetworkAttach::Network(endpoint) => endpoint.network.clone(),
-    };
-    networks.iter().map(name).collect()
-}
-
 /// Published ports, such as `0.0.0.0:8080->80/tcp`, with ranges combined, then exposed ones; empty if the container doesn't run.
 fn ports(container: &Container) -> String {
     if !container.is_alive() {
@@ -251,6 +185,7 @@ fn mount_name(kind: &MountKind, full: bool) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use engine::{HealthStatus, Status};
     use std::net::Ipv4Addr;
 
     use engine::Protocol;

@@ -1,7 +1,6 @@
-//! An event of this host in Docker's shapes. Pure.
+//! An event of this host as a line of text. Pure.
 
-use engine::{Event, EventKind};
-use serde_json::{Value, json};
+use engine::Event;
 
 /// `2026-01-02T03:04:05.000000000Z container die 4f2a… (exitCode=1, name=web)`
 pub(super) fn line(event: &Event) -> String {
@@ -21,48 +20,12 @@ pub(super) fn line(event: &Event) -> String {
     line.replace(char::is_control, " ")
 }
 
-/// The JSON of Docker's API.
-pub(super) fn json(event: &Event) -> Value {
-    let mut object = json!({
-        "Type": event.kind,
-        "Action": event.action,
-        "Actor": { "ID": event.id, "Attributes": event.attributes },
-        "scope": "local",
-        "time": event.time.as_second(),
-        "timeNano": i64::try_from(event.time.as_nanosecond()).ok(),
-    });
-    // Docker's older names, which many scripts use.
-    if matches!(event.kind, EventKind::Container | EventKind::Image) {
-        object["status"] = json!(event.action);
-        object["id"] = json!(event.id);
-    }
-    if let Some(image) = event.attributes.get("image") {
-        object["from"] = json!(image);
-    }
-    object
-}
-
-/// The fields for templates: the names of Docker's Go type, and those that the events of a cluster have.
-pub(super) fn fields(event: &Event) -> Value {
-    let json = json(event);
-    json!({
-        "Type": event.kind,
-        "Action": event.action,
-        "Actor": json["Actor"],
-        "Scope": json["scope"],
-        "Time": json["time"],
-        "TimeNano": json["timeNano"],
-        "Status": json["status"],
-        "From": json["from"],
-        "ID": event.id,
-        "Name": event.attributes.get("name").unwrap_or(&event.id),
-        "Detail": null,
-        "Version": null,
-    })
-}
-
 #[cfg(test)]
 mod tests {
+    use engine::EventKind;
+    use engine::docker::event::json;
+    use serde_json::json;
+
     use super::*;
 
     #[test]

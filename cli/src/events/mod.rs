@@ -10,6 +10,7 @@ use std::os::fd::AsFd;
 use std::time::Duration;
 
 use engine::EventReader;
+use engine::docker::event;
 use jiff::Timestamp;
 use nix::sys::signal::Signal;
 use serde_json::Value;
@@ -117,8 +118,8 @@ async fn follow_host(journal: &mut EventReader, output: &Output) -> Outcome {
     loop {
         for event in journal.read::<engine::Event>()? {
             if output.selection.includes(event.time) {
-                let (line, json) = (host_event::line(&event), host_event::json(&event));
-                output.show(&line, &json, &host_event::fields(&event))?;
+                let (line, json) = (host_event::line(&event), event::json(&event));
+                output.show(&line, &json, &event::fields(&event))?;
             }
         }
         let _ = changes.read(&mut [0; 4096]).await?;

@@ -1,26 +1,12 @@
 //! Which events are shown: `--filter`, `--since` and `--until`. Pure.
 
+use engine::docker::event;
 use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::output::age::parse_moment;
 use crate::output::filter::{Filter, parse_all, passes};
 
-const FILTERS: [&str; 13] = [
-    "type",
-    "event",
-    "name",
-    "label",
-    "scope",
-    "container",
-    "image",
-    "network",
-    "volume",
-    "service",
-    "node",
-    "secret",
-    "config",
-];
 const LOCAL_TYPES: [&str; 4] = ["container", "image", "network", "volume"];
 const SWARM_TYPES: [&str; 8] = [
     "cluster", "node", "service", "stack", "task", "secret", "config", "network",
@@ -57,7 +43,7 @@ impl Selection {
         let moment = |text: Option<&str>| text.map(|text| parse_moment(text, now)).transpose();
         let number = since.and_then(|text| text.parse().ok());
         let selection = Selection {
-            filters: parse_all(filters, &FILTERS)?,
+            filters: parse_all(filters, &event::FILTERS)?,
             since: moment(since)?,
             until: moment(until)?,
             version: number.filter(|number| (1..FIRST_UNIX_TIME).contains(number)),
@@ -97,34 +83,8 @@ impl Selection {
 
     /// Whether an event matches the filters. `event` has the fields for templates.
     pub(super) fn matches(&self, event: &Value) -> bool {
-        let text = |field: &str| event[field].as_str().unwrap_or_default();
-        let (kind, action, name) = (text("Type"), text("Action"), text("Name"));
-        let attribute = |name: &str| event["Actor"]["Attributes"][name].as_str();
-        let is_named = |value: &str| name == value || text("ID").starts_with(value);
-        passes(&self.filters, |key, value| match key {
-            "type" => kind == value,
-            "scope" => text("Scope") == value,
-            // `health_status` also matches `health_status: healthy`.
-            "event" => action == value || action.split(':').next() == Some(value),
-            // The name of a service also matches its tasks.
-            "name" => name == value || name.starts_with(&format!("{value}.")),
-            "label" => match value.split_once('=') {
-                Some((label, value)) => attribute(label) == Some(value),
-                None => attribute(value).is_some(),
-            },
-            "image" if kind == "container" => is_image(text("From"), value),
-            "image" => kind == key && (is_named(value) || is_image(name, value)),
-            _ => kind == key && is_named(value),
-        })
+        event::matches(&self.filters, event)
     }
-}
-
-/// Whether `value` is this image, with or without its tag.
-fn is_image(image: &str, value: &str) -> bool {
-    let rest = image.strip_prefix(value);
-    rest.is_some_and(|rest| {
-        rest.is_empty() || (rest.starts_with([':', '@']) && !rest.contains('/'))
-    })
 }
 
 #[cfg(test)]

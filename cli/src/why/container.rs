@@ -1,5 +1,6 @@
 //! The diagnosis of a container. Pure.
 
+use engine::docker::status::status;
 use engine::{Container, ExitStatus, HealthStatus, Status};
 use jiff::Timestamp;
 use project::labels::DEPENDS_ON;
@@ -7,7 +8,6 @@ use spec::restart::RestartPolicy;
 
 use super::listeners::{Listener, check_port, reachable_ports};
 use super::report::{Finding, Report, exit_meaning};
-use crate::container::view;
 use crate::output::age;
 use crate::output::size::binary;
 
@@ -47,7 +47,7 @@ pub(super) fn diagnose(facts: &Facts, now: Timestamp) -> Report {
         )));
     }
     Report {
-        title: format!("container {name}: {}", view::status(container, now)),
+        title: format!("container {name}: {}", status(container, now)),
         findings,
         log: facts.log.clone(),
     }

@@ -65,6 +65,11 @@ impl Event {
             .with("image", &record.image)
     }
 
+    /// An event of a further process in a container, now: `exec_start: ls -l`.
+    pub fn exec(action: &str, record: &Record, command: &[String]) -> Event {
+        Event::container(&format!("{action}: {}", command.join(" ")), record)
+    }
+
     /// An event of an image, now. `name` is the reference that was used.
     pub fn image(action: &str, id: &str, name: &str) -> Event {
         Event::new(EventKind::Image, action, id).with("name", name)

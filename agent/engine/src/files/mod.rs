@@ -42,6 +42,17 @@ pub struct ContainerFiles {
     view: View,
 }
 
+/// A file or directory of a container.
+#[derive(Debug)]
+pub struct FileInfo {
+    /// The last part of its path; `.` if the path ends like that.
+    pub name: OsString,
+    /// Of a symlink: those of the link itself.
+    pub metadata: fs::Metadata,
+    /// Of a symlink: the absolute path in the container that it leads to.
+    pub link_target: Option<PathBuf>,
+}
+
 impl Engine {
     /// Opens the files of a container.
     ///
@@ -55,6 +66,24 @@ impl Engine {
 }
 
 impl ContainerFiles {
+    /// Describes what [`write_archive`](Self::write_archive) would write.
+    ///
+    /// # Errors
+    /// The path is missing, or I/O errors.
+    pub fn stat(&self, path: &Path) -> Result<FileInfo> {
+        let side = self.side();
+        let source = side.source(path, false)?;
+        let metadata = fs::symlink_metadata(beneath(&source.directory, &source.name))
+            .map_err(side.failed("look up", path))?;
+        let follow = || in_root::resolve(side.root, &side.absolute(path)?);
+        let link_target = metadata.is_symlink().then(follow).transpose();
+        Ok(FileInfo {
+            name: source.copy_name,
+            metadata,
+            link_target: link_target.map_err(side.failed("follow", path))?,
+        })
+    }
+
     /// Copies a file or directory of the host into the container, by the rules of `docker cp`. Returns the bytes of all files.
     ///
     /// # Errors

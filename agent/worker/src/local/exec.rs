@@ -10,8 +10,6 @@ use api::v1::{ExecInput, ExecOutput, TerminalSize};
 use bytes::Bytes;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
-use rustix::termios::{Winsize, tcsetwinsize};
 use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStdin};
@@ -40,10 +38,8 @@ pub(super) async fn run(
     command.process_group(0);
     let master = match terminal {
         Some(size) => {
-            let (master, other) = open_terminal(size).map_err(failed())?;
-            for give in [Command::stdin, Command::stdout, Command::stderr] {
-                give(&mut command, other.try_clone().map_err(failed())?);
-            }
+            let master = engine::terminal::give(&mut command).map_err(failed())?;
+            resize(&master, size).map_err(failed())?;
             Some(registered(master).map_err(failed())?)
         }
         None => {
@@ -125,27 +121,9 @@ impl Drop for Running {
     }
 }
 
-fn open_terminal(size: TerminalSize) -> io::Result<(OwnedFd, OwnedFd)> {
-    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
-    let master = openpt(flags)?;
-    grantpt(&master)?;
-    unlockpt(&master)?;
-    let other = ioctl_tiocgptpeer(&master, flags)?;
-    if size.rows > 0 && size.columns > 0 {
-        tcsetwinsize(&master, window(size))?;
-    }
-    rustix::io::ioctl_fionbio(&master, true)?;
-    Ok((master, other))
-}
-
-fn window(size: TerminalSize) -> Winsize {
+fn resize(master: &OwnedFd, size: TerminalSize) -> io::Result<()> {
     let number = |number: u32| u16::try_from(number).unwrap_or(u16::MAX);
-    Winsize {
-        ws_row: number(size.rows),
-        ws_col: number(size.columns),
-        ws_xpixel: 0,
-        ws_ypixel: 0,
-    }
+    engine::terminal::resize(master, number(size.rows), number(size.columns))
 }
 
 /// Sends what a stream prints, until it is closed.
@@ -223,7 +201,7 @@ async fn forward_input(
             }
         }
         if let (Some(size), Some(master)) = (message.size, master)
-            && tcsetwinsize(master.get_ref(), window(size)).is_ok()
+            && resize(master.get_ref(), size).is_ok()
         {
             signal(pid, Signal::SIGWINCH);
         }

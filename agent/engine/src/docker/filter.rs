@@ -1,0 +1,160 @@
+//! The filters of `docker ps`. Pure.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use spec::filter::{Filter, has_label, passes};
+use spec::port::ExposedPort;
+
+use super::status::{HEALTHS, health, networks};
+use crate::container::{Container, MountKind};
+use crate::error::{Error, Result};
+
+/// Docker's states. No container is ever `removing` or `dead` here.
+const STATUSES: [&str; 7] = [
+    "created",
+    "running",
+    "paused",
+    "restarting",
+    "exited",
+    "removing",
+    "dead",
+];
+
+/// Chooses containers.
+#[derive(Debug)]
+pub struct ContainerFilter {
+    filters: Vec<Filter>,
+    /// When the containers were created that `before` and `since` name.
+    created: BTreeMap<String, Timestamp>,
+}
+
+impl ContainerFilter {
+    /// The keys of the filters.
+    pub const KEYS: [&str; 14] = [
+        "name", "id", "status", "exited", "health", "label", "ancestor", "network", "volume",
+        "before", "since", "expose", "publish", "is-task",
+    ];
+
+    /// Checks the filters. `find` looks up a container by its name.
+    ///
+    /// # Errors
+    /// An invalid value, or the error of `find`.
+    pub fn new(
+        filters: Vec<Filter>,
+        find: impl Fn(&str) -> Result<Container>,
+    ) -> Result<ContainerFilter> {
+        let mut created = BTreeMap::new();
+        for Filter { key, value } in &filters {
+            let one_of = |known: &[&str]| match known.contains(&value.as_str()) {
+                true => Ok(()),
+                false => Err(Error::Invalid(format!(
+                    "invalid {key} {value:?}: use one of {}",
+                    known.join(", ")
+                ))),
+            };
+            match key.as_str() {
+                "health" => one_of(&HEALTHS)?,
+                "status" => one_of(&STATUSES)?,
+                "is-task" => one_of(&["true", "false"])?,
+                "expose" | "publish" => {
+                    value.parse::<ExposedPort>()?;
+                }
+                "before" | "since" => {
+                    created.insert(value.clone(), find(value)?.record.created);
+                }
+                _ => {}
+            }
+        }
+        Ok(ContainerFilter { filters, created })
+    }
+
+    /// Whether the filters decide if stopped containers are listed.
+    pub fn asks_for_state(&self) -> bool {
+        let mut keys = self.filters.iter().map(|filter| filter.key.as_str());
+        keys.any(|key| matches!(key, "status" | "exited"))
+    }
+
+    /// Whether a container is chosen.
+    pub fn matches(&self, container: &Container) -> bool {
+        let record = &container.record;
+        passes(&self.filters, |key, value| match key {
+            "name" => name_matches(&record.name, value),
+            "id" => record.id.starts_with(value),
+            "status" => container.state.status.to_string() == value,
+            "exited" => container
+                .state
+                .exit_code
+                .is_some_and(|code| !container.is_alive() && code.to_string() == value),
+            "health" => health(container) == value,
+            "label" => has_label(&record.labels, value),
+            "ancestor" => image_matches(&record.image, &record.image_id, value),
+            "network" => network_matches(container, value),
+            "volume" => record.mounts.iter().any(|mount| match &mount.kind {
+                MountKind::Volume { name, .. } => {
+                    name == value || mount.target.as_os_str() == value
+                }
+                _ => mount.target.as_os_str() == value,
+            }),
+            "before" => self
+                .created
+                .get(value)
+                .is_some_and(|time| record.created < *time),
+            "since" => self
+                .created
+                .get(value)
+                .is_some_and(|time| record.created > *time),
+            "expose" => value.parse().is_ok_and(|ports| exposes(container, ports)),
+            "publish" => value.parse().is_ok_and(|ports| publishes(container, ports)),
+            "is-task" => record.spec.of_cluster == (value == "true"),
+            _ => false,
+        })
+    }
+}
+
+fn network_matches(container: &Container, filter: &str) -> bool {
+    let mut endpoints = container.endpoints.iter();
+    networks(container).iter().any(|name| name == filter)
+        || (filter.len() >= 12 && endpoints.any(|endpoint| endpoint.network_id.starts_with(filter)))
+}
+
+fn exposes(container: &Container, wanted: ExposedPort) -> bool {
+    container.record.exposed.iter().any(|ports| {
+        ports.protocol == wanted.protocol
+            && ports.first <= wanted.last
+            && wanted.first <= ports.last
+    })
+}
+
+fn publishes(container: &Container, wanted: ExposedPort) -> bool {
+    let endpoints = container.endpoints.iter();
+    endpoints.flat_map(|endpoint| &endpoint.ports).any(|port| {
+        port.protocol.to_string() == wanted.protocol.to_string()
+            && (wanted.first..=wanted.last).contains(&port.host_port)
+    })
+}
+
+/// Part of a name, or with `^` and `$` its beginning and end, as people write it for Docker.
+fn name_matches(name: &str, filter: &str) -> bool {
+    let (filter, from_start) = match filter.strip_prefix('^') {
+        Some(rest) => (rest, true),
+        None => (filter, false),
+    };
+    let filter = filter.strip_prefix('/').unwrap_or(filter);
+    match (filter.strip_suffix('$'), from_start) {
+        (Some(whole), true) => name == whole,
+        (Some(end), false) => name.ends_with(end),
+        (None, true) => name.starts_with(filter),
+        (None, false) => name.contains(filter),
+    }
+}
+
+fn image_matches(image: &str, image_id: &str, filter: &str) -> bool {
+    let untagged = |text: &str| match text.rsplit_once(':') {
+        Some((name, tag)) if !tag.contains('/') => name.to_owned(),
+        _ => text.to_owned(),
+    };
+    let id = filter.strip_prefix("sha256:").unwrap_or(filter);
+    let by_id = id.len() >= 4 && image_id.trim_start_matches("sha256:").starts_with(id);
+    image == filter || untagged(image) == filter || by_id
+}

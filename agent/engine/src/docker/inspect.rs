@@ -1,0 +1,276 @@
+//! A container as `docker inspect` shows it. Pure.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde_json::{Map, Value, json};
+use spec::network::{NetworkAttach, NetworkEndpoint};
+
+use super::host_config::host_config;
+use super::status;
+use crate::config::Config;
+use crate::container::{Container, Mount, MountKind, Status};
+use crate::health::Health;
+use crate::layout::Layout;
+use crate::volume;
+
+/// Everything about a container.
+pub fn object(container: &Container, engine: &Config) -> Value {
+    let (record, layout) = (&container.record, Layout::new(engine));
+    let args = record.process.args();
+    json!({
+        "Id": record.id,
+        "Name": format!("/{}", record.name),
+        "Created": record.created,
+        "Path": args.first(),
+        "Args": args.get(1..).unwrap_or_default(),
+        "Image": record.image_id,
+        "Platform": "linux",
+        "Driver": "overlayfs",
+        "GraphDriver": { "Name": "overlayfs", "Data": null },
+        "LogPath": layout.log(&record.id),
+        "HostnamePath": layout.file(&record.id, "hostname"),
+        "HostsPath": layout.file(&record.id, "hosts"),
+        "ResolvConfPath": layout.file(&record.id, "resolv.conf"),
+        "State": state(container),
+        "RestartCount": container.state.restart_count(),
+        "Config": config(container),
+        "HostConfig": host_config(container),
+        "Mounts": mounts(container, engine),
+        "NetworkSettings": network_settings(container),
+    })
+}
+
+fn state(container: &Container) -> Value {
+    let state = &container.state;
+    let mut object = json!({
+        "Status": state.status,
+        "Running": container.is_active(),
+        "Paused": state.status == Status::Paused,
+        "Restarting": state.status == Status::Restarting,
+        "OOMKilled": state.oom_killed,
+        "Dead": false,
+        "Pid": state.pid.filter(|_| container.is_alive()).unwrap_or(0),
+        "ExitCode": state.exit_code.unwrap_or(0),
+        "Error": state.error.clone().unwrap_or_default(),
+        "StartedAt": time(state.started_at),
+        "FinishedAt": time(state.finished_at),
+    });
+    if let Some(found) = &state.health {
+        object["Health"] = health(found);
+    }
+    object
+}
+
+fn health(health: &Health) -> Value {
+    let log = health.log.iter().map(|probe| {
+        json!({
+            "Start": probe.start,
+            "End": probe.end,
+            "ExitCode": probe.exit_code,
+            "Output": probe.output,
+        })
+    });
+    json!({
+        "Status": health.status,
+        "FailingStreak": health.failing_streak,
+        "Log": log.collect::<Vec<_>>(),
+    })
+}
+
+/// A time, or the zero that Docker shows for none.
+fn time(time: Option<jiff::Timestamp>) -> String {
+    time.map_or_else(
+        || "0001-01-01T00:00:00Z".to_owned(),
+        |time| time.to_string(),
+    )
+}
+
+fn config(container: &Container) -> Value {
+    let (record, process) = (&container.record, &container.record.process);
+    let request = &record.spec.container;
+    let client = record.spec.docker.clone().unwrap_or_default();
+    let exposed: BTreeMap<String, Value> = record
+        .exposed
+        .iter()
+        .map(|port| (port.to_string(), json!({})))
+        .collect();
+    let volumes: BTreeMap<&Path, Value> = record
+        .mounts
+        .iter()
+        .filter(|mount| {
+            matches!(
+                mount.kind,
+                MountKind::Volume {
+                    anonymous: true,
+                    ..
+                }
+            )
+        })
+        .map(|mount| (mount.target.as_path(), json!({})))
+        .collect();
+    let mut object = json!({
+        "Hostname": request.hostname.clone().unwrap_or_else(|| container.short_id().to_owned()),
+        "Domainname": request.domainname.clone().unwrap_or_default(),
+        "User": process.user,
+        "AttachStdin": client.attach_stdin,
+        "AttachStdout": client.attach_stdout,
+        "AttachStderr": client.attach_stderr,
+        "Tty": process.tty,
+        "OpenStdin": process.stdin,
+        "StdinOnce": client.stdin_once,
+        "Env": process.env,
+        "Cmd": process.command,
+        "Entrypoint": process.entrypoint,
+        "Image": record.image,
+        "Volumes": (!volumes.is_empty()).then_some(volumes),
+        "WorkingDir": process.workdir,
+        "Labels": record.labels,
+        "ExposedPorts": exposed,
+        "StopSignal": process.stop_signal,
+        "StopTimeout": request.stop_timeout,
+    });
+    if let Some(check) = &record.health {
+        object["Healthcheck"] = dockerfile::health_json(check);
+    }
+    object
+}
+
+/// The field `Mounts`.
+pub fn mounts(container: &Container, engine: &Config) -> Vec<Value> {
+    let mounts = container.record.mounts.iter();
+    mounts.map(|one| mount(one, &Layout::new(engine))).collect()
+}
+
+fn mount(mount: &Mount, layout: &Layout) -> Value {
+    let mut object = json!({
+        "Source": "",
+        "Destination": mount.target,
+        "Mode": if mount.read_only { "ro" } else { "" },
+        "RW": !mount.read_only,
+        "Propagation": mount.propagation,
+    });
+    match &mount.kind {
+        MountKind::Bind { source, .. } => {
+            object["Type"] = json!("bind");
+            object["Source"] = json!(source);
+        }
+        MountKind::Volume { name, .. } => {
+            object["Type"] = json!("volume");
+            object["Source"] = json!(volume::data(&layout.volumes(), name));
+            object["Name"] = json!(name);
+            object["Driver"] = json!("local");
+        }
+        MountKind::Tmpfs { options } => {
+            object["Type"] = json!("tmpfs");
+            object["Options"] = json!(options);
+        }
+    }
+    object
+}
+
+/// The published ports: `{"80/tcp": [{"HostIp": "0.0.0.0", "HostPort": "8080"}], "443/tcp": null}`. Exposed ports that are not published
+/// have no binding. A container that doesn't run has none of either.
+fn port_bindings(container: &Container) -> Value {
+    let mut ports: BTreeMap<String, Value> = BTreeMap::new();
+    for exposed in container
+        .record
+        .exposed
+        .iter()
+        .filter(|_| container.is_alive())
+    {
+        for port in exposed.first..=exposed.last {
+            ports.insert(format!("{port}/{}", exposed.protocol), Value::Null);
+        }
+    }
+    for port in container
+        .endpoints
+        .iter()
+        .flat_map(|endpoint| &endpoint.ports)
+        .flat_map(|port| port.by_address())
+    {
+        let binding = json!({
+            "HostIp": port.host_address().ip(),
+            "HostPort": port.host_port.to_string(),
+        });
+        match ports
+            .entry(format!("{}/{}", port.container_port, port.protocol))
+            .or_default()
+        {
+            Value::Array(bindings) => bindings.push(binding),
+            empty => *empty = json!([binding]),
+        }
+    }
+    json!(ports)
+}
+
+fn network_settings(container: &Container) -> Value {
+    let networks = networks(container);
+    let first = networks.values().next().cloned();
+    let first = first.unwrap_or_else(|| unconnected(None));
+    json!({
+        "IPAddress": first["IPAddress"],
+        "IPPrefixLen": first["IPPrefixLen"],
+        "Gateway": first["Gateway"],
+        "GlobalIPv6Address": first["GlobalIPv6Address"],
+        "GlobalIPv6PrefixLen": first["GlobalIPv6PrefixLen"],
+        "MacAddress": first["MacAddress"],
+        "Ports": port_bindings(container),
+        "Networks": networks,
+    })
+}
+
+/// The field `NetworkSettings.Networks`. A container in the network namespace of another one has none.
+pub fn networks(container: &Container) -> Map<String, Value> {
+    let attached = &container.record.spec.networks;
+    let requested = |name: &str| {
+        attached.iter().find_map(|attach| match attach {
+            NetworkAttach::Network(endpoint) if endpoint.network == name => Some(endpoint),
+            _ => None,
+        })
+    };
+    let mut networks = Map::new();
+    if matches!(attached.first(), Some(NetworkAttach::Container(_))) {
+        return networks;
+    }
+    for name in status::networks(container) {
+        let mut object = unconnected(requested(&name));
+        if let Some(endpoint) = container.endpoints.iter().find(|one| one.network == name) {
+            let names = endpoint.aliases.iter().map(String::as_str);
+            let names = [container.name()].into_iter().chain(names);
+            object["NetworkID"] = json!(endpoint.network_id);
+            object["EndpointID"] = json!(endpoint.id);
+            object["IPAddress"] = json!(endpoint.ip);
+            object["IPPrefixLen"] = json!(endpoint.prefix_len);
+            object["Gateway"] = json!(endpoint.gateway);
+            object["MacAddress"] = json!(endpoint.mac);
+            object["Aliases"] = json!(endpoint.aliases);
+            object["DNSNames"] = json!(names.collect::<Vec<_>>());
+            object["Interface"] = json!(endpoint.ifname);
+            if let Some(address) = endpoint.ipv6 {
+                object["GlobalIPv6Address"] = json!(address);
+                object["GlobalIPv6PrefixLen"] = json!(96 + endpoint.prefix_len);
+            }
+        }
+        networks.insert(name, object);
+    }
+    networks
+}
+
+/// A network of a container that doesn't run.
+fn unconnected(requested: Option<&NetworkEndpoint>) -> Value {
+    let address = requested.and_then(|endpoint| endpoint.ip);
+    json!({
+        "IPAMConfig": address.map(|address| json!({ "IPv4Address": address })),
+        "NetworkID": "",
+        "EndpointID": "",
+        "IPAddress": "",
+        "IPPrefixLen": 0,
+        "Gateway": "",
+        "GlobalIPv6Address": "",
+        "GlobalIPv6PrefixLen": 0,
+        "MacAddress": "",
+        "Aliases": requested.map_or(&[][..], |endpoint| &endpoint.aliases),
+        "Interface": "",
+    })
+}
