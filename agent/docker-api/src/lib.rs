@@ -1,5 +1,4 @@
 #![forbid(unsafe_code)]
-#![allow(dead_code, unused_imports)] // Until the operations that use all of `http` are there.
 //! The Docker Engine API, as the program `mini-docker-api`. It translates requests for the engine of this host and for the managers of
 //! its cluster. It decides nothing, and keeps no state that a container needs: it can be ended and started at any time.
 //!
@@ -7,15 +6,25 @@
 //! don't occupy a thread while they wait.
 
 mod build;
+mod client_input;
 pub mod command;
+mod container_cache;
+mod containers;
 mod descriptor;
+mod directory_watch;
 mod error;
+mod event_feed;
+mod events;
+mod exec;
+mod exec_table;
+mod fields;
 mod filters;
 mod http;
 mod image;
 mod listeners;
 mod messages;
 mod network;
+mod pending_attach;
 mod refused;
 mod registry_auth;
 mod routes;
@@ -25,3 +34,10 @@ mod system;
 mod tls;
 mod version;
 mod volume;
+
+/// Locks a mutex. A panic in one request must not fail all later ones, and no update of the shared state takes several steps.
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex
+        .lock()
+        .unwrap_or_else(std::sync::PoisonError::into_inner)
+}

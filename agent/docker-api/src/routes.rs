@@ -1,11 +1,13 @@
 //! All operations of the API.
 
 use crate::http::Route;
-use crate::{build, image, network, refused, registry_auth, system, version, volume};
+use crate::{
+    build, containers, events, exec, image, network, refused, registry_auth, system, version,
+    volume,
+};
 
 /// The routes of each area.
 const AREAS: &[fn() -> Vec<Route>] = &[
-    // One on each line.
     version::routes,
     system::routes,
     image::routes,
@@ -14,6 +16,9 @@ const AREAS: &[fn() -> Vec<Route>] = &[
     network::routes,
     volume::routes,
     refused::routes,
+    events::routes,
+    containers::routes,
+    exec::routes,
 ];
 
 pub(crate) fn all() -> Vec<Route> {
@@ -28,7 +33,10 @@ mod tests {
         for route in super::all() {
             let path = route.path.replace("{}", "NAME").replace("{*}", "NAME");
             let operation = format!("`{} {path}`", route.method);
-            assert!(page.contains(&operation), "docs/docker-api.md lacks {operation}");
+            assert!(
+                page.contains(&operation),
+                "docs/docker-api.md lacks {operation}"
+            );
         }
     }
 }

@@ -6,7 +6,12 @@ use std::time::{Duration, Instant};
 
 use engine::Engine;
 
+use crate::container_cache::ContainerCache;
+use crate::directory_watch::DirectoryWatcher;
 use crate::error::{ApiError, Result};
+use crate::event_feed::EventFeed;
+use crate::exec_table::Execs;
+use crate::pending_attach::PendingAttaches;
 
 /// The shortest time between two repairs.
 const HEAL_INTERVAL: Duration = Duration::from_secs(1);
@@ -20,6 +25,11 @@ pub(crate) struct State {
     pub(crate) minid_socket: PathBuf,
     /// Whether clients see the containers of all nodes.
     pub(crate) cluster_view: bool,
+    pub(crate) containers: ContainerCache,
+    pub(crate) events: EventFeed,
+    pub(crate) directories: DirectoryWatcher,
+    pub(crate) pending_attaches: PendingAttaches,
+    pub(crate) execs: Execs,
     healed: Mutex<Option<Instant>>,
 }
 
@@ -29,6 +39,11 @@ impl State {
             engine,
             minid_socket,
             cluster_view,
+            containers: ContainerCache::default(),
+            events: EventFeed::default(),
+            directories: DirectoryWatcher::default(),
+            pending_attaches: PendingAttaches::default(),
+            execs: Execs::default(),
             healed: Mutex::default(),
         })
     }

@@ -26,3 +26,20 @@ fn clients_agree_on_a_version() {
     stream.shutdown(Shutdown::Write).unwrap();
     assert_eq!(Reply::read(stream).is(200).text(), "OK");
 }
+
+#[test]
+fn wrong_bodies_are_refused() {
+    let host = tests::host!();
+    let socket = DockerSocket::start(&host);
+    let create = |body: &[u8]| socket.request("POST", "/containers/create", &[], body);
+    create(b"{\"Image\":").refused(400, "invalid JSON");
+    create(b"[]").refused(400, "invalid JSON");
+    create(b"").refused(400, "no image");
+    create(&vec![b' '; (4 << 20) + 1]).refused(413, "larger");
+    socket
+        .get("/containers/json?filters=nonsense")
+        .refused(400, "filters");
+    socket
+        .get("/events?filters=%7B%22size%22:[%221%22]%7D")
+        .refused(400, "size");
+}

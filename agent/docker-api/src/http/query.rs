@@ -65,6 +65,12 @@ impl Query {
         Ok(time.filter(|time| *time > Timestamp::UNIX_EPOCH))
     }
 
+    /// The parameters `h` and `w`: rows and columns.
+    pub(crate) fn terminal_size(&self) -> Result<(u16, u16)> {
+        let size = self.number("h")?.zip(self.number("w")?);
+        size.ok_or_else(|| ApiError::invalid("the parameters h and w are both needed"))
+    }
+
     /// The parameter `filters`, for [`spec::filter::passes`]. Fails for a key that is not `known`.
     pub(crate) fn filters(&self, known: &[&str]) -> Result<Vec<Filter>> {
         let text = self.text("filters").unwrap_or("null");

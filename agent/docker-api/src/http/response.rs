@@ -116,6 +116,9 @@ pub(crate) struct Sender(mpsc::Sender<io::Result<Bytes>>);
 
 impl Sender {
     pub(crate) async fn send(&self, bytes: Vec<u8>) -> io::Result<()> {
+        if bytes.is_empty() {
+            return Ok(());
+        }
         let sent = self.0.send(Ok(bytes.into())).await;
         sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
     }

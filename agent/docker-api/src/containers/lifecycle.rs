@@ -1,0 +1,137 @@
+//! Starting, stopping and removing containers.
+
+use std::sync::Arc;
+
+use engine::{Container, Engine, Status, Stdio};
+use http::StatusCode;
+use serde_json::Value;
+
+use crate::error::{ApiError, Result};
+use crate::http::{Call, Response, response};
+use crate::pending_attach::PendingAttaches;
+
+pub(super) async fn start(mut call: Call) -> Result<Response> {
+    // Clients send `{}`, `null` or nothing. Before version 1.24, the body had the options.
+    let body: Value = call.json().await.unwrap_or_default();
+    if body.as_object().is_some_and(|fields| !fields.is_empty()) {
+        return Err(ApiError::invalid(
+            "a container can't be started with options in the request body; send HostConfig when it is created",
+        ));
+    }
+    if call.query.text("checkpoint").is_some() {
+        return Err(ApiError::invalid("checkpoints are not supported"));
+    }
+    let state = Arc::clone(&call.state);
+    let status = call.blocking(move |engine, name| {
+        let container = engine.container(name)?;
+        match container.state.status {
+            Status::Running => Ok(StatusCode::NOT_MODIFIED),
+            Status::Paused => Err(ApiError::conflict(format!(
+                "container {name} is paused; unpause it instead"
+            ))),
+            _ => start_attached(engine, &container, &state.pending_attaches),
+        }
+    });
+    Ok(response::empty(status.await?))
+}
+
+fn start_attached(
+    engine: &Engine,
+    container: &Container,
+    pending: &PendingAttaches,
+) -> Result<StatusCode> {
+    let id = container.id();
+    let mut clients = pending.take(id).into_iter();
+    let first = clients.next();
+    let options = container.record.spec.docker.as_ref();
+    let (rows, columns) = options.map_or((0, 0), |options| options.console_size);
+    let stdio = match first {
+        Some(_) => Stdio::Attached { rows, columns },
+        None => Stdio::Detached,
+    };
+    let started = engine.start(id, stdio)?;
+    for warning in started.warnings {
+        tracing::warn!("container {}: {warning}", container.name());
+    }
+    let further = std::iter::repeat_with(|| engine.attach(id).ok());
+    let streams = std::iter::once(started.attach).chain(further);
+    for (client, streams) in first.into_iter().chain(clients).zip(streams) {
+        if let Some(streams) = streams {
+            // The client may have gone.
+            let _ = client.send(streams);
+        }
+    }
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(super) async fn stop(call: Call) -> Result<Response> {
+    let timeout = call.query.number("t")?;
+    let signal = call.query.text("signal").map(str::to_owned);
+    let status = call.blocking(move |engine, name| {
+        let container = engine.container(name)?;
+        // Even if it has just exited: its restart policy must not start it again.
+        match &signal {
+            Some(signal) => engine.stop_with(container.id(), signal, timeout)?,
+            None => engine.stop(container.id(), timeout)?,
+        }
+        Ok(match container.state.status {
+            Status::Created | Status::Exited => StatusCode::NOT_MODIFIED,
+            _ => StatusCode::NO_CONTENT,
+        })
+    });
+    Ok(response::empty(status.await?))
+}
+
+pub(super) async fn restart(call: Call) -> Result<Response> {
+    let timeout = call.query.number("t")?;
+    let signal = call.query.text("signal").map(str::to_owned);
+    change(&call, move |engine, name| {
+        if let Some(signal) = &signal {
+            engine.stop_with(name, signal, timeout)?;
+        }
+        engine.restart(name, timeout)
+    })
+    .await
+}
+
+pub(super) async fn kill(call: Call) -> Result<Response> {
+    let signal = call.query.text("signal").map(str::to_owned);
+    change(&call, move |engine, name| {
+        engine.kill(name, signal.as_deref())
+    })
+    .await
+}
+
+pub(super) async fn pause(call: Call) -> Result<Response> {
+    change(&call, Engine::pause).await
+}
+
+pub(super) async fn unpause(call: Call) -> Result<Response> {
+    change(&call, Engine::unpause).await
+}
+
+pub(super) async fn rename(call: Call) -> Result<Response> {
+    let new = call.query.text("name").unwrap_or_default().to_owned();
+    change(&call, move |engine, name| engine.rename(name, &new)).await
+}
+
+pub(super) async fn remove(call: Call) -> Result<Response> {
+    if call.query.flag("link") {
+        return Err(ApiError::invalid("links are not supported"));
+    }
+    let (force, volumes) = (call.query.flag("force"), call.query.flag("v"));
+    change(&call, move |engine, name| {
+        engine.remove(name, force, volumes)
+    })
+    .await
+}
+
+fn change<Work>(call: &Call, work: Work) -> impl Future<Output = Result<Response>> + use<Work>
+where
+    Work: FnOnce(&Engine, &str) -> engine::Result<()> + Send + 'static,
+{
+    call.blocking(|engine, name| {
+        work(engine, name)?;
+        Ok(response::no_content())
+    })
+}
