@@ -34,6 +34,11 @@ impl ClientInput {
         }
     }
 
+    /// Reads to the end. A connection that is closed with unread input is reset, which clients report as an error.
+    pub(crate) async fn discard(&mut self) {
+        while self.next().await.is_some() {}
+    }
+
     /// The next bytes, never none; `None` after the end of the input, or after the detach keys.
     pub(crate) async fn next(&mut self) -> Option<Vec<u8>> {
         while !self.has_ended {

@@ -121,7 +121,8 @@ impl Cached {
     }
 }
 
-fn summary(container: &Container, engine: &Config) -> Value {
+/// A container as lists show it, without `Status`.
+pub(crate) fn summary(container: &Container, engine: &Config) -> Value {
     let record = &container.record;
     json!({
         "Id": record.id,

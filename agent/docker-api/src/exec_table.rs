@@ -81,12 +81,6 @@ impl Execs {
         found.ok_or_else(|| ApiError::no_such("exec instance", id))
     }
 
-    /// Whether no client could miss an exec if this process ended.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.forget_old();
-        lock(&self.0).is_empty()
-    }
-
     fn forget_old(&self) {
         lock(&self.0).retain(|_, exec| match lock(&exec.progress).phase {
             Phase::Created { at } | Phase::Exited { at, .. } => at.elapsed() < RETENTION,

@@ -12,6 +12,7 @@ mod container_cache;
 mod containers;
 mod descriptor;
 mod directory_watch;
+mod endpoint;
 mod error;
 mod event_feed;
 mod events;

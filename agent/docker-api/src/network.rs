@@ -3,18 +3,17 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use bollard_stubs::models::{
-    EndpointSettings, NetworkConnectRequest, NetworkCreateRequest, NetworkDisconnectRequest,
-};
+use bollard_stubs::models::{NetworkCreateRequest, NetworkDisconnectRequest};
 use engine::predefined::{self, Predefined};
 use engine::{Container, Driver, Engine, Network, NetworkSpec, PruneSpec};
 use http::{Method, StatusCode};
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 use spec::filter::{self, Filter};
-use spec::network::NetworkEndpoint;
 
+use crate::endpoint;
 use crate::error::{ApiError, Result};
+use crate::fields::Fields;
 use crate::filters::{name_matches, prune_conditions, switch};
 use crate::http::{Call, Response, Route, response};
 
@@ -158,11 +157,14 @@ async fn prune(call: Call) -> Result<Response> {
 
 async fn connect(mut call: Call) -> Result<Response> {
     refuse_predefined("connect a container to", &call.name)?;
-    let request: NetworkConnectRequest = call.json().await?;
-    let endpoint = endpoint(&call.name, request.endpoint_config.unwrap_or_default())?;
-    let warnings =
-        call.blocking(move |engine, _| Ok(engine.connect(&request.container, endpoint)?));
-    for warning in warnings.await? {
+    let mut body = Fields::new(call.json().await?);
+    let (container, mut settings): (String, _) =
+        (body.get("Container")?, body.object("EndpointConfig")?);
+    let endpoint = endpoint::read(call.name.clone(), &mut settings)?;
+    let connected = call.blocking(move |engine, _| Ok(engine.connect(&container, endpoint)?));
+    let mut warnings = connected.await?;
+    settings.finish(&mut warnings);
+    for warning in warnings {
         tracing::warn!("{warning}");
     }
     Ok(response::empty(StatusCode::OK))
@@ -173,31 +175,6 @@ async fn disconnect(mut call: Call) -> Result<Response> {
     call.blocking(move |engine, name| Ok(engine.disconnect(&request.container, name)?))
         .await?;
     Ok(response::empty(StatusCode::OK))
-}
-
-/// Converts the settings of a container's connection to a network.
-pub(crate) fn endpoint(network: &str, settings: EndpointSettings) -> Result<NetworkEndpoint> {
-    let ipam = settings.ipam_config.unwrap_or_default();
-    refuse_any(&[
-        (
-            "IPv6Address",
-            ipam.ipv6_address.is_some_and(|address| !address.is_empty()),
-        ),
-        (
-            "LinkLocalIPs",
-            ipam.link_local_ips.is_some_and(|all| !all.is_empty()),
-        ),
-        (
-            "DriverOpts",
-            settings.driver_opts.is_some_and(|all| !all.is_empty()),
-        ),
-    ])?;
-    Ok(NetworkEndpoint {
-        network: network.to_owned(),
-        aliases: settings.aliases.unwrap_or_default(),
-        ip: parse("IPv4Address", ipam.ipv4_address)?,
-        mac: parse("MacAddress", settings.mac_address)?,
-    })
 }
 
 fn refuse_predefined(operation: &str, name: &str) -> Result<()> {

@@ -191,6 +191,7 @@ fn tidy(engine: &Engine, record: &Record) -> Result<()> {
             137,
             "the monitor of the container was killed",
         )?;
+        runtime::detach::tidy(&engine.config.cgroup_parent);
         restart::attend(engine, &record.id)?;
     }
     Ok(())

@@ -185,10 +185,9 @@ fn mount_name(kind: &MountKind, full: bool) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use engine::{HealthStatus, Status};
     use std::net::Ipv4Addr;
 
-    use engine::Protocol;
+    use engine::{HealthStatus, Protocol, Status};
 
     use super::*;
     use crate::container::sample;

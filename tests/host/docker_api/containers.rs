@@ -154,7 +154,7 @@ fn events_and_waits_follow_a_container() {
     let past = [
         "events",
         "--since=1h",
-        "--until=0s",
+        "--until=-1s",
         "--filter=container=site",
         "--format={{.Action}}",
     ];

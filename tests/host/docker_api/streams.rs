@@ -77,8 +77,8 @@ fn the_end_of_the_input_of_attach_means_what_it_does_in_docker() {
     let run = |options: Value, stdin: bool, script: &str| {
         create(&socket, &image, "box", script, options);
         let mut attached = attach(&socket, "box", stdin);
-        act(&socket, "box/start", 204);
         attached.send_all("abc\n");
+        act(&socket, "box/start", 204);
         attached
     };
     let once = run(
@@ -89,7 +89,7 @@ fn the_end_of_the_input_of_attach_means_what_it_does_in_docker() {
     assert_eq!(once.streams(), ["abc\n", "end\n"]);
     remove(&socket, "box");
     assert_eq!(
-        run(json!({}), false, "sleep 0.1; echo end").streams()[0],
+        run(json!({}), false, "echo end").streams()[0],
         "end\n"
     );
     remove(&socket, "box");

@@ -177,11 +177,13 @@ impl Session {
                 }
                 let _ = socket.send(&[STDIN]).await;
             }
+            input.discard().await;
             std::future::pending().await
         };
         tokio::select! {
-            _ = send_output(socket, self.framing, &mut client.output) => {}
+            biased;
             () = send_input => {}
+            _ = send_output(socket, self.framing, &mut client.output) => {}
             () = async { client.hangup.wait().await; sleep(DELIVERY_TIME).await } => {}
         }
         let _ = client.output.shutdown().await;

@@ -215,6 +215,7 @@ impl Streams {
                     return;
                 }
             }
+            input.discard().await;
             client.hangup.wait().await;
         };
         let send_output = async {
@@ -227,8 +228,9 @@ impl Streams {
             client.output.shutdown().await
         };
         tokio::select! {
-            _ = send_output => {}
+            biased;
             () = send_input => {}
+            _ = send_output => {}
         }
     }
 }

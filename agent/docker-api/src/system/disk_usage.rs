@@ -1,10 +1,12 @@
 //! `/system/df`: the disk usage of images, containers, volumes and the build cache.
 
 use builder::{CacheItem, CacheKind};
+use engine::docker::status;
 use engine::{Engine, StoredObject};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use crate::container_cache;
 use crate::error::{ApiError, Result};
 use crate::http::{ApiVersion, Call, Response, response};
 use crate::{image, volume};
@@ -53,15 +55,11 @@ fn containers(engine: &Engine) -> Result<Vec<Value>> {
     let mut summaries = Vec::new();
     for container in engine.containers(true)? {
         let size = engine.size(&container.record)?;
-        summaries.push(json!({
-            "Id": container.id(),
-            "Names": [format!("/{}", container.name())],
-            "Image": container.record.image,
-            "Created": container.record.created.as_second(),
-            "State": container.state.status,
-            "SizeRw": size.map(|size| size.writable),
-            "SizeRootFs": size.map(|size| size.total),
-        }));
+        let mut summary = container_cache::summary(&container, engine.config());
+        summary["Status"] = json!(status::status(&container, Timestamp::now()));
+        summary["SizeRw"] = json!(size.map(|size| size.writable));
+        summary["SizeRootFs"] = json!(size.map(|size| size.total));
+        summaries.push(summary);
     }
     Ok(summaries)
 }

@@ -6,22 +6,9 @@ use engine::RunSpec;
 use spec::network::{DEFAULT_NETWORK, NetworkAttach, NetworkEndpoint};
 use spec::port::PortSpec;
 
+use crate::endpoint;
 use crate::error::Result;
 use crate::fields::Fields;
-
-/// The fields of an endpoint that only `inspect` fills in. Some clients send them back.
-const OBSERVED: [&str; 10] = [
-    "NetworkID",
-    "EndpointID",
-    "Gateway",
-    "IPAddress",
-    "IPPrefixLen",
-    "IPv6Gateway",
-    "GlobalIPv6Address",
-    "GlobalIPv6PrefixLen",
-    "DNSNames",
-    "Interface",
-];
 
 pub(super) fn read(
     body: &mut Fields,
@@ -68,7 +55,7 @@ fn attachments(
             let priority: i64 = fields.get("GwPriority")?;
             joined.push((
                 priority,
-                endpoint(network_name(&named.network), &mut fields)?,
+                endpoint::read(network_name(&named.network), &mut fields)?,
             ));
         }
         fields.finish(warnings);
@@ -91,22 +78,6 @@ fn attachments(
             .map(|(_, one)| NetworkAttach::Network(one)),
     );
     Ok(attachments)
-}
-
-fn endpoint(network: String, fields: &mut Fields) -> Result<NetworkEndpoint> {
-    let mut addresses = fields.object("IPAMConfig")?;
-    addresses.refuse(
-        &["IPv6Address", "LinkLocalIPs"],
-        "only the IPv4 address can be chosen",
-    )?;
-    fields.refuse(&["DriverOpts"], "endpoints have no driver options")?;
-    fields.skip(&OBSERVED);
-    Ok(NetworkEndpoint {
-        network,
-        aliases: fields.get("Aliases")?,
-        ip: addresses.parsed("IPv4Address")?,
-        mac: fields.parsed("MacAddress")?,
-    })
 }
 
 /// A port is published even if `ExposedPorts` lacks it.
