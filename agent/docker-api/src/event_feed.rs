@@ -12,7 +12,7 @@ use crate::descriptor;
 use crate::error::Result;
 
 /// How many events a subscriber may fall behind.
-const BACKLOG: usize = 4096;
+const BACKLOG: usize = 1024;
 
 /// Receives the events after its creation.
 pub(crate) type Subscription = broadcast::Receiver<Arc<Event>>;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-pub(crate) use engine::docker::age::{ago, between, words};
+pub(crate) use engine::docker::age::{ago, words};
 use jiff::Timestamp;
 use spec::duration::Span;
 

@@ -47,7 +47,10 @@ fn answers_have_dockers_shapes() {
         inspect("/HostConfig/RestartPolicy"),
         json!({ "Name": "no", "MaximumRetryCount": 0 })
     );
-    assert_eq!(inspect("/HostConfig/LogConfig/Config"), json!({}));
+    assert_eq!(
+        inspect("/HostConfig/LogConfig"),
+        json!({ "Type": "json-file", "Config": {} })
+    );
     assert_eq!(inspect("/HostConfig/Dns"), Value::Null);
     assert_eq!(inspect("/HostConfig/ShmSize"), 64 << 20);
     assert_eq!(inspect("/HostConfig/NetworkMode"), "bridge");

@@ -88,10 +88,7 @@ fn the_end_of_the_input_of_attach_means_what_it_does_in_docker() {
     );
     assert_eq!(once.streams(), ["abc\n", "end\n"]);
     remove(&socket, "box");
-    assert_eq!(
-        run(json!({}), false, "echo end").streams()[0],
-        "end\n"
-    );
+    assert_eq!(run(json!({}), false, "echo end").streams()[0], "end\n");
     remove(&socket, "box");
 
     // The stream ends, and the container's input stays open for the next client.

@@ -20,6 +20,7 @@ use crate::event_feed::Subscription;
 use crate::http::frame::{Framing, RAW_STREAM};
 use crate::http::hijack::{self, Hijacked};
 use crate::http::{Call, Response, response};
+use crate::pending_attach::{self, Attached};
 use crate::state::State;
 
 /// The types of packets: see [`AttachClient`].
@@ -54,7 +55,8 @@ async fn accept(call: Call) -> Result<Response> {
         let streams = with_stream.then(|| state.pending_attaches.add(container.id()));
         // It may have been started since it was looked up.
         if with_stream && engine.process(container.id())?.is_some() {
-            state.pending_attaches.connect(engine, container.id());
+            let clients = state.pending_attaches.take(container.id());
+            pending_attach::connect(engine, container.id(), clients);
         }
         let record = container.record;
         let has_log = with_logs && !record.spec.discard_logs;
@@ -93,8 +95,10 @@ async fn accept(call: Call) -> Result<Response> {
                 streams = session.started(streams, events) => streams,
                 () = client.hangup.wait() => None,
             };
-            if let Some(Ok(socket)) = streams.map(register) {
-                session.relay(&socket, client).await;
+            if let Some(Attached { streams, is_first }) = streams
+                && let Ok(socket) = register(streams)
+            {
+                session.relay(&socket, is_first, client).await;
             }
         },
     ))
@@ -137,9 +141,9 @@ impl Session {
     /// Waits until the container runs. Returns `None` if its start has failed, or if it was removed.
     async fn started(
         &self,
-        mut streams: oneshot::Receiver<AttachClient>,
+        mut streams: oneshot::Receiver<Attached>,
         mut events: Subscription,
-    ) -> Option<AttachClient> {
+    ) -> Option<Attached> {
         let id = &self.record.id;
         loop {
             let event = tokio::select! {
@@ -151,7 +155,7 @@ impl Session {
                 // Nothing is pending any more if the start was ours.
                 let (state, id) = (Arc::clone(&self.state), id.clone());
                 let connected = self.state.blocking(move |engine| {
-                    state.pending_attaches.connect(engine, &id);
+                    pending_attach::connect(engine, &id, state.pending_attaches.take(&id));
                     Ok(())
                 });
                 connected.await.ok()?;
@@ -160,10 +164,10 @@ impl Session {
     }
 
     /// Relays the streams until the container exits or the client leaves.
-    async fn relay(self, socket: &UnixDatagram, mut client: Hijacked) {
+    async fn relay(self, socket: &UnixDatagram, is_first: bool, mut client: Hijacked) {
         let tty = self.record.process.tty;
         let options = self.record.spec.docker.as_ref();
-        let closes_stdin = !tty && options.is_some_and(|options| options.stdin_once);
+        let closes_stdin = self.stdin && !tty && options.is_some_and(|options| options.stdin_once);
         let mut input = ClientInput::new(client.input, tty.then_some(self.keys));
         let send_input = async {
             if self.stdin {
@@ -188,8 +192,7 @@ impl Session {
         }
         let _ = client.output.shutdown().await;
         drop((input, client.output, client.hangup));
-        // The monitor closes standard input when the client that has started the container leaves.
-        let keeps_stdin_open = self.record.process.stdin && !tty && !closes_stdin;
+        let keeps_stdin_open = is_first && self.record.process.stdin && !tty && !closes_stdin;
         match keeps_stdin_open {
             true => discard_output(socket).await,
             false => drop(timeout(DELIVERY_TIME, discard_output(socket)).await),

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::error::{ApiError, Result};
 use crate::http::{Call, Response, response};
-use crate::pending_attach::PendingAttaches;
+use crate::pending_attach::{self, Attached, PendingAttaches};
 
 pub(super) async fn start(mut call: Call) -> Result<Response> {
     // Clients send `{}`, `null` or nothing. Before version 1.24, the body had the options.
@@ -53,14 +53,14 @@ fn start_attached(
     for warning in started.warnings {
         tracing::warn!("container {}: {warning}", container.name());
     }
-    let further = std::iter::repeat_with(|| engine.attach(id).ok());
-    let streams = std::iter::once(started.attach).chain(further);
-    for (client, streams) in first.into_iter().chain(clients).zip(streams) {
-        if let Some(streams) = streams {
-            // The client may have gone.
-            let _ = client.send(streams);
-        }
+    if let Some((client, streams)) = first.zip(started.attach) {
+        // The client may have gone.
+        let _ = client.send(Attached {
+            streams,
+            is_first: true,
+        });
     }
+    pending_attach::connect(engine, id, clients.collect());
     Ok(StatusCode::NO_CONTENT)
 }
 

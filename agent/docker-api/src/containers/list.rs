@@ -51,6 +51,10 @@ pub(super) async fn inspect(call: Call) -> Result<Response> {
         if with_size {
             add_size(&mut object, &container, engine)?;
         }
+        // docker-py only reads the logs of drivers that it knows.
+        if !container.record.spec.discard_logs {
+            object["HostConfig"]["LogConfig"]["Type"] = json!("json-file");
+        }
         // Docker shows options that were not set as null.
         for section in ["Config", "HostConfig"] {
             let fields = object[section].as_object_mut().into_iter().flatten();

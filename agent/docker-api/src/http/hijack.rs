@@ -6,6 +6,7 @@
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -14,10 +15,16 @@ use http::header::UPGRADE;
 use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Interest};
 use tokio::net::UnixStream;
+use tokio::time::{sleep, timeout};
 
 use super::frame::RAW_STREAM;
 use super::response::Response;
 use crate::descriptor;
+
+/// How long to wait for a client on a Unix socket to read the head of the response.
+const MAX_READ_TIME: Duration = Duration::from_secs(1);
+/// The time that other clients get for it, whose reads can't be seen.
+const REMOTE_READ_TIME: Duration = Duration::from_millis(20);
 
 /// A connection of any kind.
 pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -95,8 +102,7 @@ impl Hijack {
         };
         let (input, mut output) = tokio::io::split(transport);
         // If the client has gone, the session notices that itself, and cleans up.
-        let _ = output.write_all(self.head.as_bytes()).await;
-        let _ = output.flush().await;
+        let _ = send_head(&self.head, &mut output, &hangup).await;
         session(Hijacked {
             input: Box::new(io::Cursor::new(unread).chain(input)),
             output: Box::new(output),
@@ -104,4 +110,24 @@ impl Hijack {
         })
         .await;
     }
+}
+
+/// Sends the head, and waits until the client has read it. docker-py reads the head through a buffer and the rest from the socket, so it
+/// loses output that arrives together with the head.
+async fn send_head(
+    head: &str,
+    output: &mut (impl AsyncWrite + Unpin),
+    hangup: &Hangup,
+) -> io::Result<()> {
+    let Some(socket) = &hangup.0 else {
+        output.write_all(head.as_bytes()).await?;
+        output.flush().await?;
+        sleep(REMOTE_READ_TIME).await;
+        return Ok(());
+    };
+    // A Unix socket is reported as writable again whenever its peer has read something.
+    let socket = descriptor::register(socket.get_ref().try_clone()?, Interest::WRITABLE)?;
+    socket.writable().await?.clear_ready();
+    output.write_all(head.as_bytes()).await?;
+    timeout(MAX_READ_TIME, socket.writable()).await?.map(drop)
 }
