@@ -160,10 +160,11 @@ impl<'a> Archive<'a> {
     }
 
     fn header(&mut self) -> StoreResult<Option<Header>> {
-        self.stream
-            .skip(self.unread)
-            .and_then(|()| self.stream.skip(self.padding))
-            .map_err(failed)?;
+        self.stream.skip(self.unread).map_err(failed)?;
+        // `docker build -f` sends archives that end with the last byte of a file, and Go's reader accepts them.
+        if !self.stream.chunk(1).map_err(failed)?.is_empty() {
+            self.stream.skip(self.padding).map_err(failed)?;
+        }
         self.unread = 0;
         self.padding = 0;
         let Some(block) = self.stream.block::<{ BLOCK as usize }>().map_err(failed)? else {

@@ -103,6 +103,8 @@ fn bombs_and_damage_are_refused() {
     }]);
     refused_bytes(&[whole[..1500].to_vec()], "ends within a file");
     refused_bytes(&[whole[..100].to_vec()], "ends early");
+    let unpadded = whole[..512 + 3000].to_vec();
+    assert_eq!(stack(&[unpadded]).unwrap().0.len(), 1);
     let mut flipped = whole.clone();
     flipped[3] ^= 1;
     refused_bytes(&[flipped], "checksum");
