@@ -44,8 +44,3 @@ pub(crate) fn switch(filters: &[Filter], key: &str) -> Result<Option<bool>> {
     };
     found.map(parse).transpose()
 }
-
-/// Whether `name` contains `pattern`. `^` and `$` tie the pattern to the start and the end.
-pub(crate) fn name_matches(name: &str, pattern: &str) -> bool {
-    format!("^{name}$").contains(pattern)
-}

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use bollard_stubs::models::{NetworkCreateRequest, NetworkDisconnectRequest};
+use engine::docker::filter::name_matches;
 use engine::predefined::{self, Predefined};
 use engine::{Container, Driver, Engine, Network, NetworkSpec, PruneSpec};
 use http::{Method, StatusCode};
@@ -14,7 +15,7 @@ use spec::filter::{self, Filter};
 use crate::endpoint;
 use crate::error::{ApiError, Result};
 use crate::fields::Fields;
-use crate::filters::{name_matches, prune_conditions, switch};
+use crate::filters::{prune_conditions, switch};
 use crate::http::{Call, Response, Route, response};
 
 const FILTERS: &[&str] = &["dangling", "driver", "id", "label", "name", "scope", "type"];

@@ -1,6 +1,7 @@
 //! `/volumes`.
 
 use bollard_stubs::models::VolumeCreateRequest;
+use engine::docker::filter::name_matches;
 use engine::{Container, MountKind, PruneSpec, Volume};
 use http::Method;
 use jiff::Timestamp;
@@ -9,7 +10,7 @@ use spec::filter;
 use spec::volume::{VolumeOptions, VolumeSpec};
 
 use crate::error::{ApiError, Result};
-use crate::filters::{name_matches, prune_conditions, switch};
+use crate::filters::{prune_conditions, switch};
 use crate::http::{ApiVersion, Call, Response, Route, response};
 
 pub(crate) fn routes() -> Vec<Route> {

@@ -1,8 +1,7 @@
 //! Images: registries and their credentials, lists, archives and builds.
 
 use serde_json::json;
-use tests::command::run;
-use tests::docker_socket::{DockerSocket, client};
+use tests::docker_socket::DockerSocket;
 use tests::image::Layer;
 use tests::registry::{PASSWORD, Registry, USER};
 use tests::wait::eventually;
@@ -98,6 +97,7 @@ fn images_are_listed_saved_and_pruned() {
         [&config("1.51")["Tty"], &config("1.49")["Tty"]],
         [&json!(null), &json!(false)]
     );
+    assert!(socket.get("/images/tiny:1/json").json()["ContainerConfig"].is_object());
     socket
         .get("/images/nothing/json")
         .refused(404, "No such image");
@@ -156,12 +156,10 @@ fn a_build_reports_its_steps_and_ends_with_its_client() {
     host.write_file("context/secret", "");
     let steps = "ARG WORD\nCOPY --chmod=700 . /app\nRUN cat /app/note; echo \" $WORD\"; test ! -e /app/secret";
     host.write_file("outside", format!("FROM {busybox}\n{steps}"));
-    let build = || {
-        let mut command = socket.command(client("docker"));
-        command.current_dir(host.directory());
-        command.args("build -t app --build-arg WORD=twice -f outside context".split(' '));
-        run(command).ok()
-    };
+    let directory = host.directory().display();
+    let line =
+        format!("build -t app --build-arg WORD=twice -f {directory}/outside {directory}/context");
+    let build = || socket.docker(line.as_str()).ok();
     build().has("copied twice\n").has("Successfully tagged app");
     build().has("Using cache");
 

@@ -143,9 +143,10 @@ fn details(image: &ImageSummary, config: &Value, version: ApiVersion) -> Value {
     if config["variant"].is_string() {
         details["Variant"] = config["variant"].clone();
     }
+    // Docker no longer has this field, and Compose 1 can't recreate a container without it.
+    details["ContainerConfig"] = details["Config"].clone();
     if version < ApiVersion(45) {
         details["Container"] = json!("");
-        details["ContainerConfig"] = Value::Null;
     }
     if version < ApiVersion(44) {
         details["VirtualSize"] = json!(image.size);

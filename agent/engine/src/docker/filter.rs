@@ -135,7 +135,7 @@ fn publishes(container: &Container, wanted: ExposedPort) -> bool {
 }
 
 /// Part of a name, or with `^` and `$` its beginning and end, as people write it for Docker.
-fn name_matches(name: &str, filter: &str) -> bool {
+pub fn name_matches(name: &str, filter: &str) -> bool {
     let (filter, from_start) = match filter.strip_prefix('^') {
         Some(rest) => (rest, true),
         None => (filter, false),
