@@ -10,7 +10,7 @@ use crate::rows::{Bench, parent_of};
 use crate::table::{Bar, Row};
 
 /// A command that idles, and ends at once when it is stopped.
-const IDLE: [&str; 3] = ["sh", "-c", "trap exit TERM; sleep 10000 & wait"];
+pub(crate) const IDLE: [&str; 3] = ["sh", "-c", "trap exit TERM; sleep 10000 & wait"];
 
 /// Whose command line a step uses.
 #[derive(Clone, Copy)]
@@ -62,6 +62,16 @@ pub(crate) fn lifecycle(bench: &Bench<'_>) -> Vec<Row> {
 
 /// `up` and `down` of five services, one of which depends on the others.
 pub(crate) fn compose(bench: &Bench<'_>) -> Vec<Row> {
+    let file = five_services(bench);
+    let works = ["up -d --wait", "down"].map(|verb| format!("compose {verb} of 5 services"));
+    phases(works, scaled(10), Bar::Ratio(0.2), |client| {
+        [&["up", "-d", "--wait"][..], &["down"]]
+            .map(|verb| time([client.command(bench, &[&["compose", "-f", &file], verb].concat())]))
+    })
+}
+
+/// Writes their compose file, and returns its path.
+pub(crate) fn five_services(bench: &Bench<'_>) -> String {
     let service = format!("image: {}, command: {IDLE:?}", bench.small);
     let mut file =
         format!("services:\n  web: {{{service}, ports: ['80'], depends_on: [a, b, c, d]}}\n");
@@ -69,12 +79,7 @@ pub(crate) fn compose(bench: &Bench<'_>) -> Vec<Row> {
         file.push_str(&format!("  {name}: {{{service}}}\n"));
     }
     let file = bench.host.write_file("five/compose.yaml", file);
-    let file = file.display().to_string();
-    let works = ["up -d --wait", "down"].map(|verb| format!("compose {verb} of 5 services"));
-    phases(works, scaled(10), Bar::Ratio(0.2), |client| {
-        [&["up", "-d", "--wait"][..], &["down"]]
-            .map(|verb| time([client.command(bench, &[&["compose", "-f", &file], verb].concat())]))
-    })
+    file.display().to_string()
 }
 
 /// `cp` of many small files and of one large file, into a running container and out of it.
@@ -205,7 +210,13 @@ fn phases<const N: usize>(
     rows.collect()
 }
 
-fn row(work: String, rounds: usize, [ours, peer]: [f64; 2], unit: &'static str, bar: Bar) -> Row {
+pub(crate) fn row(
+    work: String,
+    rounds: usize,
+    [ours, peer]: [f64; 2],
+    unit: &'static str,
+    bar: Bar,
+) -> Row {
     Row {
         work,
         rounds,

@@ -1,10 +1,12 @@
 //! Docker as Debian 13 packages it, with a daemon of its own on the host of the benchmark.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use tests::Host;
 use tests::command::{Output, run};
+
+const SOCKET: &str = "socket";
 
 /// A running dockerd and the containerd that it starts. Dropped, both are gone.
 #[derive(Debug)]
@@ -15,7 +17,7 @@ pub(crate) struct Docker {
 
 impl Docker {
     /// Starts both with their images and containers in `data`.
-    pub(crate) fn start(host: &Host, data: &std::path::Path) -> Docker {
+    pub(crate) fn start(host: &Host, data: &Path) -> Docker {
         let directory = host.path("docker");
         std::fs::create_dir_all(&directory).expect("docker's directory");
         let config = directory.join("daemon.json");
@@ -34,7 +36,7 @@ impl Docker {
             .arg("--pidfile")
             .arg(directory.join("pid"))
             .arg("--host")
-            .arg(socket(&directory));
+            .arg(address(&directory.join(SOCKET)));
         command.args([
             "--cgroup-parent",
             host.cgroup_parent(),
@@ -67,11 +69,21 @@ impl Docker {
 
     /// A call of the client.
     pub(crate) fn client(&self, host: &Host, arguments: &[&str]) -> Command {
+        self.client_at(host, &self.socket(), arguments)
+    }
+
+    /// The path of dockerd's socket.
+    pub(crate) fn socket(&self) -> PathBuf {
+        self.directory.join(SOCKET)
+    }
+
+    /// A call of the client to any server.
+    pub(crate) fn client_at(&self, host: &Host, socket: &Path, arguments: &[&str]) -> Command {
         let mut command = program(host, "docker");
         command
             .env("DOCKER_CONFIG", &self.directory)
             .arg("--host")
-            .arg(socket(&self.directory))
+            .arg(address(socket))
             .args(arguments);
         command
     }
@@ -112,8 +124,8 @@ impl Docker {
     }
 }
 
-fn socket(directory: &std::path::Path) -> String {
-    format!("unix://{}/socket", directory.display())
+fn address(socket: &Path) -> String {
+    format!("unix://{}", socket.display())
 }
 
 /// The directory that Docker's packages were unpacked in.

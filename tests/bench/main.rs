@@ -1,7 +1,7 @@
 //! Times and memory of ours beside those of Docker, containerd, buildah, skopeo, runc and crun, measured in the same run.
 //!
 //! ```text
-//! bench [ROW]...      rows: none bridge memory runtime lifecycle compose cp idle logs build push pull (all without arguments)
+//! bench [ROW]...      rows: none bridge memory runtime lifecycle compose cp idle logs api build push pull (all without arguments)
 //! ```
 //!
 //! `MINI_DOCKER` is the directory that `tests/setup/docker` prints. `MINI_BENCH_QUICK=1` shortens the rows from `lifecycle` on.
@@ -9,6 +9,7 @@
 //! Ours and the peer take turns, round after round, with a pause before each start: back-to-back starts hide what a first start
 //! costs. A row says `ok` when it is within its bar. Everything runs on a host of its own, as in the tests.
 
+mod api;
 mod containers;
 mod docker;
 mod images;
@@ -23,7 +24,7 @@ use tests::Host;
 type Measure = fn(&rows::Bench<'_>) -> Vec<table::Row>;
 
 /// Every row, by the name that selects it.
-const ALL: [(&str, Measure); 12] = [
+const ALL: [(&str, Measure); 13] = [
     ("none", rows::none),
     ("bridge", rows::bridge),
     ("memory", rows::memory),
@@ -33,6 +34,7 @@ const ALL: [(&str, Measure); 12] = [
     ("cp", containers::copy),
     ("idle", containers::idle),
     ("logs", containers::logs),
+    ("api", api::all),
     ("build", images::build),
     ("push", images::push),
     ("pull", images::pull),

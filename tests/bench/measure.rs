@@ -132,3 +132,14 @@ fn memory_in(file: &str, field: &str) -> f64 {
     let kibibytes = value.and_then(|value| value.trim_end_matches("kB").trim().parse::<f64>().ok());
     kibibytes.expect("a number of kB") / 1024.0
 }
+
+/// The seconds that a process has run, in user mode and in the kernel.
+pub(crate) fn processor_time(pid: i32) -> f64 {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("the process's state");
+    let (_, fields) = stat.rsplit_once(") ").expect("a name");
+    // Fields 14 and 15 of proc_pid_stat(5), in hundredths of a second.
+    let times = fields.split(' ').skip(11).take(2);
+    times
+        .map(|ticks| ticks.parse::<f64>().expect("a number") / 100.0)
+        .sum()
+}
