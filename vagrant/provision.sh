@@ -81,7 +81,9 @@ END
     systemctl start lab-registry
 }
 
+# The image's policy-rc.d keeps the package from starting its units.
 start_daemon() {
+    systemctl start mini-containers
     systemctl is-enabled --quiet minid || systemctl enable --quiet minid
     systemctl is-active --quiet minid || systemctl start minid || {
         journalctl -u minid -n 20 --no-pager >&2

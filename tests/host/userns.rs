@@ -73,7 +73,7 @@ fn a_container_in_a_user_namespace_works_like_any_other() {
     let image = host.busybox();
     host.minictl("network create own").ok();
     host.minictl(format!(
-        "run -d --name web --userns auto --network own -p 8080:80 --cap-add NET_ADMIN --sysctl net.core.somaxconn=77 --oom-score-adj 300 \
+        "run -d --name web --userns auto --network own -p 8080:80 --cap-add NET_ADMIN --sysctl net.ipv4.ip_default_ttl=77 --oom-score-adj 300 \
          --health-cmd 'fetch 127.0.0.1 80 /' --health-interval 100ms {image} sh -c 'echo hello > /srv/index.html; exec httpd -f -h /srv'"
     ))
     .ok();
@@ -95,7 +95,7 @@ fn a_container_in_a_user_namespace_works_like_any_other() {
     ))
     .ok()
     .prints("hello");
-    let script = "set -e; id -u; ls /sys/class/net; ip link set lo mtu 9000; cat /proc/sys/net/core/somaxconn /proc/1/oom_score_adj > /dev/stdout";
+    let script = "set -e; id -u; ls /sys/class/net; ip link set lo mtu 9000; cat /proc/sys/net/ipv4/ip_default_ttl /proc/1/oom_score_adj > /dev/stdout";
     host.minictl(format!("exec web sh -c '{script}'"))
         .ok()
         .prints("0\neth0\nlo\n77\n300");
