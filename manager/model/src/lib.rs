@@ -55,5 +55,6 @@ pub use task::{HEALTH_CHECK_FAILED, Health, Task, TaskAddress, TaskState, TaskSt
 ///
 /// 1: nodes, configs. 2: services, stacks, tasks, networks, secrets. 3: networks across nodes, published ports on every node, draining. 4:
 /// encrypted networks. 5: settings that depend on hosts: ports on one address, volume options, ranges that hosts use; results of
-/// deployments. 6: approval of nodes; the longest validity of certificates; replacing the gossip key when a node is removed.
-pub const FEATURE_LEVEL: u32 = 6;
+/// deployments. 6: approval of nodes; the longest validity of certificates; replacing the gossip key when a node is removed. 7: CPU
+/// shares, options of a tmpfs.
+pub const FEATURE_LEVEL: u32 = 7;

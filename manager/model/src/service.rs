@@ -296,6 +296,38 @@ pub struct NetworkAttachment {
     pub aliases: Vec<String>,
 }
 
+impl ServiceSpec {
+    /// Whether its tasks run to completion.
+    pub fn is_job(&self) -> bool {
+        self.mode.as_ref().is_some_and(ServiceMode::is_job)
+    }
+
+    /// How it is updated: by default one task after another.
+    pub fn update_config(&self) -> UpdateConfig {
+        self.update.unwrap_or_else(UpdateConfig::one_by_one)
+    }
+}
+
+impl ServiceMode {
+    /// Whether tasks run to completion.
+    pub fn is_job(&self) -> bool {
+        matches!(
+            self,
+            ServiceMode::ReplicatedJob(_) | ServiceMode::GlobalJob(_)
+        )
+    }
+}
+
+impl UpdateConfig {
+    /// The default for updates and rollbacks.
+    pub fn one_by_one() -> UpdateConfig {
+        UpdateConfig {
+            parallelism: 1,
+            ..UpdateConfig::default()
+        }
+    }
+}
+
 /// How an update or a rollback is rolled out.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct UpdateConfig {

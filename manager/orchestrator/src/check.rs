@@ -68,27 +68,27 @@ fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Res
 /// Refuses settings that a manager of the previous version would lose. For example, it would publish a port on all addresses instead of
 /// one.
 fn level(view: &View, spec: &ServiceSpec) -> Result<(), String> {
-    let level = view.cluster().map(|cluster| cluster.feature_level);
-    let Some(level) = level.filter(|level| *level < allocator::HOST_SETTINGS_LEVEL) else {
+    let Some(level) = view.cluster().map(|cluster| cluster.feature_level) else {
         return Ok(());
     };
     let endpoint = &spec.endpoint;
-    let mounts = &spec.task.container.mounts;
-    let what = if endpoint.ports.iter().any(|port| !port.host_ip.is_empty()) {
-        "a port of one address"
-    } else if !endpoint.addresses.is_empty() {
-        "a fixed address"
-    } else if mounts.iter().any(|mount| !mount.driver_options.is_empty()) {
-        "a volume with options"
-    } else if mounts.iter().any(|mount| mount.not_recursive) {
-        "a path without what is mounted below it"
-    } else {
-        return Ok(());
-    };
-    Err(format!(
-        "{what} needs feature level {} and the cluster is at {level}: first upgrade every manager to this version (`minictl node ls` shows them)",
-        allocator::HOST_SETTINGS_LEVEL
-    ))
+    let has_host_ip = endpoint.ports.iter().any(|port| !port.host_ip.is_empty());
+    let of_hosts = |what| (what, allocator::HOST_SETTINGS_LEVEL);
+    let used = [
+        allocator::newest_feature(&spec.task.container),
+        has_host_ip.then(|| of_hosts("a port of one address")),
+        (!endpoint.addresses.is_empty()).then(|| of_hosts("a fixed address")),
+    ];
+    match used
+        .into_iter()
+        .flatten()
+        .find(|(_, needed)| *needed > level)
+    {
+        Some((what, needed)) => Err(format!(
+            "{what} needs feature level {needed} and the cluster is at {level}: first upgrade every manager to this version (`minictl node ls` shows them)"
+        )),
+        None => Ok(()),
+    }
 }
 
 fn name(name: &str) -> Result<(), String> {
@@ -127,13 +127,6 @@ fn mode(spec: &ServiceSpec) -> Result<(), String> {
         }
         Some(ServiceMode::Global(_) | ServiceMode::GlobalJob(_)) => Ok(()),
     }
-}
-
-fn is_job(spec: &ServiceSpec) -> bool {
-    matches!(
-        spec.mode,
-        Some(ServiceMode::ReplicatedJob(_) | ServiceMode::GlobalJob(_))
-    )
 }
 
 fn is_global(spec: &ServiceSpec) -> bool {
@@ -381,7 +374,7 @@ fn update(
                 .to_owned(),
         );
     }
-    if is_job(spec) {
+    if spec.is_job() {
         warnings.push(format!(
             "the {what} config has no effect on a job, because an update starts the job again"
         ));
@@ -393,7 +386,7 @@ fn canary(spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), String> 
     let Some(canary) = &spec.canary else {
         return Ok(());
     };
-    if is_job(spec) {
+    if spec.is_job() {
         return Err(
             "a job can't have canaries, because an update starts it again; remove the canary"
                 .to_owned(),
@@ -510,7 +503,7 @@ fn schedule(spec: &ServiceSpec) -> Result<(), String> {
     if spec.schedule.is_empty() {
         return Ok(());
     }
-    if !is_job(spec) {
+    if !spec.is_job() {
         return Err(
             "a schedule is only for jobs; use mode replicated-job or global-job, or remove it"
                 .to_owned(),

@@ -51,7 +51,7 @@ pub fn of(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
         Some(ServiceMode::Replicated(mode)) => remaining_slots(view, &tasks, mode.replicas),
         _ => tasks.clone(),
     };
-    let is_job = condition::is_job(service);
+    let is_job = service.spec.is_job();
     let newest_tasks = newest(view, service, &tasks);
     let serving = serving(view, service, &tasks);
     let is_current = |task: &&&Task| task.revision == service.revision;
@@ -218,7 +218,7 @@ fn is_failing(
             task.revision == service.revision && condition::is_of_run(service, task)
         };
         let current: Vec<&Task> = slot.iter().filter(is_current).copied().collect();
-        let worked_ms = match condition::is_job(service) {
+        let worked_ms = match service.spec.is_job() {
             true => i64::MAX,
             false => monitor_ms,
         };

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{Availability, EndpointState, NodeState, Service, ServiceMode, Task, TaskState};
+use model::{Availability, EndpointState, NodeState, Service, Task, TaskState};
 use orchestrator::constraint::Constraint;
 use orchestrator::endpoints;
 use store::{Event, EventKind, EventObject, View};
@@ -119,7 +119,7 @@ fn nobody_sends(view: &View, task: &Task, machines: &Machines) -> Result<(), Str
         node.is_some_and(|node| node.status.state() == NodeState::Ready)
     };
     let service = view.services().get(&task.service_id);
-    if service.is_none_or(|service| service.removing || is_job(service))
+    if service.is_none_or(|service| service.removing || service.spec.is_job())
         || !is_up(&task.node_id)
         || task.status.state() != TaskState::Running
     {
@@ -138,13 +138,6 @@ fn nobody_sends(view: &View, task: &Task, machines: &Machines) -> Result<(), Str
             task.id, task.reason, machine.id
         )),
     }
-}
-
-fn is_job(service: &Service) -> bool {
-    matches!(
-        service.spec.mode,
-        Some(ServiceMode::ReplicatedJob(_) | ServiceMode::GlobalJob(_))
-    )
 }
 
 /// A minimum number of slots serves, and nodes only send requests to tasks that serve.

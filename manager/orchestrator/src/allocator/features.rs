@@ -1,6 +1,6 @@
 //! What managers of the previous version, and some nodes, do not support.
 
-use model::Node;
+use model::{ContainerSpec, MountSpec, Node};
 use store::View;
 
 /// The feature level from which managers understand node numbers and slices of networks.
@@ -10,6 +10,27 @@ pub const ENCRYPTION_LEVEL: u32 = 4;
 /// The feature level from which managers understand settings that depend on hosts: ports on one address, volume options, and ranges that
 /// hosts use.
 pub const HOST_SETTINGS_LEVEL: u32 = 5;
+/// The feature level from which managers and nodes understand CPU shares and the options of a tmpfs.
+const CONTAINER_OPTIONS_LEVEL: u32 = 7;
+
+/// The newest feature that a container uses, with its level. An older manager would forget it, and an older node would ignore it.
+pub(crate) fn newest_feature(container: &ContainerSpec) -> Option<(&'static str, u32)> {
+    let mounts = |has: fn(&MountSpec) -> bool| container.mounts.iter().any(has);
+    if container.cpu_shares > 0 {
+        Some(("`cpu_shares`", CONTAINER_OPTIONS_LEVEL))
+    } else if mounts(|mount| !mount.tmpfs_options.is_empty()) {
+        Some(("a tmpfs with options", CONTAINER_OPTIONS_LEVEL))
+    } else if mounts(|mount| !mount.driver_options.is_empty()) {
+        Some(("a volume with options", HOST_SETTINGS_LEVEL))
+    } else if mounts(|mount| mount.not_recursive) {
+        Some((
+            "a path without what is mounted below it",
+            HOST_SETTINGS_LEVEL,
+        ))
+    } else {
+        None
+    }
+}
 
 /// Whether every manager understands node numbers and slices of networks.
 pub fn supports_slices(view: &View) -> bool {

@@ -23,6 +23,7 @@ use store::View;
 use crate::Plan;
 use hosts::HostRanges;
 
+pub(crate) use features::newest_feature;
 pub use features::{
     ENCRYPTION_LEVEL, HOST_SETTINGS_LEVEL, SLICES_LEVEL, can_encrypt, supports_slices,
 };

@@ -166,15 +166,7 @@ pub(crate) fn is_reachable(view: &View, task: &Task) -> bool {
 
 /// Whether a task belongs to the current run of a job. Always true for other services.
 pub(crate) fn is_of_run(service: &Service, task: &Task) -> bool {
-    !is_job(service) || task.job_iteration == service.job_iteration
-}
-
-/// Whether a service is a job.
-pub(crate) fn is_job(service: &Service) -> bool {
-    matches!(
-        service.spec.mode,
-        Some(ServiceMode::ReplicatedJob(_) | ServiceMode::GlobalJob(_))
-    )
+    !service.spec.is_job() || task.job_iteration == service.job_iteration
 }
 
 /// How many tasks a service wants.
@@ -253,7 +245,8 @@ fn healthy(view: &View, on: &Service, tasks: &Slots<'_>) -> Count {
         wanted(view, on, tasks),
     );
     let is_good = |task: &&&Task| {
-        is_current(on, task) && (is_healthy(view, task) || (is_job(on) && has_done(view, on, task)))
+        is_current(on, task)
+            && (is_healthy(view, task) || (on.spec.is_job() && has_done(view, on, task)))
     };
     let good = tasks.tasks().iter().filter(is_good);
     let slots: BTreeSet<_> = good.map(|task| slots::key(task)).collect();
@@ -265,7 +258,7 @@ fn healthy(view: &View, on: &Service, tasks: &Slots<'_>) -> Count {
 
 fn completed(view: &View, on: &Service, tasks: &Slots<'_>) -> Count {
     let want = wanted(view, on, tasks);
-    if is_job(on) {
+    if on.spec.is_job() {
         return Count {
             have: job_done(on, tasks),
             want,
@@ -331,7 +324,7 @@ fn policy(view: &View, service: &Service, task: &Task) -> model::RestartPolicy {
     let policy = view
         .revision(&service.id, task.revision)
         .map_or(service.spec.task.restart, |revision| revision.task.restart);
-    match is_job(service) {
+    match service.spec.is_job() {
         true => restart::of_job(policy),
         false => policy,
     }

@@ -31,6 +31,8 @@ pub(super) struct Group {
     pub(super) spread: Vec<Spread>,
     /// A volume that they leave their data in.
     pub(super) volume: Option<String>,
+    /// The newest feature that they use, and its feature level.
+    pub(super) feature: Option<(&'static str, u32)>,
     /// Whether a network of theirs is encrypted.
     pub(super) encrypted: bool,
     /// The ranges of their networks.
@@ -88,6 +90,7 @@ impl Group {
                 .iter()
                 .find(|mount| mount.kind() == MountKind::Volume && !mount.source.is_empty())
                 .map(|mount| mount.source.clone()),
+            feature: allocator::newest_feature(&task.container),
             encrypted: false,
             subnets: Vec::new(),
             is_complete: true,

@@ -7,7 +7,6 @@ use super::details;
 use super::revision;
 use super::rollback::unfinished;
 use super::rolling::new_rollout;
-use super::rules::is_job;
 use super::slots::is_runnable;
 use crate::allocator;
 use crate::plan::Ids;
@@ -73,7 +72,7 @@ fn create(spec: ServiceSpec, stack_id: &str, ids: Ids<'_>) -> AppliedSpec {
         stack_id: stack_id.to_owned(),
         ..Service::default()
     };
-    service.job_iteration = u64::from(is_job(&service) && service.spec.schedule.is_empty());
+    service.job_iteration = u64::from(service.spec.is_job() && service.spec.schedule.is_empty());
     AppliedSpec {
         changes: vec![
             Change::create(revision::of(&service, 1)),
@@ -109,7 +108,7 @@ fn update(
             changes.extend(revise(view, known, &mut service, now_ms));
         }
         let reruns = run_again(known, &mut service, revises);
-        replaces_tasks = reruns || (revises && !is_job(&service));
+        replaces_tasks = reruns || (revises && !service.spec.is_job());
     } else if resume(&mut service, now_ms) {
         details.push("rollout: continues".to_owned());
         replaces_tasks = true;
@@ -190,20 +189,22 @@ fn revise(view: &View, known: &Service, service: &mut Service, now_ms: i64) -> O
         .any(|task| is_runnable(task) && task.revision != number);
     service.revision = number;
     service.waiting = None;
-    service.rollout = (is_left && !is_job(service)).then(|| new_rollout(from, number, now_ms));
+    service.rollout =
+        (is_left && !service.spec.is_job()).then(|| new_rollout(from, number, now_ms));
     back.is_none()
         .then(|| Change::create(revision::of(service, number)))
 }
 
 /// Whether a changed job runs again.
 fn run_again(known: &Service, service: &mut Service, revises: bool) -> bool {
-    let is_once = is_job(service) && service.spec.schedule.is_empty();
-    let was_once = is_job(known) && known.spec.schedule.is_empty();
+    let is_once = service.spec.is_job() && service.spec.schedule.is_empty();
+    let was_once = known.spec.is_job() && known.spec.schedule.is_empty();
     let runs = is_once && (revises || !was_once || service.spec.mode != known.spec.mode);
     if runs {
         service.job_iteration += 1;
     }
-    if service.spec.schedule != known.spec.schedule || is_job(service) != is_job(known) {
+    if service.spec.schedule != known.spec.schedule || service.spec.is_job() != known.spec.is_job()
+    {
         service.next_run_ms = 0;
     }
     runs

@@ -4,7 +4,6 @@ use model::{Dependency, RolloutState, Service};
 
 use super::draft::Draft;
 use super::rolling::new_rollout;
-use super::rules::is_job;
 
 /// Gives the service a new revision if a dependency with `restart: true` has a newer revision than the one that the service started with,
 /// and its rollout is complete. Returns whether it did.
@@ -15,7 +14,7 @@ pub(super) fn restart_with_dependency(draft: &mut Draft<'_, '_>) -> bool {
             RolloutState::Paused | RolloutState::RollbackPaused
         )
     });
-    if is_job(&draft.service) || waits_for_a_person {
+    if draft.service.spec.is_job() || waits_for_a_person {
         return false;
     }
     let dependencies = &draft.service.spec.depends_on;

@@ -6,7 +6,6 @@ use model::{Revision, Service, Task, TaskState};
 use store::{Change, View};
 
 use super::revision;
-use super::rules::is_job;
 use super::slots::{
     NodeCondition, condition_and_node, has_ended, is_runnable, node_condition, node_name,
 };
@@ -122,7 +121,7 @@ impl<'a, 'i> Draft<'a, 'i> {
         reason: &str,
     ) {
         let revision = self.view.revision(&task.service_id, task.revision);
-        let is_balanced = !is_job(&self.service)
+        let is_balanced = !self.service.spec.is_job()
             && drain::is_balanced(&self.service, revision.map(AsRef::as_ref));
         let step = match is_balanced {
             true => drain::next(self.view, self.acks, task, successor),

@@ -42,7 +42,7 @@ use crate::plan::{Ids, Plan};
 use crate::rollout::Gate;
 use crate::{Acks, allocator, reaper};
 use draft::Draft;
-use rules::{Rules, is_job};
+use rules::Rules;
 use slots::Slots;
 
 pub(crate) use apply_spec::matches_spec;
@@ -135,7 +135,7 @@ fn check_gate(draft: &mut Draft<'_, '_>) -> (bool, String) {
 fn starts_nothing(service: &Service) -> bool {
     match service.spec.mode {
         Some(ServiceMode::Replicated(mode)) => mode.replicas == 0,
-        _ => is_job(service) && service.job_iteration == 0,
+        _ => service.spec.is_job() && service.job_iteration == 0,
     }
 }
 

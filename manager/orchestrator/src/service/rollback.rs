@@ -5,7 +5,6 @@ use store::{Change, View};
 
 use super::draft::Draft;
 use super::revision;
-use super::rules::is_job;
 
 /// Rolls a service back to the specification before its last update. During an update, that is the one before this update.
 ///
@@ -115,7 +114,7 @@ fn return_to(service: &mut Service, mut spec: ServiceSpec, number: u64, now_ms: 
     service.spec = spec;
     service.revision = number;
     service.waiting = None;
-    if is_job(service) {
+    if service.spec.is_job() {
         service.rollout = None;
         service.job_iteration += u64::from(service.spec.schedule.is_empty());
         return;

@@ -82,7 +82,7 @@ impl<'a> Rules<'a> {
                 mode,
                 Some(ServiceMode::Global(_) | ServiceMode::GlobalJob(_))
             ),
-            is_job: is_job(service),
+            is_job: service.spec.is_job(),
             open,
             always: service.spec.gate.always,
             rolls_back,
@@ -196,27 +196,18 @@ impl<'a> Rules<'a> {
 /// The current update config. A rollback without an order uses that of updates, because whether two tasks can run together doesn't depend
 /// on the direction.
 pub(super) fn update_config(service: &Service) -> UpdateConfig {
-    let one_by_one = UpdateConfig {
-        parallelism: 1,
-        ..UpdateConfig::default()
-    };
-    let update = service.spec.update.unwrap_or(one_by_one);
+    let update = service.spec.update_config();
     if !is_rolling_back(service) {
         return update;
     }
-    let mut rollback = service.spec.rollback.unwrap_or(one_by_one);
+    let mut rollback = service
+        .spec
+        .rollback
+        .unwrap_or_else(UpdateConfig::one_by_one);
     if rollback.order() == UpdateOrder::Auto {
         rollback.order = update.order;
     }
     rollback
-}
-
-/// Whether a service is a job.
-pub(super) fn is_job(service: &Service) -> bool {
-    matches!(
-        service.spec.mode,
-        Some(ServiceMode::ReplicatedJob(_) | ServiceMode::GlobalJob(_))
-    )
 }
 
 fn is_rolling_back(service: &Service) -> bool {

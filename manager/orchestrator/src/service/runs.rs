@@ -5,14 +5,14 @@ use spec::schedule::Schedule;
 
 use super::draft::Draft;
 use super::job;
-use super::rules::{Rules, is_job};
+use super::rules::Rules;
 use super::slots::Slots;
 
 /// Starts a run that is due, unless one is still in progress. Stores when the next one is due.
 pub(super) fn start_due<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) {
     let service = &draft.service;
     let schedule = Schedule::parse(&service.spec.schedule).ok();
-    let Some(schedule) = schedule.filter(|_| is_job(service)) else {
+    let Some(schedule) = schedule.filter(|_| service.spec.is_job()) else {
         draft.service.next_run_ms = 0;
         return;
     };

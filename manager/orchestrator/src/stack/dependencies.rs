@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{DependencyCondition, RestartCondition, ServiceMode, ServiceSpec, StackSpec};
+use model::{DependencyCondition, RestartCondition, ServiceSpec, StackSpec};
 use store::View;
 
 use super::StackError;
@@ -83,9 +83,5 @@ fn first_word(spec: &ServiceSpec) -> Option<&str> {
 }
 
 fn can_complete(spec: &ServiceSpec) -> bool {
-    let is_job = matches!(
-        spec.mode,
-        Some(ServiceMode::ReplicatedJob(_) | ServiceMode::GlobalJob(_))
-    );
-    is_job || spec.task.restart.condition() != RestartCondition::Any
+    spec.is_job() || spec.task.restart.condition() != RestartCondition::Any
 }

@@ -384,13 +384,28 @@ fn what_cannot_be_meant_is_refused_with_what_to_do() {
 
 #[test]
 fn what_an_earlier_manager_would_forget_waits_until_there_is_none() {
-    let table: &[(Change1, Option<&str>)] = &[
-        (|_| {}, None),
+    let table: &[(Change1, u32, Option<&str>)] = &[
+        (|_| {}, 5, None),
+        (
+            |spec| spec.task.container.cpu_shares = 512,
+            7,
+            Some("`cpu_shares` needs feature level 7"),
+        ),
+        (
+            |spec| {
+                let mut run = mount(MountKind::Tmpfs, "", "/run");
+                run.tmpfs_options = vec!["exec".to_owned()];
+                spec.task.container.mounts = vec![run];
+            },
+            7,
+            Some("a tmpfs with options needs"),
+        ),
         (
             |spec| {
                 spec.endpoint.ports = vec![port(8080, 80)];
                 spec.endpoint.ports[0].host_ip = "127.0.0.1".to_owned();
             },
+            5,
             Some("a port of one address needs"),
         ),
         (
@@ -401,13 +416,14 @@ fn what_an_earlier_manager_would_forget_waits_until_there_is_none() {
                 data.driver_options = options.into();
                 spec.task.container.mounts = vec![data];
             },
+            5,
             Some("a volume with options needs"),
         ),
     ];
-    for (change, refused) in table {
+    for (change, level, refused) in table {
         let mut spec = sound();
         change(&mut spec);
-        for (feature_level, refused) in [(4, *refused), (5, None)] {
+        for (feature_level, refused) in [(level - 1, *refused), (*level, None)] {
             let mut state = view();
             state.advance(1, 2);
             let cluster = Cluster {
