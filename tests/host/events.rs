@@ -56,13 +56,18 @@ fn events_are_recorded_filtered_and_followed() {
         actions("network=shop"),
         "create, connect, disconnect, destroy"
     );
-    assert_eq!(actions("volume=data"), "create, destroy");
+    assert_eq!(actions("volume=data"), "create, mount, unmount, destroy");
     assert_eq!(actions("type=image"), "pull, untag, delete");
     assert_eq!(
         past("-f event=die -f event=start --format ({{.Actor.Attributes.exitCode}})"),
         "(), (143)"
     );
     assert_eq!(past("--since 0s"), "");
+    host.minictl("system prune -f --volumes").ok();
+    assert_eq!(
+        past("-f event=prune --format {{.Type}}"),
+        "container, network, volume, image"
+    );
     let died =
         host.minictl("system events --since 1h --until 0s -f event=die --format '{{json .}}'");
     assert_eq!(died.ok().json()["from"], *image);
@@ -75,4 +80,8 @@ fn events_are_recorded_filtered_and_followed() {
     });
     follower.signal(libc::SIGINT);
     follower.wait().ok().has("exitCode=143, image=");
+
+    host.minictl(format!("run -q --rm --network none {image} true"))
+        .ok();
+    assert_eq!(actions("event=attach"), "attach");
 }

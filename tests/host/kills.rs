@@ -313,7 +313,7 @@ fn a_killed_resolver_is_restarted() {
 }
 
 /// Kills the parent of `pid`, which is the container's monitor.
-fn kill_parent(pid: i64) {
+pub(crate) fn kill_parent(pid: i64) {
     let stat =
         std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("the container's process");
     let parent: i32 = stat

@@ -1,5 +1,7 @@
 //! Restart policies: after exits, after kills of our own processes, and after a boot.
 
+use std::path::Path;
+
 use serde_json::json;
 use tests::wait::eventually;
 use tests::{Host, http};
@@ -143,6 +145,18 @@ fn a_restarted_container_has_its_port_and_name_again() {
     answers_after(1);
     assert!(kill_processes(&host, " monitor ") > 0);
     answers_after(2);
+
+    // If only the monitor is killed, no command is needed.
+    let ask = || http::get(host.namespaces(), "127.0.0.1:8080", "/").ok();
+    let pid = host
+        .inspect("web", "/State/Pid")
+        .as_i64()
+        .expect("a process id");
+    crate::kills::kill_parent(pid);
+    eventually("the container dies with its monitor", || {
+        (!Path::new(&format!("/proc/{pid}")).exists()).then_some(())
+    });
+    eventually("the port answers again", ask);
     host.minictl(format!("run --rm --network shop {image} wget -qO- web"))
         .ok();
     host.minictl("kill web").ok();

@@ -15,10 +15,11 @@ use tests::images::repository;
 const MAY_USE: &[(&str, &[&str])] = &[
     ("sys", &[]),
     ("spec", &[]),
-    ("runtime", &["spec"]),
+    ("proxy", &[]),
+    ("runtime", &["proxy", "spec"]),
     ("images", &[]),
     ("connections", &[]),
-    ("network", &[]),
+    ("network", &["proxy"]),
     ("fabric", &["network"]),
     (
         "engine",

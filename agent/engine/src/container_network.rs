@@ -16,6 +16,7 @@ use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::Event;
 use crate::json;
+use crate::lock::Lock;
 use crate::network_plan::{NetworkPlan, Publish, plan, published};
 use crate::records;
 use crate::run;
@@ -148,6 +149,7 @@ pub(crate) fn join(
         ip: endpoint.ip,
         mac: endpoint.mac.map(|mac| mac.0),
         ports: if is_on_standby { Vec::new() } else { ports },
+        port_group: record.spec.port_group.clone(),
         of_cluster: record.spec.of_cluster,
     });
     let attachment = attachment.map_err(|error| conflicts::of_network(engine, error))?;
@@ -171,21 +173,31 @@ fn reserve(
     record: &Record,
     inherited: &mut Vec<OwnedFd>,
 ) -> Result<Vec<PortMapping>> {
-    let held: Vec<PortMapping> = match &record.spec.replaces {
-        Some(predecessor) => json::read(&engine.layout.ports(predecessor))?.unwrap_or_default(),
+    let wanted = published(record);
+    if wanted.is_empty() {
+        return Ok(Vec::new());
+    }
+    let group = record.spec.port_group.as_deref();
+    // Members of a group take turns, so that each finds the ports that the others hold.
+    let turn = group.map(|_| Lock::wait(&engine.layout.run_containers()));
+    let _turn = turn.transpose()?;
+    let of_group = group.map_or(Ok(Vec::new()), |group| held_by_group(engine, group))?;
+    let of_predecessor = match &record.spec.replaces {
+        Some(predecessor) => held_by(engine, predecessor)?,
         None => Vec::new(),
     };
     let mut ports = Vec::new();
-    for publish in published(record) {
+    for publish in wanted {
         let (sockets, mappings) = match publish {
             Publish::All(mappings) => engine
                 .networks
-                .reserve_ports_beside(&mappings, &held)
+                .reserve_ports_beside(&mappings, &of_group)
                 .map_err(|error| conflicts::of_network(engine, error))?,
-            Publish::Any(choices) => any_of(engine, &choices, &held)?,
+            // Each member takes its own port from a range.
+            Publish::Any(choices) => any_of(engine, &choices, &of_predecessor)?,
         };
-        if record.spec.replaceable {
-            network::allow_successor(&sockets)?;
+        if group.is_some() {
+            network::allow_sharing(&sockets)?;
         }
         inherited.extend(sockets);
         ports.extend(mappings);
@@ -194,6 +206,26 @@ fn reserve(
         json::write(&engine.layout.ports(&record.id), &ports, Durable::No)?;
     }
     Ok(ports)
+}
+
+/// The ports that a container has reserved; none if it doesn't run.
+fn held_by(engine: &Engine, id: &str) -> Result<Vec<PortMapping>> {
+    Ok(json::read(&engine.layout.ports(id))?.unwrap_or_default())
+}
+
+fn held_by_group(engine: &Engine, group: &str) -> Result<Vec<PortMapping>> {
+    let mut held = Vec::new();
+    for id in json::names(&engine.layout.run_containers())? {
+        // Another container's damaged files must not prevent this start.
+        let ports = held_by(engine, &id).unwrap_or_default();
+        if !ports.is_empty()
+            && let Ok(Some(other)) = records::read(&engine.layout, &id)
+            && other.spec.port_group.as_deref() == Some(group)
+        {
+            held.extend(ports);
+        }
+    }
+    Ok(held)
 }
 
 fn any_of(

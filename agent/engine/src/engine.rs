@@ -137,6 +137,11 @@ impl Engine {
         internal(&self.config, &["cleanup", id])
     }
 
+    /// The command that runs if a monitor is killed.
+    pub(crate) fn watchdog_command(&self) -> Vec<OsString> {
+        internal(&self.config, &["heal"])
+    }
+
     /// The command that the monitor runs when the health of a container has changed. It adds the new status as an argument.
     pub(crate) fn health_command(&self, id: &str) -> Vec<OsString> {
         internal(&self.config, &["health", id])

@@ -1,4 +1,4 @@
-//! Finds the OCI runtime that `--runtime` names, and refuses what only our own can do.
+//! Finds the OCI runtime that a container asks for, and refuses what only our own can do.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -18,15 +18,15 @@ pub(crate) fn find(spec: &RunSpec) -> Result<Option<PathBuf>> {
         Some(name) => name,
     };
     let conflicts = [
-        (spec.userns == UsernsMode::Auto, "--userns auto"),
+        (spec.userns == UsernsMode::Auto, "a user namespace"),
         (
             matches!(spec.container.ipc.0, Sharing::Container(_)),
-            "--ipc container:NAME",
+            "the IPC namespace of another container",
         ),
     ];
     if let Some((_, option)) = conflicts.iter().find(|(given, _)| *given) {
         return Err(Error::Invalid(format!(
-            "{option} can't be combined with --runtime {name}: it needs mounts that only {OWN} can make; omit one of the two"
+            "runtime {name} can't be combined with {option}: that needs mounts that only {OWN} can make; omit one of the two"
         )));
     }
     let candidates: Vec<PathBuf> = match name.contains('/') {
@@ -41,7 +41,7 @@ pub(crate) fn find(spec: &RunSpec) -> Result<Option<PathBuf>> {
         let advice = match name {
             "nvidia" => "use --gpus all, which needs no other runtime".to_owned(),
             _ => {
-                format!("install it, give the path of its program, or omit --runtime to use {OWN}")
+                format!("install it, give the path of its program, or name no runtime to use {OWN}")
             }
         };
         Error::Invalid(format!("runtime {name} not found: {advice}"))

@@ -7,7 +7,7 @@ use images::{Damage, Digest, GcKind, GcOptions, GcOutcome, Image, KeepImage, Ver
 
 use crate::engine::Engine;
 use crate::error::Result;
-use crate::events::Event;
+use crate::events::{Event, EventKind};
 
 /// How long an interrupted download is kept for a later pull to resume it.
 const STALE_DOWNLOAD: Duration = Duration::from_secs(24 * 3600);
@@ -83,8 +83,11 @@ impl Engine {
                 _ => {}
             }
         }
-        for name in report.removed.iter().filter(|_| !prune.dry_run) {
-            self.record_event(Event::image("delete", name, name));
+        if !prune.dry_run {
+            for name in &report.removed {
+                self.record_event(Event::image("delete", name, name));
+            }
+            self.record_event(Event::prune(EventKind::Image, report.space));
         }
         Ok(report)
     }

@@ -13,6 +13,7 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, socketpair};
 use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{Pid, pipe2};
 use serde::Deserialize;
+use spec::restart::RestartPolicy;
 use sys::process::spawn_detached;
 
 use crate::attach::AttachClient;
@@ -163,6 +164,9 @@ fn arguments(command: &mut Command, launch: &Launch<'_>) {
         words(command, "--health-command=", engine.health_command(id));
     }
     words(command, "--exit-command=", engine.exit_command(id));
+    if spec.restart != RestartPolicy::No {
+        words(command, "--watchdog-command=", engine.watchdog_command());
+    }
     // One without networks may be connected to some later.
     if matches!(plan(spec), Ok(NetworkPlan::Networks(_) | NetworkPlan::None)) {
         words(command, "--firewall-command=", engine.firewall_command());

@@ -98,7 +98,9 @@ impl Engine {
     /// Connects to the streams of a running container.
     pub fn attach(&self, name: &str) -> Result<AttachClient> {
         let record = self.running(name, "attach to")?;
-        AttachClient::connect(&self.layout.attach_socket(&record.id))
+        let client = AttachClient::connect(&self.layout.attach_socket(&record.id))?;
+        self.record_event(Event::container("attach", &record));
+        Ok(client)
     }
 
     /// Sends the stop signal, waits and sends SIGKILL. `timeout` in seconds; negative waits for ever, `None` is the
@@ -244,6 +246,14 @@ impl Engine {
         // This process was the monitor, and is in the cgroup of the monitors.
         runtime::detach::end(&self.config.cgroup_parent);
         cleaned.and(restarted)
+    }
+
+    /// Cleans up after a monitor that was killed, and restarts its container if the policy asks for it. The monitor's watchdog runs it.
+    pub fn heal_after_monitor(&self) -> Result<()> {
+        let healed = self.heal();
+        // This process was a fork of the monitor, and is in the cgroup of the monitors.
+        runtime::detach::end(&self.config.cgroup_parent);
+        healed.map(drop)
     }
 
     /// Records that the health of a container has changed to `status`. The monitor runs it.

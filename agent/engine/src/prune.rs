@@ -10,7 +10,7 @@ use spec::network::NetworkAttach;
 use crate::container::Status;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
-use crate::events::Event;
+use crate::events::{Event, EventKind};
 use crate::image_upkeep::ImagePrune;
 use crate::layout::Layout;
 use crate::records;
@@ -107,12 +107,16 @@ pub(crate) fn prune(engine: &Engine, spec: &PruneSpec) -> Result<PruneReport> {
     let mut report = PruneReport::default();
     if spec.containers {
         containers(engine, spec, &mut report)?;
+        engine.record_event(Event::prune(EventKind::Container, report.space));
     }
     if spec.networks {
         networks(engine, spec, &mut report)?;
+        engine.record_event(Event::prune(EventKind::Network, 0));
     }
     if spec.volumes || spec.all_volumes {
+        let before = report.space;
         volumes(engine, spec, &mut report)?;
+        engine.record_event(Event::prune(EventKind::Volume, report.space - before));
     }
     if spec.images || spec.all_images {
         let images = engine.prune_images(&ImagePrune {

@@ -110,6 +110,7 @@ pub(crate) fn end_run(engine: &Engine, record: &Record) -> Result<()> {
     };
     tear_down(engine, &record.id)?;
     if let Some(exit) = exit {
+        engine.record_mounts("unmount", record);
         if exit.oom_killed {
             engine.record_event(Event::container("oom", record));
         }

@@ -51,8 +51,8 @@ pub struct RunSpec {
     pub ports: Vec<PortSpec>,
     /// Publish every exposed port on a free one.
     pub publish_all: bool,
-    /// Whether a successor may reserve its ports while it still runs.
-    pub replaceable: bool,
+    /// Containers of one group may publish the same ports, and share their clients. A successor must be in its predecessor's group.
+    pub port_group: Option<String>,
     /// The ID of the container that it succeeds. Until [`Engine::take_over`](crate::Engine::take_over) it is on standby: its aliases and
     /// published ports don't lead to it.
     pub replaces: Option<String>,

@@ -138,7 +138,13 @@ fn start_locked(
     let former = records::exit(&engine.layout, &record.id)?;
     let started = volumes.and_then(|volumes| run_once(engine, record, stdio, volumes));
     match &started {
-        Ok(_) => engine.record_event(Event::container("start", record)),
+        Ok((client, _)) => {
+            if client.is_some() {
+                engine.record_event(Event::container("attach", record));
+            }
+            engine.record_mounts("mount", record);
+            engine.record_event(Event::container("start", record));
+        }
         Err(error) => give_up(engine, record, error, former)?,
     }
     started

@@ -202,7 +202,7 @@ impl Networks {
         }
         let elements = Ruleset::ports_of(endpoint);
         match self.nft(|nft| nft.add(&elements.by_map())) {
-            // The port's last owner has closed its reservation but not yet taken its elements back.
+            // Another endpoint of its group has the port, or its last owner has not taken its elements back yet.
             Err(Error::System { source, .. }) if is_conflict(&source) => {
                 let _lock = self.state.lock()?;
                 self.rewrite()?;
@@ -336,6 +336,7 @@ fn describe(
         mac: mac_of(spec, ip).to_string(),
         mtu: bridge.mtu,
         ports,
+        port_group: spec.port_group.clone(),
         connected: jiff::Timestamp::now(),
     }
 }

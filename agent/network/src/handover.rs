@@ -2,13 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::os::fd::OwnedFd;
-
-use nix::sys::socket::{setsockopt, sockopt};
 
 use crate::conflict::{self, Socket};
 use crate::connect::forget_misdirected;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::model::PortMapping;
 use crate::networks::Networks;
 
@@ -63,16 +60,6 @@ impl Networks {
         self.mend_table()?;
         forget_misdirected(&successors)
     }
-}
-
-/// Lets a successor reserve the same ports as these sockets: see [`Networks::reserve_ports_beside`].
-pub fn allow_successor(reservations: &[OwnedFd]) -> Result<()> {
-    for socket in reservations {
-        // The kernel looks at this option when the next socket is bound, so it can be set after this one was.
-        setsockopt(socket, sockopt::ReusePort, &true)
-            .map_err(Error::system("share", "a reserved port"))?;
-    }
-    Ok(())
 }
 
 /// The TCP sockets of a network namespace that can be reached from outside it.

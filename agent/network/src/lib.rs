@@ -51,7 +51,7 @@ mod lab;
 
 pub use error::{Error, ErrorKind, Holder, Result};
 pub use firewall::FirewallProblems;
-pub use handover::{Handover, Listeners, allow_successor};
+pub use handover::{Handover, Listeners};
 pub use heal::HealReport;
 pub use ipnet::Ipv4Net;
 pub use model::{
@@ -62,7 +62,7 @@ pub use names::{OUR_LINKS, overlay_bridge};
 pub use netns::Netns;
 pub use networks::{DEFAULT_NETWORK, Networks, Options};
 pub use overlay::find_overlap;
-pub use ports::forward_target;
+pub use ports::{allow_sharing, forward_target};
 pub use protocol::{ParsePortError, Protocol};
 pub use rootless::uplink_problem;
 pub use switch::{Plug, Switch};

@@ -284,6 +284,8 @@ pub struct EndpointSpec<'a> {
     pub mac: Option<[u8; 6]>,
     /// Ports to publish, with every host port chosen (see [`Networks::reserve_ports`](crate::Networks::reserve_ports)).
     pub ports: Vec<PortMapping>,
+    /// Endpoints of one group may publish the same ports, and share their clients.
+    pub port_group: Option<String>,
     /// Whether the cluster has asked for it: it may join networks of the cluster that are not attachable.
     pub of_cluster: bool,
 }
@@ -342,6 +344,9 @@ pub struct Endpoint {
     /// What it publishes.
     #[serde(default)]
     pub ports: Vec<PortMapping>,
+    /// The group whose endpoints share the clients of ports that several of them publish.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port_group: Option<String>,
     /// When it was connected.
     pub connected: jiff::Timestamp,
 }

@@ -1,6 +1,7 @@
 //! Reserving host ports. For IPv4, a bound socket that never listens makes the port "in use" for everybody else, without a process that
 //! passes the data on. For IPv6, the socket takes clients, and its holder forwards them to the IPv4 side: see [`forward_target`].
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsRawFd, OwnedFd};
 
@@ -12,7 +13,7 @@ use nix::sys::socket::{
 
 use crate::conflict::{self, PortUse};
 use crate::error::{Error, Holder, Result};
-use crate::model::{PortMapping, loopback_for};
+use crate::model::{Endpoint, PortMapping, loopback_for};
 use crate::networks::Networks;
 use crate::protocol::Protocol;
 use crate::rootless;
@@ -26,11 +27,11 @@ impl Networks {
         self.reserve_ports_beside(ports, &[])
     }
 
-    /// The same for a successor: it shares the ports that its predecessor holds, which has [allowed](crate::allow_successor) that.
+    /// The same, but shares the `held` ports with their holders, which have [allowed](allow_sharing) that.
     pub fn reserve_ports_beside(
         &self,
         ports: &[PortMapping],
-        of_predecessor: &[PortMapping],
+        held: &[PortMapping],
     ) -> Result<(Vec<OwnedFd>, Vec<PortMapping>)> {
         let mut sockets = Vec::with_capacity(ports.len());
         let mut chosen = Vec::with_capacity(ports.len());
@@ -51,8 +52,8 @@ impl Networks {
                 Some(_) => Ipv6Clients::Refused,
                 None => Ipv6Clients::Forwarded,
             };
-            let is_held = |held| conflict::collide(held, mapping);
-            let reuse = match of_predecessor.iter().any(is_held) {
+            let is_held = |other| conflict::collide(other, mapping);
+            let reuse = match held.iter().any(is_held) {
                 true => Reuse::Shared,
                 false => Reuse::No,
             };
@@ -140,6 +141,45 @@ impl Networks {
     }
 }
 
+/// Lets others reserve the same ports as these sockets: see [`Networks::reserve_ports_beside`].
+pub fn allow_sharing(reservations: &[OwnedFd]) -> Result<()> {
+    for socket in reservations {
+        // The kernel looks at this option when the next socket is bound, so it can be set after this one was.
+        setsockopt(socket, sockopt::ReusePort, &true)
+            .map_err(Error::system("share", "a reserved port"))?;
+    }
+    Ok(())
+}
+
+/// An endpoint that a published port leads to.
+#[derive(Debug)]
+pub(crate) struct Target<'a> {
+    pub(crate) endpoint: &'a Endpoint,
+    /// Its address and its own port.
+    pub(crate) address: SocketAddrV4,
+}
+
+/// The targets of all published ports, the newest last. A port has several if they are of one group. `key` identifies a port of the host.
+pub(crate) fn targets<K: Ord>(
+    endpoints: &[Endpoint],
+    key: impl Fn(&PortMapping) -> K,
+) -> BTreeMap<K, Vec<Target<'_>>> {
+    let mut by_age: Vec<&Endpoint> = endpoints.iter().collect();
+    by_age.sort_by_key(|endpoint| endpoint.connected);
+    let mut all: BTreeMap<K, Vec<Target<'_>>> = BTreeMap::new();
+    for endpoint in by_age {
+        let group = &endpoint.port_group;
+        for mapping in &endpoint.ports {
+            let targets = all.entry(key(mapping)).or_default();
+            // An earlier endpoint of another group is going, and has not said so yet.
+            targets.retain(|earlier| group.is_some() && earlier.endpoint.port_group == *group);
+            let address = SocketAddrV4::new(endpoint.ip, mapping.container_port);
+            targets.push(Target { endpoint, address });
+        }
+    }
+    all
+}
+
 /// How often a port is chosen that is free for IPv4, and then isn't for IPv6.
 const CHOICES: usize = 100;
 /// The port of a service that never answers.
@@ -172,7 +212,7 @@ enum Reuse {
     No,
     /// Connections that are closed already.
     PastClosed,
-    /// The reservation of a predecessor.
+    /// The reservation of a predecessor, or of another member of its group.
     Shared,
 }
 

@@ -68,7 +68,7 @@ impl Networks {
             let ports = Ruleset::ports_of(endpoint);
             let lingers = self.lingers(endpoint)?;
             if self.others_claim(endpoint, &ports)? {
-                // Somebody has taken a port over already: its element must stay, or come.
+                // Another endpoint shares a port, or has taken it over already: its element must stay, or come.
                 self.state.forget(endpoint)?;
                 self.rewrite()?;
             } else {

@@ -113,7 +113,7 @@ fn spec(options: Options) -> Result<RunSpec, Failure> {
         networks: all(&network.networks)?,
         of_cluster: false,
         build_step: false,
-        replaceable: false,
+        port_group: None,
         replaces: None,
         network_aliases: network.aliases,
         ip: network.ip.map(|text| address(&text)).transpose()?,

@@ -3,6 +3,7 @@
 mod cleanup;
 mod dial_stdio;
 mod firewall;
+mod heal;
 mod health;
 mod manual;
 mod resolver;
@@ -18,6 +19,7 @@ use crate::failure::Outcome;
 #[derive(Debug, Subcommand)]
 pub(crate) enum InternalCommand {
     Cleanup(cleanup::Args),
+    Heal(heal::Args),
     Resolver(resolver::Args),
     Firewall(firewall::Args),
     Health(health::Args),
@@ -31,6 +33,7 @@ pub(crate) enum InternalCommand {
 pub(crate) fn perform(command: InternalCommand, context: &Context) -> Outcome {
     match command {
         InternalCommand::Cleanup(args) => cleanup::cleanup(args, context),
+        InternalCommand::Heal(args) => heal::heal(args, context),
         InternalCommand::Resolver(args) => resolver::resolver(args, context),
         InternalCommand::Firewall(args) => firewall::mend(args, context),
         InternalCommand::Health(args) => health::record(&args, context),

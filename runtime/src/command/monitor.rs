@@ -45,6 +45,7 @@ Options:
       --firewall-lock FILE    Let only one of the monitors with the same file run the firewall command
       --resolver-file FILE    Run the firewall command also when the process whose ID is in this file exits
       --exit-command ARG      Run this command after the container has exited; one argument at a time
+      --watchdog-command ARG  Run this command if the monitor is killed; one argument at a time
       --linger-file FILE      Keep the network after the exit until open connections have delivered their data;
                               the file is locked (flock) meanwhile
       --linger-timeout MS     Keep the network no longer than this (default: 30000)
@@ -70,7 +71,7 @@ fn parse(runtime: Runtime, parser: &mut lexopt::Parser) -> Result<Options> {
     let (mut lock_fd, mut attach_fd, mut report_fd, mut stdin) = (None, None, None, false);
     let (mut exit_command, mut firewall_command) = (Vec::<OsString>::new(), Vec::<OsString>::new());
     let (mut linger_timeout, mut linger_command) = (LINGER_TIMEOUT, Vec::new());
-    let mut health_command = Vec::new();
+    let (mut health_command, mut watchdog_command) = (Vec::new(), Vec::new());
     let mut cgroup_parent = "mini".to_owned();
     let (mut external_runtime, mut forwards) = (None, Vec::new());
     let mut id = Id::default();
@@ -96,6 +97,7 @@ fn parse(runtime: Runtime, parser: &mut lexopt::Parser) -> Result<Options> {
             Long("exit-command") => exit_command.push(value(parser)?),
             Long("firewall-command") => firewall_command.push(value(parser)?),
             Long("health-command") => health_command.push(value(parser)?),
+            Long("watchdog-command") => watchdog_command.push(value(parser)?),
             Long("runtime") => external_runtime = Some(value(parser)?.into()),
             Long("forward") => forwards.push(forward(&text(parser)?)?),
             Long("stdin") => stdin = true,
@@ -143,6 +145,7 @@ fn parse(runtime: Runtime, parser: &mut lexopt::Parser) -> Result<Options> {
         firewall_lock,
         resolver_file,
         exit_command,
+        watchdog_command,
         linger: linger_file.map(|file| Linger {
             file,
             cgroup_parent,

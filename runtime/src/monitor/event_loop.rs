@@ -1,14 +1,14 @@
 //! The monitor's event loop.
 
-use std::os::fd::{AsRawFd, BorrowedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::poll::PollFlags;
+use proxy::Proxy;
 
 use super::firewall::HostWatcher;
 use super::health::{Prober, Wait};
-use super::proxy::Proxy;
 use super::relay::{Relay, Source};
 use super::signals;
 
@@ -41,7 +41,7 @@ pub(super) fn run_until_exit(
             timeout = earlier(timeout, firewall.next_timeout());
         }
         if let Some(proxy) = &proxy {
-            interests.push((Source::Proxy, proxy.event_fd(), PollFlags::POLLIN));
+            interests.push((Source::Proxy, proxy.as_fd(), PollFlags::POLLIN));
             timeout = earlier(timeout, proxy.next_timeout(now));
         }
         let ready = wait(&interests, timeout);

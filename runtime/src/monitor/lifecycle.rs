@@ -5,7 +5,8 @@ use std::time::SystemTime;
 use super::exit::{Exit, exec_command};
 use super::options::Options;
 use super::start::{self, Started};
-use super::{clients, event_loop, memory, report};
+use super::watchdog::Watchdog;
+use super::{clients, event_loop, forward, memory, report};
 use crate::sys::clone::Cloned;
 use crate::{Result, detach};
 
@@ -36,6 +37,7 @@ fn run_monitor(options: Options) -> ! {
             std::process::exit(1);
         }
     };
+    let watchdog = Watchdog::start(&options, &started.lock);
     report.started(started.pid);
     let Started {
         runtime,
@@ -68,7 +70,7 @@ fn run_monitor(options: Options) -> ! {
         start::oom_killed(&runtime, &id),
     );
     if let Some(proxy) = proxy {
-        proxy.finish(&lock, &options.cgroup_parent);
+        forward::finish(proxy, &lock, &options.cgroup_parent);
     }
     // Before the exit is recorded, because a reader of the record may release the network if it does not seem to be in use.
     let lingering = network.and_then(|network| network.linger(&lock));
@@ -80,6 +82,7 @@ fn run_monitor(options: Options) -> ! {
     if let Some(kept) = &kept {
         clients::keep_across_exec(kept);
     }
+    drop(watchdog);
     let held = (kept, lingering, lock);
     exec_command(&options.exit_command, &options.cgroup_parent, held)
 }

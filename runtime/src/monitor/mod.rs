@@ -12,15 +12,16 @@ mod event_loop;
 mod exit;
 mod files;
 mod firewall;
+mod forward;
 mod lifecycle;
 mod linger;
 mod memory;
 mod options;
-mod proxy;
 mod relay;
 mod report;
 mod signals;
 mod start;
+mod watchdog;
 
 pub use lifecycle::run;
 pub use options::{Linger, Options};

@@ -53,6 +53,8 @@ pub struct Options {
     pub resolver_file: Option<PathBuf>,
     /// The monitor executes this after the container's end.
     pub exit_command: Vec<OsString>,
+    /// Runs if the monitor is killed.
+    pub watchdog_command: Vec<OsString>,
     /// Keep the container's network after its end until its connections have delivered all data.
     pub linger: Option<Linger>,
     /// The container.

@@ -6,14 +6,15 @@ use std::time::{Instant, SystemTime};
 
 use nix::fcntl::OFlag;
 use nix::unistd::pipe2;
+use proxy::Proxy;
 
 use super::clients::Clients;
 use super::files::{ExitFile, Listener};
 use super::firewall::HostWatcher;
+use super::forward;
 use super::health::Prober;
 use super::linger::Network;
 use super::options::Options;
-use super::proxy::Proxy;
 use super::relay::{Input, Output, Relay, nonblocking};
 use super::signals;
 use crate::cgroup::Cgroups;
@@ -88,10 +89,7 @@ pub(super) fn start(options: &Options) -> Result<Started> {
 fn proxy(options: &Options) -> Result<Option<Proxy>> {
     let forwards = options.forwards.iter();
     let sockets = forwards.map(|(fd, target)| Ok((inherited(*fd, "--forward")?, *target)));
-    let sockets = sockets.collect::<Result<Vec<_>>>()?;
-    (!sockets.is_empty())
-        .then(|| Proxy::new(sockets))
-        .transpose()
+    forward::start(sockets.collect::<Result<_>>()?)
 }
 
 fn inherited(fd: RawFd, option: &str) -> Result<OwnedFd> {

@@ -2,7 +2,6 @@
 
 pub(crate) mod clone;
 pub(crate) mod descriptors;
-pub(crate) mod epoll;
 pub(crate) mod mount;
 pub(crate) mod nsfs;
 pub(crate) mod pidfd;

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 pub use journal::EventReader;
 
-use crate::container::Record;
+use crate::container::{MountKind, Record};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 
@@ -92,6 +92,11 @@ impl Event {
         Event::new(EventKind::Volume, action, name).with("driver", "local")
     }
 
+    /// Unused objects of this type were removed, which has freed `reclaimed` bytes.
+    pub(crate) fn prune(kind: EventKind, reclaimed: u64) -> Event {
+        Event::new(kind, "prune", "").with("reclaimed", reclaimed)
+    }
+
     /// Adds an attribute.
     pub fn with(mut self, name: &str, value: impl ToString) -> Event {
         self.attributes.insert(name.to_owned(), value.to_string());
@@ -113,6 +118,19 @@ impl Engine {
     /// Appends an event to the journal. If the disk is full the event is lost, and the operation that it reports still succeeds.
     pub fn record_event(&self, event: Event) {
         let _ = journal::append(&self.layout.events(), &event, journal::MAX_FILE_SIZE);
+    }
+
+    /// Records `mount` or `unmount` for each volume of a container.
+    pub(crate) fn record_mounts(&self, action: &str, record: &Record) {
+        for mount in &record.mounts {
+            if let MountKind::Volume { name, .. } = &mount.kind {
+                let event = Event::volume(action, name)
+                    .with("container", &record.id)
+                    .with("destination", mount.target.display())
+                    .with("read/write", !mount.read_only);
+                self.record_event(event);
+            }
+        }
     }
 
     /// Opens the journal: at its oldest event with `history`, otherwise at its end.

@@ -91,11 +91,11 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
 fn check_shareable(record: &Record, volume: &str) -> Result<()> {
     let option = match (record.id_range, &record.spec.runtime) {
         (Some(_), _) => "--userns auto",
-        (_, Some(_)) => "--runtime",
+        (_, Some(_)) => "another runtime",
         (None, None) => return Ok(()),
     };
     Err(Error::Invalid(format!(
-        "volume {volume} has mount options, so it can't be combined with {option}; mount it on the host and use -v /HOST/DIR:/DIR, or use --tmpfs"
+        "volume {volume} has mount options, so it can't be combined with {option}; mount it on the host and use a bind mount, or use a tmpfs"
     )))
 }
 

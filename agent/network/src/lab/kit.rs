@@ -57,6 +57,7 @@ pub(super) fn spec<'a>(
         ip: None,
         mac: None,
         ports: ports.to_vec(),
+        port_group: None,
         of_cluster: false,
     }
 }

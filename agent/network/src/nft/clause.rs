@@ -109,6 +109,8 @@ pub enum Clause {
     ToOneOfAddress(u32, &'static str),
     /// Translate the destination to what a map says of `protocol . port . random number below`.
     ToOneOfPort(u32, &'static str),
+    /// Translate the destination to what a map says of `address . protocol . port . random number below`.
+    ToOneOfAddressAndPort(u32, &'static str),
     /// Take on the address of the link it leaves by.
     Masquerade,
     /// Refuse a TCP packet as nobody's.
@@ -195,6 +197,10 @@ impl fmt::Display for Clause {
             Clause::ToOneOfPort(of, map) => write!(
                 f,
                 "dnat to meta l4proto . th dport . numgen random mod {of} map @{map}"
+            ),
+            Clause::ToOneOfAddressAndPort(of, map) => write!(
+                f,
+                "dnat to ip daddr . meta l4proto . th dport . numgen random mod {of} map @{map}"
             ),
             Clause::Masquerade => f.write_str("masquerade"),
             Clause::RejectByReset => f.write_str("reject with tcp reset"),
@@ -322,6 +328,13 @@ impl Clause {
             Clause::ToOneOfPort(of, map) => rule
                 .protocol_and_port()
                 .random(*of, 2)
+                .lookup(map, Some(0))
+                .translate_destination_and_port(),
+            Clause::ToOneOfAddressAndPort(of, map) => rule
+                .destination(0)
+                .meta(META_L4PROTO, next)
+                .destination_port(next + 1)
+                .random(*of, next + 2)
                 .lookup(map, Some(0))
                 .translate_destination_and_port(),
             Clause::Masquerade => rule.add("masq", |_| {}),

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | published ports, from other hosts and from endpoints | `prerouting` -> `publish`: the maps say who has the port |
 //! | published ports, from this host (its addresses, 127.0.0.1) | `output` -> `publish` |
+//! | ports that several endpoints share | `publish`: two more maps, which exist only while they are needed |
 //! | an endpoint that reaches itself or a sibling through a published port | `postrouting`, the second rule of a network |
 //! | 127.0.0.1:port: the packet leaves by the bridge, so it needs a source that can be answered | `postrouting`, third |
 //! | the way out | `postrouting`, first |
@@ -16,12 +17,14 @@
 //! | packets of an encrypted network leave by their bridge or encrypted | `leave` |
 //! | names: a gateway's port 53 is the resolver's | `ports`, as for every published port of one address |
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddrV4;
 
 use super::clause::{Clause, Is};
 use super::table::{Chain, Datum, Element, Hook, LOOPBACK, NAME, Point, Set, Table, Type};
 use super::wire::Family;
-use crate::model::{Driver, Endpoint, Network};
+use crate::model::{Driver, Endpoint, Network, PortMapping};
+use crate::ports::targets;
 use crate::protocol::Protocol;
 use crate::transport::ENCRYPTED_LINK;
 
@@ -34,6 +37,8 @@ pub(crate) const INSIDE: &str = "inside";
 pub(crate) const INTERNAL: &str = "internal";
 pub(crate) const PORTS: &str = "ports";
 pub(crate) const PORTS_ANY: &str = "ports_any";
+const SHARED: &str = "shared";
+const SHARED_ANY: &str = "shared_any";
 
 /// The rules of the house.
 pub(crate) enum Ruleset {}
@@ -57,22 +62,22 @@ impl Ruleset {
                 .map(|n| element(vec![Datum::Link(n.bridge.clone())], vec![]))
                 .collect()
         };
-        // Of two endpoints that claim a port, the one that is going has not yet said so: the later one has it.
-        let mut by_age: Vec<&Endpoint> = endpoints.iter().collect();
-        by_age.sort_by_key(|endpoint| endpoint.connected);
-        let (mut ports, mut ports_any) = (BTreeMap::new(), BTreeMap::new());
-        let pair = |element: Element| (element.key, element.value);
-        for endpoint in by_age {
-            let mapped = Ruleset::ports_of(endpoint);
-            ports.extend(mapped.ports.into_iter().map(pair));
-            ports_any.extend(mapped.ports_any.into_iter().map(pair));
+        let (mut of_address, mut of_any) = (PortMaps::default(), PortMaps::default());
+        for (key, targets) in targets(endpoints, port_key) {
+            let maps = match key[0] {
+                Datum::Address(_) => &mut of_address,
+                _ => &mut of_any,
+            };
+            maps.add(key, targets.iter().map(|target| target.address).collect());
         }
-        ports.extend(named.into_iter().map(pair));
-        let elements = |map: BTreeMap<_, _>| {
-            map.into_iter()
-                .map(|(key, value)| element(key, value))
-                .collect()
-        };
+        let named = named.into_iter().map(|one| (one.key, one.value));
+        of_address.newest.extend(named);
+        let publish = [
+            of_address.rules(|of| Clause::ToOneOfAddressAndPort(of, SHARED)),
+            vec![vec![Clause::ToAddressAndPortOf(PORTS)]],
+            of_any.rules(|of| Clause::ToOneOfPort(of, SHARED_ANY)),
+            vec![vec![Clause::ToPortOf(PORTS_ANY)]],
+        ];
 
         let inside = networks.iter().map(|n| {
             element(
@@ -105,29 +110,18 @@ impl Ruleset {
                     timeout: None,
                     elements: links(&|n| n.internal),
                 },
-                Set {
-                    name: PORTS,
-                    key: &[Type::Address, Type::Protocol, Type::Port],
-                    value: &[Type::Address, Type::Port],
-                    timeout: None,
-                    elements: elements(ports),
-                },
-                Set {
-                    name: PORTS_ANY,
-                    key: &[Type::Protocol, Type::Port],
-                    value: &[Type::Address, Type::Port],
-                    timeout: None,
-                    elements: elements(ports_any),
-                },
+                port_map(
+                    PORTS,
+                    &[Type::Address, Type::Protocol, Type::Port],
+                    of_address.newest,
+                ),
+                port_map(PORTS_ANY, &[Type::Protocol, Type::Port], of_any.newest),
             ],
             chains: vec![
                 Chain {
                     name: "publish".into(),
                     hook: None,
-                    rules: vec![
-                        vec![Clause::ToAddressAndPortOf(PORTS)],
-                        vec![Clause::ToPortOf(PORTS_ANY)],
-                    ],
+                    rules: publish.concat(),
                 },
                 Chain {
                     name: "prerouting".into(),
@@ -195,6 +189,20 @@ impl Ruleset {
                 },
             ],
         };
+        let shared = [
+            port_map(
+                SHARED,
+                &[Type::Address, Type::Protocol, Type::Port, Type::Index],
+                of_address.shared,
+            ),
+            port_map(
+                SHARED_ANY,
+                &[Type::Protocol, Type::Port, Type::Index],
+                of_any.shared,
+            ),
+        ];
+        let needed = shared.into_iter().filter(|map| !map.elements.is_empty());
+        table.sets.extend(needed);
         if !encrypted.is_empty() {
             table.chains.push(Chain {
                 name: "leave".into(),
@@ -224,23 +232,73 @@ impl Ruleset {
     pub(crate) fn ports_of(endpoint: &Endpoint) -> PortElements {
         let mut elements = PortElements::default();
         for port in &endpoint.ports {
-            let target = vec![
-                Datum::Address(endpoint.ip.into()),
-                Datum::Port(port.container_port),
-            ];
-            let (protocol, number) = (Datum::Protocol(port.protocol), Datum::Port(port.host_port));
-            match port.host() {
-                Some(ip) => elements.ports.push(element(
-                    vec![Datum::Address(ip.into()), protocol, number],
-                    target,
-                )),
-                None => elements
-                    .ports_any
-                    .push(element(vec![protocol, number], target)),
-            }
+            let map = match port.host() {
+                Some(_) => &mut elements.ports,
+                None => &mut elements.ports_any,
+            };
+            let target = SocketAddrV4::new(endpoint.ip, port.container_port);
+            map.push(element(port_key(port), port_value(target)));
         }
         elements
     }
+}
+
+type Entries = BTreeMap<Vec<Datum>, Vec<Datum>>;
+
+/// The maps for the ports of one address, or for those of all addresses.
+#[derive(Default)]
+struct PortMaps {
+    /// The newest target of each port. Shared ports are here too, so that an endpoint that adds one meets a conflict, and rewrites the table.
+    newest: Entries,
+    /// The numbered targets of the ports that have several.
+    shared: Entries,
+    /// How many targets these ports have.
+    sizes: BTreeSet<u32>,
+}
+
+impl PortMaps {
+    fn add(&mut self, key: Vec<Datum>, targets: Vec<SocketAddrV4>) {
+        if targets.len() > 1 {
+            self.sizes.insert(targets.len() as u32);
+            for (index, target) in (0..).zip(&targets) {
+                let numbered = [&key[..], &[Datum::Index(index)]].concat();
+                self.shared.insert(numbered, port_value(*target));
+            }
+        }
+        let newest = targets.last().map(|target| (key, port_value(*target)));
+        self.newest.extend(newest);
+    }
+
+    /// One rule for each size, the largest first. If the random number is too high for a port, the lookup fails and the next rule draws
+    /// again, so all targets of a port are equally likely.
+    fn rules(&self, choose: impl Fn(u32) -> Clause) -> Vec<Vec<Clause>> {
+        let sizes = self.sizes.iter().rev();
+        sizes.map(|size| vec![choose(*size)]).collect()
+    }
+}
+
+fn port_map(name: &'static str, key: &'static [Type], entries: Entries) -> Set {
+    let elements = entries.into_iter().map(|(key, value)| element(key, value));
+    Set {
+        name,
+        key,
+        value: &[Type::Address, Type::Port],
+        timeout: None,
+        elements: elements.collect(),
+    }
+}
+
+fn port_key(port: &PortMapping) -> Vec<Datum> {
+    let address = port.host().map(|ip| Datum::Address(ip.into()));
+    let rest = [Datum::Protocol(port.protocol), Datum::Port(port.host_port)];
+    address.into_iter().chain(rest).collect()
+}
+
+fn port_value(target: SocketAddrV4) -> Vec<Datum> {
+    vec![
+        Datum::Address((*target.ip()).into()),
+        Datum::Port(target.port()),
+    ]
 }
 
 /// One endpoint's share of the two port maps.

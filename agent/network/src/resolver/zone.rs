@@ -211,6 +211,7 @@ pub(crate) mod tests {
             mac: String::new(),
             mtu: 1500,
             ports: vec![],
+            port_group: None,
             connected: jiff::Timestamp::UNIX_EPOCH,
         }
     }

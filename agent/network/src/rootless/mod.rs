@@ -101,7 +101,7 @@ impl Rootless {
         Netns::enter(uplink::open(&self.netns)?, || work(&self.networks))
     }
 
-    fn update_uplink(&self) -> Result<uplink::Problems> {
+    fn update_uplink(&self) -> Result<relay::Problems> {
         uplink::update(&self.networks.state, &self.uplink)
     }
 }

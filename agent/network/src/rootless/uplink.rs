@@ -1,20 +1,17 @@
 //! The uplink: a background process that connects the private network namespace to the host. It runs [slirp4netns](super::slirp) for the
-//! way out, and a [relay](super::relay) for each published port.
+//! way out, and the [relay](super::relay) of published ports.
 //!
 //! The endpoints' records say what it has to do. Whoever has changed them connects to its socket: it reads them again and answers with the
 //! ports that it can't publish. If there are no endpoints, it removes the socket and exits. Clients take turns, so none meets an uplink
 //! that is about to exit.
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::sync::Arc;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -24,10 +21,9 @@ use sys::background::{self, Starting};
 use sys::files::beneath;
 use sys::lock::{self, Lock};
 
-use super::relay::{HostPort, Relay, Transfers};
+use super::relay::{Problems, Relay};
 use super::slirp::Slirp;
 use crate::error::{Error, Result};
-use crate::model::Endpoint;
 use crate::state::{State, make_dir, remove};
 
 const SOCKET: &str = "uplink.sock";
@@ -36,9 +32,6 @@ const LOCK: &str = "uplink.lock";
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause before slirp4netns is started again.
 const RESTART_DELAY: Duration = Duration::from_millis(200);
-
-/// For each port that can't be published: the ID of its endpoint, and the reason.
-pub(super) type Problems = Vec<(String, String)>;
 
 /// Makes the uplink follow the records. Starts it with `command` if it is needed and not running.
 pub(super) fn update(state: &State, command: &[OsString]) -> Result<Problems> {
@@ -72,16 +65,12 @@ fn start(command: &[OsString]) -> io::Result<()> {
     Starting::spawn(&mut command)?.ready()
 }
 
-/// Serves until no endpoint is left, and the relays have delivered their data.
+/// Serves until no endpoint is left, and the relay has delivered its data.
 pub(super) fn serve(state: &State, netns: &Path) -> Result<()> {
     background::detach().map_err(Error::system("detach", "the uplink"))?;
     // After `kill -9` of an uplink, its slirp4netns may have the link for another moment.
     let mut slirp = Slirp::start(netns).or_else(|_| restart(netns))?;
-    let mut ports = Ports {
-        netns: Arc::new(open(netns)?),
-        relays: BTreeMap::new(),
-        transfers: Transfers::default(),
-    };
+    let mut relay = Relay::start(&open(netns)?)?;
     let socket = state.run_dir().join(SOCKET);
     remove(&socket)?;
     let directory = open_run_directory(state)?;
@@ -96,7 +85,7 @@ pub(super) fn serve(state: &State, netns: &Path) -> Result<()> {
             slirp = restart(netns)?;
             continue;
         };
-        let problems = ports.publish(&state.endpoints()?);
+        let problems = relay.publish(&state.endpoints()?);
         if is_needed(state)? {
             answer(client, &problems);
             continue;
@@ -104,7 +93,7 @@ pub(super) fn serve(state: &State, netns: &Path) -> Result<()> {
         drop((slirp, listener));
         remove(&socket)?;
         answer(client, &problems);
-        ports.transfers.wait();
+        relay.drain();
         return Ok(());
     }
 }
@@ -148,54 +137,4 @@ fn open_run_directory(state: &State) -> Result<File> {
 
 pub(super) fn open(path: &Path) -> Result<File> {
     File::open(path).map_err(Error::system("open", path.display()))
-}
-
-/// The ports that are published now.
-struct Ports {
-    netns: Arc<File>,
-    relays: BTreeMap<HostPort, Relay>,
-    transfers: Transfers,
-}
-
-impl Ports {
-    /// Stops, redirects and starts relays, so that they are those of `endpoints`.
-    fn publish(&mut self, endpoints: &[Endpoint]) -> Problems {
-        let wanted = targets(endpoints);
-        self.relays.retain(|port, _| wanted.contains_key(port));
-        let mut problems = Problems::new();
-        for (port, (id, target)) in wanted {
-            if let Some(relay) = self.relays.get(&port) {
-                relay.redirect(target);
-                continue;
-            }
-            match Relay::start(port, target, &self.netns, &self.transfers) {
-                Ok(relay) => drop(self.relays.insert(port, relay)),
-                Err(error) => {
-                    let problem = format!("can't publish port {port}: {}", error.kind());
-                    problems.push((id.to_owned(), problem));
-                }
-            }
-        }
-        problems
-    }
-}
-
-/// For each published port: the ID of its endpoint, and the address to connect to.
-fn targets(endpoints: &[Endpoint]) -> BTreeMap<HostPort, (&str, SocketAddr)> {
-    let mut endpoints: Vec<&Endpoint> = endpoints.iter().collect();
-    // A port that is being handed over belongs to the newer endpoint.
-    endpoints.sort_by_key(|endpoint| endpoint.connected);
-    let mut targets = BTreeMap::new();
-    for endpoint in endpoints {
-        for mapping in &endpoint.ports {
-            let port = HostPort {
-                address: mapping.host_ip,
-                port: mapping.host_port,
-                protocol: mapping.protocol,
-            };
-            let target = SocketAddr::from((endpoint.ip, mapping.container_port));
-            targets.insert(port, (endpoint.id.as_str(), target));
-        }
-    }
-    targets
 }

@@ -9,11 +9,11 @@ use nix::sys::socket::{
     AddressFamily, SockFlag, SockType, SockaddrIn, connect, setsockopt, socket, sockopt,
 };
 
-use crate::sys::epoll::Epoll;
+use crate::epoll::Epoll;
 
 /// A client's connection, and ours to the server.
 #[derive(Debug)]
-pub(super) struct Connection {
+pub(crate) struct Connection {
     client: TcpStream,
     server: TcpStream,
     /// The server has accepted the connection.
@@ -26,7 +26,7 @@ pub(super) struct Connection {
 
 /// How far forwarding has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Progress {
+pub(crate) enum Progress {
     /// Nothing more will come.
     Ended,
     /// It waits for an event of a socket.
@@ -37,7 +37,7 @@ pub(super) enum Progress {
 
 impl Connection {
     /// Begins to connect to `target` for a client.
-    pub(super) fn open(client: TcpStream, target: SocketAddrV4) -> io::Result<Connection> {
+    pub(crate) fn open(client: TcpStream, target: SocketAddrV4) -> io::Result<Connection> {
         let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
         let server = TcpStream::from(socket(AddressFamily::Inet, SockType::Stream, flags, None)?);
         match connect(server.as_raw_fd(), &SockaddrIn::from(target)) {
@@ -59,18 +59,18 @@ impl Connection {
         })
     }
 
-    pub(super) fn sockets(&self) -> [BorrowedFd<'_>; 2] {
+    pub(crate) fn sockets(&self) -> [BorrowedFd<'_>; 2] {
         [self.client.as_fd(), self.server.as_fd()]
     }
 
     /// Has events of both sockets reported under `token`.
-    pub(super) fn watch(&self, epoll: &Epoll, token: u64) -> Result<(), Errno> {
+    pub(crate) fn watch(&self, epoll: &Epoll, token: u64) -> io::Result<()> {
         let mut sockets = self.sockets().into_iter();
         sockets.try_for_each(|socket| epoll.watch(socket, token))
     }
 
     /// Forwards at most `chunks` buffers in each direction. If one side has failed, the other one is reset.
-    pub(super) fn forward(&mut self, buffer: &mut [u8], chunks: usize) -> Progress {
+    pub(crate) fn forward(&mut self, buffer: &mut [u8], chunks: usize) -> Progress {
         self.try_forward(buffer, chunks).unwrap_or_else(|_| {
             self.reset();
             Progress::Ended
@@ -96,12 +96,12 @@ impl Connection {
     }
 
     /// Whether the server has sent everything, and the client's socket has it.
-    pub(super) fn has_answered(&self) -> bool {
+    pub(crate) fn has_answered(&self) -> bool {
         self.answer == Progress::Ended
     }
 
     /// Makes both peers see a reset when the connection is dropped, so that neither takes a part for the whole.
-    pub(super) fn reset(&self) {
+    pub(crate) fn reset(&self) {
         let at_once = libc::linger {
             l_onoff: 1,
             l_linger: 0,
