@@ -1,5 +1,9 @@
 //! `minictl up` and `minictl compose`: the services of compose files on one host.
 
+mod faults;
+mod verbs;
+
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tests::accounts::Accounts;
@@ -81,6 +85,17 @@ fn says(output: &Output, text: &str) {
     );
 }
 
+/// Asks a port until it has given this number of different answers.
+#[track_caller]
+fn different_answers(host: &Host, address: &str, count: usize) -> BTreeSet<String> {
+    let mut answers = BTreeSet::new();
+    eventually(&format!("{count} containers answer at {address}"), || {
+        answers.insert(http::get(host.namespaces(), address, "/").ok()?.body);
+        (answers.len() == count).then_some(())
+    });
+    answers
+}
+
 const SHOP: &str = r#"
 services:
   db:
@@ -143,6 +158,7 @@ fn a_project_comes_up_from_nothing_and_goes_down_to_nothing() {
         .ok()
         .prints("127.0.0.1:8080");
     shop.run("compose ls").ok().has("running(3)");
+    shop.run("why").ok().has("it has completed");
     let logs = shop.run("compose logs db migrate").ok();
     assert_eq!(
         logs.lines(),
@@ -186,6 +202,7 @@ fn a_project_comes_up_from_nothing_and_goes_down_to_nothing() {
     assert_eq!(shop.containers(), all);
 
     shop.run("down").ok();
+    shop.run("why").code(1).has("minictl up -d web");
     shop.run("volume ls -q").ok().prints("shop_data");
     shop.host.minictl("down -p shop -v").ok();
     shop.run("volume ls -q").ok().prints("");
@@ -406,7 +423,12 @@ services:
     });
     watch.signal(libc::SIGTERM);
     assert_ne!(watch.wait().code, 0);
-    shop.run("down").ok();
+    shop.run("down --rmi local").ok();
+    let images = shop.run("images --format {{.Repository}}").ok().text();
+    assert!(
+        images.contains("busybox") && !images.contains("shop-app"),
+        "{images}"
+    );
 }
 
 #[test]
@@ -416,18 +438,21 @@ fn an_ordinary_user_brings_a_project_up_and_updates_it() {
     let accounts = Accounts::create(&host);
     let ann = accounts.user("ann");
     for version in ["one", "two"] {
-        let serve = format!("mkdir /www; echo {version} > /www/index.html; exec httpd -f -h /www");
+        let serve = format!(
+            "mkdir /www; echo {version} $$HOSTNAME > /www/index.html; exec httpd -f -h /www"
+        );
         let file = format!(
             "services: {{web: {{image: '{image}', init: true, ports: ['8080:80'], command: [sh, -c, '{serve}']}}}}"
         );
-        let mut up = ann.spawn("up -d -p shop -f -");
+        let mut up = ann.spawn("up -d --scale web=2 -p shop -f -");
         up.write(&file);
         up.close_stdin();
         up.wait().ok();
-        let answer = eventually("the port answers", || {
-            http::get(host.namespaces(), "127.0.0.1:8080", "/").ok()
-        });
-        assert_eq!(answer.body.trim(), version);
+        let answers = different_answers(&host, "127.0.0.1:8080", 2);
+        assert!(
+            answers.iter().all(|answer| answer.starts_with(version)),
+            "{answers:?}"
+        );
     }
     ann.minictl("down -p shop").ok();
     ann.minictl("ps -aq").ok().prints("");
@@ -485,5 +510,16 @@ fn an_interrupted_update_is_undone() {
     up.signal(libc::SIGINT);
     assert_eq!(up.wait().code, 130);
     assert_eq!(shop.id("web"), old);
+
+    // One that is killed stays unfinished, and is reported.
+    let up = shop.spawn("up -d");
+    eventually("the new container runs", || {
+        (shop.containers().matches("running").count() == 2).then_some(())
+    });
+    shop.run("why").ok();
+    up.kill9();
+    for command in ["why", "why shop-web-1", "doctor"] {
+        shop.run(command).code(1).has("update was interrupted");
+    }
     shop.run("down").ok();
 }

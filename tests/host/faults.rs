@@ -7,7 +7,7 @@ use tests::Host;
 use tests::image::Image;
 
 /// Mounts a small file system on the data root.
-fn small_disk(host: &Host, mebibytes: u32) {
+pub(crate) fn small_disk(host: &Host, mebibytes: u32) {
     host.sh(&format!(
         "mount -t tmpfs -o size={mebibytes}m none {}",
         host.data_root().display()
@@ -16,7 +16,7 @@ fn small_disk(host: &Host, mebibytes: u32) {
 }
 
 /// Unmounts the small file system.
-fn large_disk(host: &Host) {
+pub(crate) fn large_disk(host: &Host) {
     host.sh(&format!("umount {}", host.data_root().display()))
         .ok();
 }

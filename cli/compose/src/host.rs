@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use model::{ConfigSpec, DependencyCondition, SecretSpec, ServiceSpec};
+use serde::{Deserialize, Serialize};
 use spec::limit::Ulimit;
 use spec::mode::{CgroupMode, UsernsMode, UtsMode};
 use spec::network::{ExtraHost, MacAddress, NetworkAttach};
@@ -53,6 +54,11 @@ impl Project {
         let rest = full.strip_prefix(self.name.as_str());
         rest.and_then(|rest| rest.strip_prefix('_')).unwrap_or(full)
     }
+}
+
+/// The name of the image that is built for a service without `image`.
+pub fn built_image(project: &str, service: &str) -> String {
+    format!("{project}-{service}").to_lowercase()
 }
 
 /// A service of a project.
@@ -111,6 +117,10 @@ pub struct HostOptions {
     pub is_detached: bool,
     /// How its image is built.
     pub build: Option<Build>,
+    /// Commands that run after a container has started.
+    pub post_start: Vec<Hook>,
+    /// Commands that run before a container is stopped.
+    pub pre_stop: Vec<Hook>,
     /// What `compose watch` does when files change.
     pub watch: Vec<WatchRule>,
 }
@@ -128,6 +138,22 @@ impl HostOptions {
         let of_volumes = self.volumes_from.iter().map(|(owner, _)| owner);
         self.namespace_owners().chain(of_volumes)
     }
+}
+
+/// A command that runs in a container of a service. Settings that it lacks are those of the container.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Hook {
+    /// The program and its arguments.
+    pub command: Vec<String>,
+    /// `USER[:GROUP]`.
+    pub user: Option<String>,
+    /// Whether it has all capabilities.
+    pub privileged: bool,
+    /// Its working directory.
+    pub working_dir: Option<String>,
+    /// `NAME=VALUE`, or `NAME` for the value that the caller has.
+    pub environment: Vec<String>,
 }
 
 /// A container that shares a namespace or its volumes.
@@ -252,7 +278,7 @@ pub struct WatchRule {
     /// Whether to copy all files when watching begins.
     pub initial_sync: bool,
     /// The command of [`WatchAction::SyncExec`].
-    pub exec: Vec<String>,
+    pub exec: Option<Hook>,
 }
 
 /// What happens when a watched file changes.

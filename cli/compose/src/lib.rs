@@ -36,8 +36,8 @@ use model::StackSpec;
 pub use discover::find_files;
 pub use error::{Error, Location, Warning};
 pub use host::{
-    Build, BuildSecret, HostOptions, Network, Owner, Project, Service, Volume, WatchAction,
-    WatchRule,
+    Build, BuildSecret, Hook, HostOptions, Network, Owner, Project, Service, Volume, WatchAction,
+    WatchRule, built_image,
 };
 pub use request::{Request, Source};
 pub use spec::suggest::edits;

@@ -108,15 +108,13 @@ fn environment(
     notes: &Notes,
 ) -> Result<Environment> {
     let environment = Environment::new(request.env.clone());
-    let (path, must) = match &request.env_file {
-        Some(path) => (working.join(path), true),
-        None => (base.join(".env"), false),
+    let given = request.env_files.iter().map(|path| working.join(path));
+    let (paths, must) = match request.env_files.is_empty() {
+        true => (vec![base.join(".env")], false),
+        false => (given.collect(), true),
     };
-    let file = NamedFile {
-        path: &path,
-        named: None,
-    };
-    let environment = environment.with_files(notes, &[file], must)?;
+    let files = paths.iter().map(|path| NamedFile { path, named: None });
+    let environment = environment.with_files(notes, &files.collect::<Vec<_>>(), must)?;
     Ok(match request.stack.is_empty() {
         true => environment,
         false => environment.with("COMPOSE_PROJECT_NAME", &request.stack),

@@ -10,10 +10,10 @@ pub struct Request {
     pub stack: String,
     /// The files; later ones override earlier ones. Paths in them are relative to the first.
     pub files: Vec<Source>,
-    /// Variables. They take precedence over those of `env_file`.
+    /// Variables. They take precedence over those of `env_files`.
     pub env: BTreeMap<String, String>,
-    /// A file with variables; by default `.env` next to the first file, if it exists.
-    pub env_file: Option<PathBuf>,
+    /// Files with variables, of which later ones take precedence; by default `.env` next to the first file, if it exists.
+    pub env_files: Vec<PathBuf>,
     /// Enabled profiles, in addition to those in `COMPOSE_PROFILES`; `*` means all.
     pub profiles: Vec<String>,
     /// The base for relative paths of this request, and of files from standard input.
@@ -22,7 +22,7 @@ pub struct Request {
     pub project_directory: Option<PathBuf>,
     /// Services that were asked for by name. Their profiles are enabled.
     pub services: Vec<String>,
-    /// Nothing is going to be deployed. Then a missing file of a secret or config is only a warning.
+    /// Nothing is going to be deployed. Then a missing file of a secret or config, or an unsupported volume driver, is only a warning.
     pub only_printed: bool,
 }
 

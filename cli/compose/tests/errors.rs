@@ -167,7 +167,7 @@ fn what_is_asked_for() {
     );
     refused(
         &Request {
-            env_file: Some("none.env".into()),
+            env_files: vec!["none.env".into()],
             ..request(whole)
         },
         "read /nonexistent/none.env: no such file",

@@ -37,7 +37,7 @@ fn check(name: &str, request: &Request) {
 
     let again = Request {
         files: vec![Source::Stdin(rendered.clone())],
-        env_file: None,
+        env_files: Vec::new(),
         ..request.clone()
     };
     let again = load(&again).unwrap_or_else(|error| panic!("{name}: {error}\n{rendered}"));
@@ -73,7 +73,7 @@ fn anchors_and_words_that_yaml_could_misread() {
 #[test]
 fn variables() {
     let request = Request {
-        env_file: Some("variables.env".into()),
+        env_files: vec!["variables.env".into()],
         ..request(&["variables.yml"])
     };
     check("variables", &request);

@@ -13,11 +13,10 @@ use sha2::{Digest, Sha256};
 use spec::mode::{PullPolicy, Sharing};
 use spec::mount::VolumesFrom;
 use spec::network::{DEFAULT_NETWORK, NetworkAttach};
-use spec::port::PortSpec;
 use spec::resources::Resources;
 
 use crate::error::{Error, Result};
-use crate::labels;
+use crate::{hooks, labels};
 
 /// The services with these names, or all if there are no names. With `dependencies`, also those that they depend on.
 pub fn select<'a>(
@@ -94,7 +93,7 @@ pub(crate) fn dependencies(project: &Project, service: &Service) -> Vec<Dependen
 }
 
 /// How many containers the files ask for. One host is one node, so a global service has one.
-pub(crate) fn replicas(service: &Service) -> u64 {
+pub fn replicas(service: &Service) -> u64 {
     match &service.spec.mode {
         Some(ServiceMode::Replicated(mode)) => mode.replicas,
         Some(ServiceMode::ReplicatedJob(mode)) => mode.completions,
@@ -107,13 +106,21 @@ pub(crate) fn container_name(project: &Project, service: &Service, number: u64) 
     given.unwrap_or_else(|| format!("{}-{}-{number}", project.name, service.name))
 }
 
-/// Whether only one container at a time can publish this port.
-pub(crate) fn is_fixed(port: &PortSpec) -> bool {
-    port.host_ports.is_some() && port.choices().is_none()
+/// Refuses several containers for a service that can have only one.
+pub(crate) fn check_replicas(service: &Service, replicas: u64) -> Result<()> {
+    let obstacle = match replicas {
+        0 | 1 => return Ok(()),
+        _ if service.host.container_name.is_some() => "a `container_name`",
+        _ if has_fixed_address(service) => "a fixed address",
+        _ => return Ok(()),
+    };
+    Err(Error::Invalid(format!(
+        "it can't have {replicas} containers, because it has {obstacle}"
+    )))
 }
 
 /// Whether only one container of the service at a time can be on its networks.
-pub(crate) fn has_fixed_address(service: &Service) -> bool {
+fn has_fixed_address(service: &Service) -> bool {
     let host = &service.host;
     host.mac_address.is_some()
         || !host.mac_addresses.is_empty()
@@ -169,9 +176,6 @@ impl Template<'_> {
         let (project, service) = (self.project, self.service);
         let name = container_name(project, service, number);
         let mut spec = self.configuration(&name)?;
-        if number > 1 {
-            spec.ports.retain(|port| !is_fixed(port));
-        }
         let hash = hash(&spec);
         let files = project.files.iter().map(|file| file.display().to_string());
         let own = [
@@ -206,6 +210,7 @@ impl Template<'_> {
             pids_limit: shared.pids_limit,
             ..host.resources.clone()
         };
+        container.labels.extend(hooks::labels(host));
         for file in files(self.project, self.service)? {
             let mount = MountedFile::mount(self.directory.join(file.name), file.mounted.target);
             container.mounts.push(mount);
@@ -238,7 +243,7 @@ impl Template<'_> {
             networks,
             volumes_from: volumes_from.collect(),
             ports: host.ports.clone(),
-            replaceable: true,
+            port_group: Some(format!("{}/{}", self.project.name, self.service.name)),
             expose: match host.network_of {
                 Some(_) => Vec::new(),
                 None => host.expose.clone(),
@@ -328,14 +333,10 @@ pub(crate) fn why_stop_first(
     let (spec, host) = (&service.spec, &service.host);
     let this = Owner::Service(service.name.clone());
     let is_shared = |other: &Service| other.host.namespace_owners().any(|owner| *owner == this);
-    let is_job = matches!(
-        spec.mode,
-        Some(ServiceMode::ReplicatedJob(_) | ServiceMode::GlobalJob(_))
-    );
-    let reason = match spec.update.unwrap_or_default().order() {
+    let reason = match spec.update_config().order() {
         UpdateOrder::StopFirst => "its update order is stop-first",
         _ if has_fixed_address(service) => "it has a fixed address",
-        _ if is_job || project.is_awaited_job(&service.name) => "it is a job",
+        _ if spec.is_job() || project.is_awaited_job(&service.name) => "it is a job",
         UpdateOrder::StartFirst => return None,
         _ if spec.task.networks.iter().any(|on| on.network == "host") => {
             "it uses the host's network"

@@ -26,6 +26,9 @@ pub enum Error {
     /// A container did not reach the state that was waited for.
     #[error("{0}")]
     NotReady(String),
+    /// The command of a hook failed.
+    #[error("hook {0}")]
+    Hook(String),
     /// A new container failed, and the one that it was to replace keeps running.
     #[error("{old} keeps running, because its replacement failed")]
     NotReplaced {

@@ -10,7 +10,8 @@ pub const PROJECT: &str = "com.docker.compose.project";
 pub const DIRECTORY: &str = "com.docker.compose.project.working_dir";
 /// The compose files, separated by commas.
 pub const FILES: &str = "com.docker.compose.project.config_files";
-pub(crate) const SERVICE: &str = "com.docker.compose.service";
+/// The name of the service.
+pub const SERVICE: &str = "com.docker.compose.service";
 pub(crate) const NUMBER: &str = "com.docker.compose.container-number";
 /// `True` for a container of `compose run`, else `False`.
 pub(crate) const ONE_OFF: &str = "com.docker.compose.oneoff";
@@ -32,6 +33,10 @@ pub(crate) const OPTIONAL: &str = "mini.compose.optional";
 pub(crate) const INHERITED: &str = "mini.compose.inherited-volumes";
 /// `true` if the predecessor was running, so that it is started again if this container can't be.
 pub(crate) const REPLACES_ACTIVE: &str = "mini.compose.replaces-active";
+/// The `post_start` hooks, as JSON.
+pub(crate) const POST_START: &str = "mini.compose.post-start";
+/// The `pre_stop` hooks, as JSON.
+pub(crate) const PRE_STOP: &str = "mini.compose.pre-stop";
 
 /// The value of a label; empty if the container doesn't have it. Labels of its image don't count: an image that was committed from a
 /// container of a project has them all.
@@ -53,6 +58,27 @@ pub fn number(container: &Container) -> u64 {
 /// Whether `compose run` created the container.
 pub fn is_one_off(container: &Container) -> bool {
     get(container, ONE_OFF) == "True"
+}
+
+/// The name that a container has when its update is finished. Until then, the short ID of its predecessor comes before it.
+pub fn final_name(container: &Container) -> &str {
+    let predecessor = get(container, REPLACES);
+    match container.name().split_once('_') {
+        Some((id, name)) if !id.is_empty() && predecessor.starts_with(id) => name,
+        _ => container.name(),
+    }
+}
+
+/// Whether one of `all` containers waits until this one has completed.
+pub fn is_awaited_job(container: &Container, all: &[Container]) -> bool {
+    let is_sibling = |other: &&Container| get(other, PROJECT) == get(container, PROJECT);
+    all.iter()
+        .filter(is_sibling)
+        .flat_map(dependencies)
+        .any(|on| {
+            on.service == service(container)
+                && on.condition() == DependencyCondition::CompletedSuccessfully
+        })
 }
 
 /// The labels for dependencies, which have the short names of services.

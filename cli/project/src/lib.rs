@@ -5,22 +5,24 @@
 //! state. So a command that is killed leaves nothing that the next one can't read.
 //!
 //! Pure functions decide: what a container should be (`desired`), the next step for one replica (`step`), and whether something is ready
-//! (`readiness`). A [`Runner`] carries that out, with one thread for each service. The rules for dependencies and updates that a cluster
-//! has too come from `orchestrator` and `model`.
+//! (`readiness`). A [`Runner`] carries that out, with one thread for each service. The rules that a cluster has too come from
+//! `orchestrator` and `model`: the order of services, how many replicas meet a condition, and the pace of an update (`rollout`).
 
 mod desired;
 mod error;
+mod hooks;
 pub mod labels;
 mod lifecycle;
 mod readiness;
 mod replica;
 mod resources;
+mod rollout;
 mod runner;
 mod step;
 mod up;
 
-pub use desired::{build_order, select};
+pub use desired::{build_order, replicas, select};
 pub use error::{Error, Result};
-pub use lifecycle::DownOptions;
-pub use runner::{Event, Runner, is_active};
+pub use lifecycle::{DownOptions, RemoveImages};
+pub use runner::{Event, Runner, is_active, is_unfinished_update};
 pub use up::{Recreate, UpOptions};

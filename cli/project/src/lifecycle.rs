@@ -1,6 +1,6 @@
 //! Stops, starts and removes the containers that a project has. The order comes from their labels, so no compose file is needed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use compose::Project;
 use engine::{Container, ErrorKind};
@@ -9,7 +9,7 @@ use spec::network::NetworkAttach;
 
 use crate::error::Result;
 use crate::labels;
-use crate::runner::{Runner, ignore_missing, is_active, try_in_parallel};
+use crate::runner::{Runner, is_active, try_in_parallel};
 
 /// Options of [`Runner::down`].
 #[derive(Clone, Debug, Default)]
@@ -18,6 +18,8 @@ pub struct DownOptions {
     pub services: Vec<String>,
     /// Also remove anonymous volumes, and the named volumes that the project has created.
     pub volumes: bool,
+    /// Also remove the images of the services.
+    pub images: Option<RemoveImages>,
     /// The names of networks and volumes that are external now. They stay even if the project has once created them.
     pub external: Vec<String>,
     /// Also remove the containers of services that are not in the files.
@@ -26,19 +28,29 @@ pub struct DownOptions {
     pub stop_timeout: Option<i64>,
 }
 
+/// Which images [`Runner::down`] removes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RemoveImages {
+    /// Those that were built for a service without `image`.
+    Local,
+    /// All that the services use.
+    All,
+}
+
+impl DownOptions {
+    fn includes(&self, service: &str) -> bool {
+        self.services.is_empty() || self.services.iter().any(|name| name == service)
+    }
+}
+
 impl Runner<'_> {
     /// Stops and removes the containers of the project, then its networks. Without its `files`, no container counts as an orphan.
     pub fn down(&self, files: Option<&Project>, options: &DownOptions) -> Result<()> {
         let _lock = self.lock()?;
         let mut containers = self.containers()?;
-        if !options.services.is_empty() {
-            containers.retain(|one| {
-                options
-                    .services
-                    .iter()
-                    .any(|name| name == labels::service(one))
-            });
-        } else if let Some(project) = files
+        containers.retain(|one| options.includes(labels::service(one)));
+        if let Some(project) = files
+            && options.services.is_empty()
             && !options.remove_orphans
         {
             self.orphans(project, &containers, false);
@@ -53,6 +65,9 @@ impl Runner<'_> {
         if options.volumes {
             self.remove_volumes(files, options)?;
         }
+        if options.images.is_some() {
+            self.remove_images(files, &containers, options)?;
+        }
         Ok(())
     }
 
@@ -60,7 +75,7 @@ impl Runner<'_> {
     pub fn stop(&self, containers: &[Container], timeout: Option<i64>) -> Result<()> {
         for wave in waves(containers).into_iter().rev() {
             try_in_parallel(wave.into_iter().filter(|one| is_active(one)), |container| {
-                ignore_missing(self.engine.stop(container.id(), timeout))?;
+                self.stop_container(container, timeout)?;
                 self.tell("Container", container.name(), "Stopped");
                 Ok(())
             })?;
@@ -141,7 +156,7 @@ impl Runner<'_> {
         timeout: Option<i64>,
         volumes: bool,
     ) -> Result<()> {
-        self.remove_container(container.id(), timeout, volumes)?;
+        self.remove_container(container, timeout, volumes)?;
         self.tell("Container", container.name(), "Removed");
         Ok(())
     }
@@ -209,6 +224,33 @@ impl Runner<'_> {
                 && self.unless_in_use(self.engine.remove_volume(&volume.name, true))?
             {
                 self.tell("Volume", &volume.name, "Removed");
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the images of the services in the files, and those that the `removed` containers had.
+    fn remove_images(
+        &self,
+        files: Option<&Project>,
+        removed: &[Container],
+        options: &DownOptions,
+    ) -> Result<()> {
+        let services = files.iter().flat_map(|project| &project.services);
+        let of_files = services.map(|one| (&*one.name, &one.spec.task.container.image));
+        let of_containers = removed
+            .iter()
+            .map(|one| (labels::service(one), &one.record.spec.container.image));
+        let is_meant = |(service, image): &(&str, &String)| {
+            let is_local = **image == compose::built_image(self.name, service);
+            options.includes(service) && (is_local || options.images == Some(RemoveImages::All))
+        };
+        let meant = of_files.chain(of_containers).filter(is_meant);
+        for image in meant.map(|(_, image)| image).collect::<BTreeSet<_>>() {
+            if self.engine.image(image).is_ok()
+                && self.unless_in_use(self.engine.remove_image(image, false).map(drop))?
+            {
+                self.tell("Image", image, "Removed");
             }
         }
         Ok(())

@@ -178,7 +178,9 @@ impl<'a> Replica<'a> {
                 self.tell("Started");
             }
             Step::Restart => {
+                self.runner.before_stop(&self.containers[0]);
                 engine.restart(id, self.rules.stop_timeout)?;
+                self.runner.after_start(&self.containers[0])?;
                 self.tell("Restarted");
             }
             Step::Done => {}
@@ -254,7 +256,7 @@ impl<'a> Replica<'a> {
     fn wait_for_successor(&self) -> Result<()> {
         let (old, new) = (&self.containers[0], &self.containers[1]);
         let service = &self.rules.template.service.spec;
-        let monitor_ms = orchestrator::rollout::monitor_ms(&service.update.unwrap_or_default());
+        let monitor_ms = orchestrator::rollout::monitor_ms(&service.update_config());
         let tcp = self
             .spec
             .ports
@@ -293,7 +295,7 @@ impl<'a> Replica<'a> {
             let reason = self.why_stop_first().map(|why| format!(", because {why}"));
             let reason = reason.unwrap_or_default();
             self.tell(&format!("Replacing: the old container stops first{reason}"));
-            self.runner.engine.stop(old.id(), self.rules.stop_timeout)?;
+            self.runner.stop_container(&old, self.rules.stop_timeout)?;
         }
         let Err(error) = self.runner.start_container(new.id()) else {
             return Ok(());
@@ -331,7 +333,7 @@ impl<'a> Replica<'a> {
             self.drain(&old)?;
         }
         self.runner
-            .remove_container(old.id(), self.rules.stop_timeout, false)
+            .remove_container(&old, self.rules.stop_timeout, false)
     }
 
     /// Waits until the old container has no connections, or the drain timeout has passed.
@@ -370,7 +372,7 @@ impl<'a> Replica<'a> {
     /// Removes the newest container, with the anonymous volumes that were created for it.
     fn discard(&mut self) -> Result<()> {
         match self.containers.pop() {
-            Some(new) => self.runner.remove_container(new.id(), Some(0), true),
+            Some(new) => self.runner.remove_container(&new, Some(0), true),
             None => Ok(()),
         }
     }

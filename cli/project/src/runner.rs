@@ -49,6 +49,13 @@ pub fn is_active(container: &Container) -> bool {
     !matches!(container.state.status, Status::Created | Status::Exited)
 }
 
+/// Whether a container is the new one of an update that was interrupted. The next `up` finishes it.
+pub fn is_unfinished_update(engine: &Engine, container: &Container) -> bool {
+    let project = labels::get(container, labels::PROJECT);
+    labels::final_name(container) != container.name()
+        && !Runner::new(engine, project, &|_| {}).is_locked()
+}
+
 impl<'a> Runner<'a> {
     /// A runner for the project with this name, which need not exist.
     pub fn new(engine: &'a Engine, name: &'a str, report: &'a (dyn Fn(Event<'_>) + Sync)) -> Self {
@@ -240,8 +247,7 @@ impl<'a> Runner<'a> {
             log.extend_from_slice(entry.bytes);
             true
         });
-        let log = String::from_utf8_lossy(&log);
-        let lines: String = log.lines().map(|line| format!("\n  {line}")).collect();
+        let lines = indented(&log);
         Error::NotReady(match lines.is_empty() {
             true => why,
             false => format!("{why}\nthe end of its log:{lines}"),
@@ -253,22 +259,34 @@ impl<'a> Runner<'a> {
         for warning in &started.warnings {
             self.warn(&format!("{}: {warning}", started.container.name()));
         }
-        Ok(())
+        self.after_start(&started.container)
     }
 
-    /// Stops and removes a container. One that is gone already counts as removed.
+    /// Stops a container. One that is gone counts as stopped.
+    pub(crate) fn stop_container(&self, container: &Container, timeout: Option<i64>) -> Result<()> {
+        self.before_stop(container);
+        ignore_missing(self.engine.stop(container.id(), timeout))
+    }
+
+    /// Stops and removes a container. One that is gone counts as removed.
     pub(crate) fn remove_container(
         &self,
-        id: &str,
+        container: &Container,
         timeout: Option<i64>,
         volumes: bool,
     ) -> Result<()> {
-        ignore_missing(self.engine.stop(id, timeout))?;
-        ignore_missing(self.engine.remove(id, true, volumes))
+        self.stop_container(container, timeout)?;
+        ignore_missing(self.engine.remove(container.id(), true, volumes))
     }
 }
 
-pub(crate) fn ignore_missing(result: engine::Result<()>) -> Result<()> {
+/// The output of a process for an error message: each line is indented, and has a line break before it.
+pub(crate) fn indented(output: &[u8]) -> String {
+    let text = String::from_utf8_lossy(output);
+    text.lines().map(|line| format!("\n  {line}")).collect()
+}
+
+fn ignore_missing(result: engine::Result<()>) -> Result<()> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         other => Ok(other?),

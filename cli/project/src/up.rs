@@ -15,7 +15,7 @@ use sys::parallel::in_parallel;
 use crate::desired::{self, Template};
 use crate::error::{Error, Result};
 use crate::labels;
-use crate::readiness::{self, Verdict};
+use crate::readiness;
 use crate::replica::{Replica, Rules};
 use crate::runner::{Runner, try_in_parallel};
 
@@ -104,7 +104,7 @@ impl Runner<'_> {
             false,
         )?;
         for service in services {
-            let checked = self.check_replicas(service, options.replicas(service));
+            let checked = desired::check_replicas(service, options.replicas(service));
             checked.map_err(|error| error.of_service(&service.name))?;
         }
         let existing = self.replicas(&[])?;
@@ -114,34 +114,6 @@ impl Runner<'_> {
         })?;
         self.prepare(project, services)?;
         Ok(existing)
-    }
-
-    fn check_replicas(&self, service: &Service, replicas: u64) -> Result<()> {
-        let refuse = |key| {
-            let why = format!("it can't have {replicas} containers, because it has {key}");
-            Err(Error::Invalid(why))
-        };
-        if replicas <= 1 {
-            return Ok(());
-        }
-        if service.host.container_name.is_some() {
-            return refuse("a `container_name`");
-        }
-        if desired::has_fixed_address(service) {
-            return refuse("a fixed address");
-        }
-        let fixed = service
-            .host
-            .ports
-            .iter()
-            .filter(|port| desired::is_fixed(port));
-        for (port, _) in fixed.filter_map(|port| port.host_ports) {
-            self.warn(&format!(
-                "port {port} leads only to the first of the {replicas} containers of {}; on its networks, the name leads to all",
-                service.name
-            ));
-        }
-        Ok(())
     }
 
     /// Waits until the containers that the dependencies of a service have meet its conditions.
@@ -161,8 +133,8 @@ impl Runner<'_> {
             .map_err(|error| error.of_service(&service.name))
     }
 
-    /// Creates a container for `compose run`, and what it needs. It is a replica of the service with a random name and without a restart
-    /// policy, changed by `adjust`.
+    /// Creates a container for `compose run`, and what it needs. It is a replica of the service with a random name, without a restart
+    /// policy and hooks, changed by `adjust`.
     pub fn create_one_off(
         &self,
         project: &Project,
@@ -187,11 +159,13 @@ impl Runner<'_> {
                     .retain(|alias| Some(alias) != of_replica.as_ref());
             }
         }
-        (spec.restart, spec.replaceable) = (RestartPolicy::No, false);
+        (spec.restart, spec.port_group) = (RestartPolicy::No, None);
         spec.mac_address = None;
         let labels = &mut spec.container.labels;
         labels.insert(labels::ONE_OFF.to_owned(), "True".to_owned());
-        labels.remove(labels::NUMBER);
+        for label in [labels::NUMBER, labels::POST_START, labels::PRE_STOP] {
+            labels.remove(label);
+        }
         adjust(&mut spec);
         Ok(self.engine.create(&spec)?)
     }
@@ -310,7 +284,8 @@ impl Run<'_> {
         let replicas = numbers
             .clone()
             .map(|number| Replica::new(runner, &rules, number, &existing));
-        let mut containers = self.roll_out(service, replicas.collect::<Result<_>>()?)?;
+        let config = service.spec.update_config();
+        let mut containers = runner.roll_out(config, replicas.collect::<Result<_>>()?)?;
         containers.sort_by_key(labels::number);
         let surplus = existing
             .iter()
@@ -318,31 +293,6 @@ impl Run<'_> {
         try_in_parallel(surplus, |one| {
             runner.remove(one, options.stop_timeout, false)
         })?;
-        Ok(containers)
-    }
-
-    /// Replicas that serve now are replaced in batches, as `update_config` says. The first batch that fails ends the update.
-    fn roll_out(&self, service: &Service, replicas: Vec<Replica<'_>>) -> Result<Vec<Container>> {
-        let (mut outdated, others): (Vec<_>, Vec<_>) =
-            replicas.into_iter().partition(Replica::needs_update);
-        let mut containers = try_in_parallel(others, Replica::converge)?;
-        let (parallelism, delay) = match service.spec.update {
-            Some(update) => (update.parallelism, Duration::from_millis(update.delay_ms)),
-            None => (1, Duration::ZERO),
-        };
-        while !outdated.is_empty() {
-            let size = match usize::try_from(parallelism) {
-                Ok(size @ 1..) => size.min(outdated.len()),
-                _ => outdated.len(),
-            };
-            containers.extend(try_in_parallel(outdated.drain(..size), Replica::converge)?);
-            self.runner.wait("Service", &service.name, None, |waited| {
-                Ok(match outdated.is_empty() || waited >= delay {
-                    true => Verdict::Ready,
-                    false => Verdict::Waiting("its update has a delay".to_owned()),
-                })
-            })?;
-        }
         Ok(containers)
     }
 

@@ -5,21 +5,8 @@ const VERBS: &[(&str, &[&str], &str)] = &[
     // Compose.
     (
         "compose",
-        &[
-            "cp", "top", "pause", "unpause", "attach", "wait", "stats", "commit", "export",
-        ],
+        &["attach", "wait", "commit", "export"],
         "use that command without `compose`, and with the name of the container, which `minictl compose ps` shows",
-    ),
-    ("compose", &["create"], "use `minictl up --no-start`"),
-    (
-        "compose",
-        &["scale"],
-        "use `minictl up -d --scale SERVICE=NUMBER`",
-    ),
-    (
-        "compose",
-        &["images", "push", "events", "version"],
-        "use that command without `compose`",
     ),
     // Stacks and services.
     (
@@ -284,11 +271,6 @@ const VERBS: &[(&str, &[&str], &str)] = &[
 
 /// Options: the commands, the options, and the suggestion.
 const FLAGS: &[(&[&str], &[&str], &str)] = &[
-    (
-        &["down", "compose down"],
-        &["--rmi"],
-        "use `minictl rmi IMAGE` afterwards",
-    ),
     (
         &["service create"],
         &["-v", "--volume"],

@@ -41,7 +41,7 @@ pub(crate) struct Args {
 }
 
 pub(super) fn build(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
-    let project = project.load(&args.services)?;
+    let project = project.load_for_images(&args.services)?;
     let mut services = project::select(&project, &args.services, args.with_dependencies)?;
     services.retain(|service| service.host.build.is_some());
     if services.is_empty() {

@@ -1,6 +1,6 @@
 //! `minictl down`, also `minictl compose down`.
 
-use project::DownOptions;
+use project::{DownOptions, RemoveImages};
 
 use super::source::{ProjectArgs, Timeout};
 use crate::context::Context;
@@ -26,6 +26,9 @@ pub(crate) struct Args {
     /// Also remove the volumes of the project, with their data
     #[arg(short, long)]
     volumes: bool,
+    /// Also remove images: local for those that were built for a service without `image`, or all
+    #[arg(long, value_name = "WHICH", value_parser = which_images)]
+    rmi: Option<RemoveImages>,
     /// Also remove containers of services that are not in the files
     #[arg(long)]
     remove_orphans: bool,
@@ -36,11 +39,20 @@ pub(crate) struct Args {
     services: Vec<String>,
 }
 
+fn which_images(text: &str) -> Result<RemoveImages, &'static str> {
+    match text {
+        "local" => Ok(RemoveImages::Local),
+        "all" => Ok(RemoveImages::All),
+        _ => Err("use local or all"),
+    }
+}
+
 pub(crate) fn down(args: Args, project: &ProjectArgs, context: &Context) -> Outcome {
     let (opened, _) = project.replicas(&args.services, context)?;
     let options = DownOptions {
         services: args.services,
         volumes: args.volumes,
+        images: args.rmi,
         external: project.external_names(),
         remove_orphans: args.remove_orphans,
         stop_timeout: args.timeout.seconds,

@@ -222,11 +222,7 @@ impl Drop for Followers<'_, '_> {
 
 /// The name before a container's lines: `web-1`.
 fn name_of(container: &Container) -> String {
-    // A successor has a temporary name that ends with its real one.
-    let name = match container.name().split_once('_') {
-        Some((id, name)) if labels::get(container, labels::REPLACES).starts_with(id) => name,
-        _ => container.name(),
-    };
+    let name = labels::final_name(container);
     let prefix = format!("{}-", labels::get(container, labels::PROJECT));
     name.strip_prefix(&prefix).unwrap_or(name).to_owned()
 }

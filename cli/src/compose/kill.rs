@@ -1,10 +1,10 @@
 //! `minictl compose kill`.
 
-use project::{Event, is_active};
+use project::is_active;
 
-use super::source::{ProjectArgs, report};
+use super::source::{ProjectArgs, change_each};
 use crate::context::Context;
-use crate::failure::{Outcome, for_each};
+use crate::failure::Outcome;
 
 /// Kill the containers of services, or send them another signal
 #[derive(Debug, clap::Args)]
@@ -19,21 +19,9 @@ pub(crate) struct Args {
 }
 
 pub(super) fn kill(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
-    let (opened, containers) = project.replicas(&args.services, context)?;
-    let active = containers.iter().filter(|one| is_active(one));
-    let names: Vec<String> = active.map(|one| one.name().to_owned()).collect();
-    for_each(&names, |name| {
-        opened.engine.kill(name, args.signal.as_deref())?;
-        let text = if args.signal.is_some() {
-            "Signalled"
-        } else {
-            "Killed"
-        };
-        report(Event::Progress {
-            kind: "Container",
-            name,
-            text,
-        });
-        Ok(())
-    })
+    let (opened, mut containers) = project.replicas(&args.services, context)?;
+    containers.retain(is_active);
+    let signal = args.signal.as_deref();
+    let text = signal.map_or("Killed", |_| "Signalled");
+    change_each(&containers, text, |name| opened.engine.kill(name, signal))
 }

@@ -3,42 +3,24 @@
 use std::thread;
 
 use engine::{Container, LogOptions};
-use jiff::Timestamp;
 use project::{is_active, labels};
 
 use super::follow::{Followers, Output};
 use super::printer::Style;
 use super::source::ProjectArgs;
-use crate::container::logs::tail;
+use crate::container::logs::LogArgs;
 use crate::context::Context;
 use crate::failure::Outcome;
-use crate::output::age::parse_moment;
 
 /// Show the logs of services, merged in the order of time
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl compose logs -f --tail 20 web db")]
+#[command(mut_arg("follow", |follow| {
+    follow.help("Follow the output until all containers have exited").conflicts_with("until")
+}))]
 pub(crate) struct Args {
-    /// Follow the output until all containers have exited
-    #[arg(short, long, conflicts_with = "until")]
-    follow: bool,
-    /// Show only this many lines from the end of each container's log
-    #[arg(
-        short = 'n',
-        long,
-        value_name = "LINES",
-        default_value = "all",
-        allow_hyphen_values = true
-    )]
-    tail: String,
-    /// Show logs since a time (2026-01-02T15:04:05Z) or an age (10m)
-    #[arg(long, value_name = "TIME")]
-    since: Option<String>,
-    /// Show logs before a time (2026-01-02T15:04:05Z) or an age (10m)
-    #[arg(long, value_name = "TIME")]
-    until: Option<String>,
-    /// Show timestamps
-    #[arg(short, long)]
-    timestamps: bool,
+    #[command(flatten)]
+    log: LogArgs,
     /// Show only the container with this number
     #[arg(long, value_name = "NUMBER")]
     index: Option<u64>,
@@ -50,13 +32,9 @@ pub(crate) struct Args {
 }
 
 pub(super) fn logs(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
-    let now = Timestamp::now();
-    let moment = |text: Option<&String>| text.map(|text| parse_moment(text, now)).transpose();
     let options = LogOptions {
         follow: false,
-        tail: tail(&args.tail)?,
-        since: moment(args.since.as_ref())?,
-        until: moment(args.until.as_ref())?,
+        ..args.log.options()?
     };
     let chosen = |mut containers: Vec<Container>| {
         containers.retain(|one| args.index.is_none_or(|index| labels::number(one) == index));
@@ -64,9 +42,9 @@ pub(super) fn logs(args: &Args, project: &ProjectArgs, context: &Context) -> Out
     };
     let (opened, containers) = project.replicas(&args.services, context)?;
     let containers = chosen(containers);
-    let output = Output::new(&opened.engine, args.style, args.timestamps)?;
+    let output = Output::new(&opened.engine, args.style, args.log.timestamps)?;
     output.print_history(&containers, &options)?;
-    if !args.follow {
+    if !args.log.follow {
         return Ok(0);
     }
     let runner = opened.runner();

@@ -24,7 +24,7 @@ pub(crate) struct Args {
 }
 
 pub(super) fn pull(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
-    let project = project.load(&args.services)?;
+    let project = project.load_for_images(&args.services)?;
     let mut services = project::select(&project, &args.services, args.include_deps)?;
     services.retain(|one| {
         !one.host

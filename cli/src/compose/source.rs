@@ -9,7 +9,7 @@ use project::{Event, Runner, labels};
 
 use crate::compose_files;
 use crate::context::Context;
-use crate::failure::{Failure, print_stderr, warn};
+use crate::failure::{Failure, Outcome, for_each, print_stderr, warn};
 
 /// Options that say which project is meant.
 #[derive(Debug, clap::Args)]
@@ -23,9 +23,9 @@ pub(crate) struct ProjectArgs {
     /// Enable the services of this profile; '*' for all
     #[arg(long = "profile", value_name = "PROFILE")]
     profiles: Vec<String>,
-    /// Read variables for the compose files from this file of NAME=VALUE lines (default: .env next to them)
-    #[arg(long, value_name = "FILE")]
-    env_file: Option<PathBuf>,
+    /// Read variables for the compose files from this file of NAME=VALUE lines; later files override earlier ones (default: .env)
+    #[arg(long = "env-file", value_name = "FILE")]
+    env_files: Vec<PathBuf>,
     /// Resolve paths in the files from this directory (default: that of the first file)
     #[arg(long, value_name = "DIR")]
     project_directory: Option<PathBuf>,
@@ -47,7 +47,7 @@ impl ProjectArgs {
         };
         Ok(Request {
             stack: self.project_name.clone().unwrap_or_default(),
-            env_file: self.env_file.clone(),
+            env_files: self.env_files.clone(),
             profiles: self.profiles.clone(),
             services: services.to_vec(),
             ..found.clone()
@@ -57,6 +57,14 @@ impl ProjectArgs {
     /// Loads the files and prints their warnings.
     pub(super) fn load(&self, services: &[String]) -> Result<Project, Failure> {
         load(&self.request(services)?)
+    }
+
+    /// Loads the files for a command that starts nothing, so that what only containers need may be missing. Prints their warnings.
+    pub(super) fn load_for_images(&self, services: &[String]) -> Result<Project, Failure> {
+        load(&Request {
+            only_printed: true,
+            ..self.request(services)?
+        })
     }
 
     /// The files, for commands that also work without them. `None` if only a name was given, or if they can't be loaded.
@@ -79,6 +87,7 @@ impl ProjectArgs {
     fn load_quietly(&self) -> Option<Project> {
         let request = Request {
             profiles: vec!["*".to_owned()],
+            only_printed: true,
             ..self.request(&[]).ok()?
         };
         Some(compose::load_project(&request).ok()?.0)
@@ -174,6 +183,21 @@ pub(super) fn report(event: Event<'_>) {
         Event::Progress { kind, name, text } => print_stderr(&format!(" {kind} {name}  {text}\n")),
         Event::Warning(text) => warn(text),
     }
+}
+
+/// Calls `change` with the name of each container, and reports `text` if it succeeds. It goes on after a failure.
+pub(super) fn change_each(
+    containers: &[Container],
+    text: &str,
+    change: impl Fn(&str) -> engine::Result<()>,
+) -> Outcome {
+    let names: Vec<String> = containers.iter().map(|one| one.name().to_owned()).collect();
+    for_each(&names, |name| {
+        change(name)?;
+        let kind = "Container";
+        report(Event::Progress { kind, name, text });
+        Ok(())
+    })
 }
 
 impl From<project::Error> for Failure {

@@ -15,8 +15,8 @@ use project::{Event, Recreate, Runner, UpOptions, is_active, labels};
 use sys::signals::Signals;
 
 use super::follow::{Followers, Output};
-use super::images::ImageArgs;
 use super::printer::Style;
+use super::images::ImageArgs;
 use super::source::{ProjectArgs, Timeout, report, report_all};
 use super::watch::Watcher;
 use crate::context::Context;
@@ -51,28 +51,16 @@ pub(crate) struct Args {
     #[arg(long, value_name = "SECONDS")]
     wait_timeout: Option<u64>,
     #[command(flatten)]
-    images: ImageArgs,
+    create: CreateArgs,
     /// Don't start the services that the named ones depend on
     #[arg(long)]
     no_deps: bool,
-    /// Replace containers even if nothing has changed
-    #[arg(long)]
-    force_recreate: bool,
-    /// Don't replace containers that exist
-    #[arg(long, conflicts_with_all = ["force_recreate", "renew_anon_volumes"])]
-    no_recreate: bool,
     /// Create the containers without starting them
     #[arg(long, conflicts_with = "wait")]
     no_start: bool,
     /// Replace containers, and give them empty anonymous volumes
-    #[arg(short = 'V', long)]
+    #[arg(short = 'V', long, conflicts_with = "no_recreate")]
     renew_anon_volumes: bool,
-    /// Remove containers of services that are not in the files
-    #[arg(long)]
-    remove_orphans: bool,
-    /// Run this number of containers of a service
-    #[arg(long, value_name = "SERVICE=NUMBER", value_parser = scale)]
-    scale: Vec<(String, u64)>,
     /// Stop all containers when one exits
     #[arg(long, conflicts_with_all = DETACHED)]
     abort_on_container_exit: bool,
@@ -104,12 +92,52 @@ pub(crate) struct Args {
     services: Vec<String>,
 }
 
+/// The options of `up` and `create`.
+#[derive(Debug, clap::Args)]
+pub(super) struct CreateArgs {
+    #[command(flatten)]
+    pub(super) images: ImageArgs,
+    /// Replace containers even if nothing has changed
+    #[arg(long)]
+    force_recreate: bool,
+    /// Don't replace containers that exist
+    #[arg(long, conflicts_with = "force_recreate")]
+    no_recreate: bool,
+    /// Remove containers of services that are not in the files
+    #[arg(long)]
+    remove_orphans: bool,
+    /// Run this number of containers of a service
+    #[arg(long, value_name = "SERVICE=NUMBER", value_parser = scale)]
+    scale: Vec<(String, u64)>,
+}
+
+impl CreateArgs {
+    /// With `force`, the containers of the `named` services are replaced as with `--force-recreate`.
+    pub(super) fn options<'a>(
+        &self,
+        named: impl IntoIterator<Item = &'a Service>,
+        force: bool,
+    ) -> UpOptions {
+        let names = named.into_iter().map(|service| service.name.clone());
+        UpOptions {
+            scale: self.scale.iter().cloned().collect(),
+            recreate: match (self.no_recreate, self.force_recreate || force) {
+                (true, _) => Recreate::Never,
+                (_, true) => Recreate::Also(names.collect()),
+                _ => Recreate::Changed,
+            },
+            remove_orphans: self.remove_orphans,
+            ..UpOptions::default()
+        }
+    }
+}
+
 const STOP_SIGNALS: [i32; 3] = [libc::SIGINT, libc::SIGTERM, libc::SIGHUP];
 
 /// The options with which no logs are shown.
 const DETACHED: [&str; 3] = ["detach", "wait", "no_start"];
 
-fn scale(text: &str) -> Result<(String, u64), &'static str> {
+pub(super) fn scale(text: &str) -> Result<(String, u64), &'static str> {
     let (service, number) = text.split_once('=').unwrap_or((text, ""));
     let number = number
         .parse()
@@ -129,20 +157,22 @@ pub(crate) fn up(args: &Args, source: &ProjectArgs, context: &Context) -> Outcom
     if args.watch {
         return watching(args, &engine, &project, &services);
     }
-    args.images.ensure(&engine, &project, &services)?;
+    args.create.images.ensure(&engine, &project, &services)?;
     if args.detach || args.wait || args.no_start {
-        let runner = Runner::new(&engine, &project.name, &report);
-        let options = args.options(&services);
-        return interruptible(&runner, || runner.up(&project, &services, &options));
+        return detached(&engine, &project, &services, &args.options(&services));
     }
     in_foreground(args, &engine, &project, &services)
 }
 
-/// Runs `work`. The first signal cancels it, so that an unfinished update is undone. A second one ends the process.
-fn interruptible(
-    runner: &Runner<'_>,
-    work: impl FnOnce() -> Result<(), Vec<project::Error>> + Send,
+/// Brings services up without showing their logs. The first signal cancels that, so that an unfinished update is undone. A second one ends
+/// the process.
+pub(super) fn detached(
+    engine: &Engine,
+    project: &Project,
+    services: &[&Service],
+    options: &UpOptions,
 ) -> Outcome {
+    let runner = &Runner::new(engine, &project.name, &report);
     let mut signals = Signals::catch(STOP_SIGNALS)?;
     let (finished, working) = io::pipe()?;
     let mut watch = move || {
@@ -167,7 +197,7 @@ fn interruptible(
     thread::scope(|scope| {
         let worker = scope.spawn(move || {
             let _working = working;
-            work()
+            runner.up(project, services, options)
         });
         let code = watch();
         let result = worker.join().unwrap_or_else(|panic| resume_unwind(panic));
@@ -185,24 +215,14 @@ impl Args {
     }
 
     fn options(&self, services: &[&Service]) -> UpOptions {
-        let named = services.iter().filter(|service| self.is_named(service));
-        let recreate = match (
-            self.no_recreate,
-            self.force_recreate || self.renew_anon_volumes,
-        ) {
-            (true, _) => Recreate::Never,
-            (_, true) => Recreate::Also(named.map(|service| service.name.clone()).collect()),
-            _ => Recreate::Changed,
-        };
+        let named = services.iter().copied().filter(|one| self.is_named(one));
         UpOptions {
-            scale: self.scale.iter().cloned().collect(),
-            recreate,
             no_start: self.no_start,
             renew_anonymous_volumes: self.renew_anon_volumes,
-            remove_orphans: self.remove_orphans,
             wait: self.wait,
             wait_timeout: self.wait_timeout.map(Duration::from_secs),
             stop_timeout: self.timeout.seconds,
+            ..self.create.options(named, self.renew_anon_volumes)
         }
     }
 
@@ -229,7 +249,7 @@ fn watching(args: &Args, engine: &Engine, project: &Project, services: &[&Servic
     let shown = services.iter().filter(|service| args.shows(service));
     let shown: Vec<String> = shown.map(|service| service.name.clone()).collect();
     let watcher = Watcher::new(engine, project, services, &options)?;
-    let code = watcher.run(Some(&args.images), &output, &shown)?;
+    let code = watcher.run(Some(&args.create.images), &output, &shown)?;
     let runner = Runner::new(engine, &project.name, &report);
     let names: Vec<String> = services.iter().map(|one| one.name.clone()).collect();
     runner.stop(&runner.replicas(&names)?, args.timeout.seconds)?;

@@ -1,11 +1,12 @@
 //! `minictl cp`: copies files between a container and the host.
 
 use std::ffi::OsStr;
+use std::fmt;
 use std::io::{self, IsTerminal};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use engine::CopyOptions;
+use engine::{CopyOptions, Engine};
 
 use crate::archive_file;
 use crate::context::Context;
@@ -23,63 +24,83 @@ Examples:
   minictl cp web:/etc/nginx/nginx.conf .
   minictl cp ./site/. web:/usr/share/nginx/html")]
 pub(crate) struct Args {
+    #[command(flatten)]
+    options: CopyArgs,
+    /// CONTAINER:PATH, a path on this host, or -
+    source: PathBuf,
+    /// CONTAINER:PATH, a path on this host, or -
+    target: PathBuf,
+}
+
+/// The options of `cp` and `compose cp`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct CopyArgs {
     /// Give copies in the container to its user; keep the owners of copies on this host
     #[arg(short, long)]
-    pub(crate) archive: bool,
+    archive: bool,
     /// If the source is a symbolic link, copy its target
     #[arg(short = 'L', long)]
-    pub(crate) follow_link: bool,
+    follow_link: bool,
     /// Don't print how much was copied
     #[arg(short, long)]
-    pub(crate) quiet: bool,
-    /// CONTAINER:PATH, a path on this host, or -
-    pub(crate) source: PathBuf,
-    /// CONTAINER:PATH, a path on this host, or -
-    pub(crate) target: PathBuf,
+    quiet: bool,
 }
 
 pub(crate) fn copy(args: Args, context: &Context) -> Outcome {
-    let options = CopyOptions {
-        follow_link: args.follow_link,
-        archive: args.archive,
-    };
-    let open = |container| Ok::<_, Failure>(context.engine()?.files(container)?);
-    let copied = match (Place::of(&args.source), Place::of(&args.target)) {
-        (Place::Host(source), Place::Container(name, target)) => {
-            open(name)?.copy_in(source, target, &options)?
-        }
-        (Place::Container(name, source), Place::Host(target)) => {
-            open(name)?.copy_out(source, target, &options)?
-        }
-        (Place::Stream, Place::Container(name, target)) => {
-            open(name)?.extract(archive_file::open(None)?, target, &options)?
-        }
-        (Place::Container(name, source), Place::Stream) => {
-            let files = open(name)?;
-            archive_file::write(None, |out| Ok(files.write_archive(source, &options, out)?))?;
-            return Ok(0);
-        }
-        (Place::Container(..), Place::Container(..)) => {
-            return Err(Failure::new(
-                "can't copy between containers; use `minictl cp A:PATH - | minictl cp - B:DIRECTORY`",
-            ));
-        }
-        _ => {
-            return Err(Failure::new(
-                "either the source or the target must be in a container; write it as CONTAINER:PATH",
-            ));
-        }
-    };
-    if !args.quiet && io::stderr().is_terminal() {
-        let (size, target) = (size::decimal(copied), args.target.display());
-        print_stderr(&format!("Copied {size} to {target}\n"));
-    }
+    let (source, target) = (Place::of(&args.source), Place::of(&args.target));
+    args.options.copy(&context.engine()?, source, target)?;
     Ok(0)
 }
 
+impl CopyArgs {
+    /// Copies from a container or into one.
+    pub(crate) fn copy(
+        &self,
+        engine: &Engine,
+        source: Place<'_>,
+        target: Place<'_>,
+    ) -> Result<(), Failure> {
+        let options = CopyOptions {
+            follow_link: self.follow_link,
+            archive: self.archive,
+        };
+        let copied = match (source, target) {
+            (Place::Host(source), Place::Container(name, target)) => {
+                engine.files(name)?.copy_in(source, target, &options)?
+            }
+            (Place::Container(name, source), Place::Host(target)) => {
+                engine.files(name)?.copy_out(source, target, &options)?
+            }
+            (Place::Stream, Place::Container(name, target)) => {
+                let files = engine.files(name)?;
+                files.extract(archive_file::open(None)?, target, &options)?
+            }
+            (Place::Container(name, source), Place::Stream) => {
+                let files = engine.files(name)?;
+                archive_file::write(None, |out| Ok(files.write_archive(source, &options, out)?))?;
+                return Ok(());
+            }
+            (Place::Container(..), Place::Container(..)) => {
+                return Err(Failure::new(
+                    "can't copy between containers; use `minictl cp A:PATH - | minictl cp - B:DIRECTORY`",
+                ));
+            }
+            _ => {
+                return Err(Failure::new(
+                    "either the source or the target must be in a container; write it as CONTAINER:PATH",
+                ));
+            }
+        };
+        if !self.quiet && io::stderr().is_terminal() {
+            print_stderr(&format!("Copied {} to {target}\n", size::decimal(copied)));
+        }
+        Ok(())
+    }
+}
+
 /// A source or a target.
-#[derive(Debug, PartialEq, Eq)]
-enum Place<'a> {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Place<'a> {
     Host(&'a Path),
     Container(&'a str, &'a Path),
     /// `-`: a tar archive on standard input or output.
@@ -88,7 +109,7 @@ enum Place<'a> {
 
 impl Place<'_> {
     /// A path on the host that contains a colon must start with `/` or `.`.
-    fn of(argument: &Path) -> Place<'_> {
+    pub(crate) fn of(argument: &Path) -> Place<'_> {
         let text = argument.as_os_str().as_bytes();
         if text == b"-" {
             return Place::Stream;
@@ -100,6 +121,16 @@ impl Place<'_> {
             return Place::Container(container, Path::new(OsStr::from_bytes(&text[colon + 1..])));
         }
         Place::Host(argument)
+    }
+}
+
+impl fmt::Display for Place<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Place::Host(path) => write!(f, "{}", path.display()),
+            Place::Container(name, path) => write!(f, "{name}:{}", path.display()),
+            Place::Stream => f.write_str("-"),
+        }
     }
 }
 

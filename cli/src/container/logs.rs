@@ -14,9 +14,18 @@ use crate::output::age::parse_moment;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl logs -f --tail 20 web")]
 pub(crate) struct Args {
+    #[command(flatten)]
+    log: LogArgs,
+    /// Name or ID
+    container: String,
+}
+
+/// The options of `logs` and `compose logs`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct LogArgs {
     /// Follow the output until the container exits
     #[arg(short, long)]
-    follow: bool,
+    pub(crate) follow: bool,
     /// Show only this many lines from the end
     #[arg(
         short = 'n',
@@ -34,31 +43,35 @@ pub(crate) struct Args {
     until: Option<String>,
     /// Show timestamps
     #[arg(short, long)]
-    timestamps: bool,
-    /// Name or ID
-    container: String,
+    pub(crate) timestamps: bool,
+}
+
+impl LogArgs {
+    pub(crate) fn options(&self) -> Result<LogOptions, Failure> {
+        let now = Timestamp::now();
+        let moment = |text: Option<&String>| text.map(|text| parse_moment(text, now)).transpose();
+        Ok(LogOptions {
+            follow: self.follow,
+            tail: tail(&self.tail)?,
+            since: moment(self.since.as_ref())?,
+            until: moment(self.until.as_ref())?,
+        })
+    }
 }
 
 /// Prints the log: standard output's lines on ours, standard error's on ours.
 pub(crate) fn logs(args: Args, context: &Context) -> Outcome {
-    let now = Timestamp::now();
-    let moment = |text: Option<&String>| text.map(|text| parse_moment(text, now)).transpose();
-    let options = LogOptions {
-        follow: args.follow,
-        tail: tail(&args.tail)?,
-        since: moment(args.since.as_ref())?,
-        until: moment(args.until.as_ref())?,
-    };
+    let (options, log) = (args.log.options()?, &args.log);
     let engine = context.engine()?;
     let (mut out, mut err) = (BufWriter::new(io::stdout().lock()), io::stderr().lock());
     let mut written = Ok(());
     engine
         .logs(&args.container, &options, &mut |entry| {
             written = match entry.stream {
-                LogStream::Stdout => write_entry(&mut out, entry, args.timestamps, args.follow),
+                LogStream::Stdout => write_entry(&mut out, entry, log.timestamps, log.follow),
                 LogStream::Stderr => out
                     .flush()
-                    .and_then(|()| write_entry(&mut err, entry, args.timestamps, args.follow)),
+                    .and_then(|()| write_entry(&mut err, entry, log.timestamps, log.follow)),
             };
             written.is_ok()
         })

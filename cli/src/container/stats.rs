@@ -20,9 +20,19 @@ Example: minictl stats --no-stream web db
 
 For the tasks on all nodes of a cluster, use 'minictl service stats' or 'minictl node stats'.")]
 pub(crate) struct Args {
+    #[command(flatten)]
+    options: StatsArgs,
+    /// Names or IDs (default: all running containers)
+    #[arg(value_name = "CONTAINER")]
+    containers: Vec<String>,
+}
+
+/// The options of `stats` and `compose stats`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct StatsArgs {
     /// Show all containers (default: only running ones)
     #[arg(short, long)]
-    all: bool,
+    pub(crate) all: bool,
     /// Print the current numbers once
     #[arg(long)]
     no_stream: bool,
@@ -32,9 +42,6 @@ pub(crate) struct Args {
     /// Format the output: table, json, or a template such as '{{.Name}} {{.CPUPerc}}'
     #[arg(long, value_name = "FORMAT")]
     format: Option<String>,
-    /// Names or IDs (default: all running containers)
-    #[arg(value_name = "CONTAINER")]
-    containers: Vec<String>,
 }
 
 const COLUMNS: Columns = Columns {
@@ -57,16 +64,34 @@ const COLUMNS: Columns = Columns {
 /// Between the two readings that a share of the processors is made of.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Prints a table every second on a terminal, until interrupted or until none of the named containers runs.
 pub(crate) fn stats(args: Args, context: &Context) -> Outcome {
     let engine = context.engine()?;
+    let named = |name: &String| {
+        engine
+            .container(name)
+            .map_err(explain(context, "stats", name))
+    };
+    let list = || match args.containers.is_empty() {
+        true => Ok(engine.containers(args.options.all)?),
+        false => args.containers.iter().map(named).collect(),
+    };
+    show(&engine, &args.options, list, !args.containers.is_empty())
+}
+
+/// Prints a table of the containers in `list` every second, until interrupted. With `ends_with_them`, also until none of them runs.
+pub(crate) fn show(
+    engine: &Engine,
+    args: &StatsArgs,
+    list: impl Fn() -> Result<Vec<Container>, Failure>,
+    ends_with_them: bool,
+) -> Outcome {
     if let Some(problem) = engine::rootless::cgroup_problem(engine.config()) {
         return Err(Failure::new(problem));
     }
-    let mut before = readings(&engine, &args, context)?;
+    let mut before = readings(engine, list()?);
     loop {
         sleep(INTERVAL);
-        let now = readings(&engine, &args, context)?;
+        let now = readings(engine, list()?);
         let rows: Vec<Value> = now
             .iter()
             .map(|(container, stats)| {
@@ -79,8 +104,7 @@ pub(crate) fn stats(args: Args, context: &Context) -> Outcome {
             .collect();
         let text = listing(&rows, &COLUMNS, args.format.as_deref())?;
         refresh(&text, !args.no_stream && args.format.is_none())?;
-        let over =
-            !args.containers.is_empty() && now.iter().all(|(container, _)| !container.is_alive());
+        let over = ends_with_them && now.iter().all(|(container, _)| !container.is_alive());
         if args.no_stream || over {
             return Ok(0);
         }
@@ -90,19 +114,7 @@ pub(crate) fn stats(args: Args, context: &Context) -> Outcome {
 
 type Reading = (Container, Option<Stats>);
 
-fn readings(engine: &Engine, args: &Args, context: &Context) -> Result<Vec<Reading>, Failure> {
-    let containers = if args.containers.is_empty() {
-        engine.containers(args.all)?
-    } else {
-        args.containers
-            .iter()
-            .map(|name| {
-                engine
-                    .container(name)
-                    .map_err(explain(context, "stats", name))
-            })
-            .collect::<Result<_, _>>()?
-    };
+fn readings(engine: &Engine, containers: Vec<Container>) -> Vec<Reading> {
     let reading = |container: Container| {
         let stats = container.is_alive().then(|| engine.stats(container.id()));
         match stats.transpose() {
@@ -115,7 +127,7 @@ fn readings(engine: &Engine, args: &Args, context: &Context) -> Result<Vec<Readi
             }
         }
     };
-    Ok(containers.into_iter().filter_map(reading).collect())
+    containers.into_iter().filter_map(reading).collect()
 }
 
 fn row(container: &Container, stats: Option<&Stats>, before: Option<&Stats>, full: bool) -> Value {

@@ -1,5 +1,7 @@
 //! `minictl top`: the processes of a container.
 
+use engine::ProcessTable;
+
 use super::suggest::explain;
 use crate::context::Context;
 use crate::failure::{Outcome, print};
@@ -19,8 +21,12 @@ pub(crate) fn top(args: Args, context: &Context) -> Outcome {
             .engine()?
             .top(&args.container)
             .map_err(explain(context, "top", &args.container))?;
+    print(&table(processes).to_string())?;
+    Ok(0)
+}
+
+pub(crate) fn table(processes: ProcessTable) -> Table {
     let mut table = Table::new(processes.titles);
     processes.rows.into_iter().for_each(|row| table.row(row));
-    print(&table.to_string())?;
-    Ok(0)
+    table
 }

@@ -3,7 +3,7 @@
 use engine::Event;
 
 /// `2026-01-02T03:04:05.000000000Z container die 4f2a… (exitCode=1, name=web)`
-pub(super) fn line(event: &Event) -> String {
+pub(crate) fn line(event: &Event) -> String {
     let attributes = event.attributes.iter();
     let attributes: Vec<String> = attributes
         .map(|(name, value)| format!("{name}={value}"))

@@ -2,15 +2,15 @@
 
 mod cluster;
 mod cluster_event;
-mod host_event;
+pub(crate) mod host_event;
 mod selection;
 
 use std::future::pending;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
-use engine::EventReader;
 use engine::docker::event;
+use engine::{Engine, EventReader};
 use jiff::Timestamp;
 use nix::sys::signal::Signal;
 use serde_json::Value;
@@ -54,21 +54,46 @@ pub(crate) fn events(args: &Args, context: &Context) -> Outcome {
         selection: Selection::parse(&args.filters, since, until, Timestamp::now())?,
         format: Format::parse(args.format.as_deref())?,
     };
-    let (mut journal, client) = sources(context, &output.selection)?;
+    let sources = sources(context, &output.selection)?;
+    let of_host = |event: &engine::Event| {
+        let (line, json) = (host_event::line(event), event::json(event));
+        output.show(&line, &json, &event::fields(event))
+    };
+    let of_cluster = |event: &cluster_event::Event| {
+        output.show(&event.to_string(), &event.object(), &event.object())
+    };
+    follow(sources, &output.selection, of_host, of_cluster)
+}
+
+/// Calls `show` with the events of this host between two times, or from now on, until a signal ends the command.
+pub(crate) fn of_host(
+    engine: &Engine,
+    since: Option<&str>,
+    until: Option<&str>,
+    show: impl Fn(&engine::Event) -> Result<(), Failure>,
+) -> Outcome {
+    let selection = Selection::parse(&[], since, until, Timestamp::now())?;
+    let journal = engine.events(since.or(until).is_some())?;
+    follow((Some(journal), None), &selection, show, |_| Ok(()))
+}
+
+fn follow(
+    (mut journal, client): (Option<EventReader>, Option<Client>),
+    selection: &Selection,
+    show_of_host: impl Fn(&engine::Event) -> Result<(), Failure>,
+    show_of_cluster: impl Fn(&cluster_event::Event) -> Result<(), Failure>,
+) -> Outcome {
     let signals = Signals::watch()?;
     let follow = async {
         let of_host = async {
             match &mut journal {
-                Some(journal) => follow_host(journal, &output).await,
+                Some(journal) => follow_host(journal, selection, show_of_host).await,
                 None => pending().await,
             }
         };
         let of_cluster = async {
-            let show = |event: &cluster_event::Event| {
-                output.show(&event.to_string(), &event.object(), &event.object())
-            };
             match &client {
-                Some(client) => cluster::follow(client, output.selection.version, show).await,
+                Some(client) => cluster::follow(client, selection.version, show_of_cluster).await,
                 None => pending().await,
             }
         };
@@ -78,7 +103,7 @@ pub(crate) fn events(args: &Args, context: &Context) -> Outcome {
             outcome = interrupted(&signals) => outcome,
             outcome = of_host => outcome,
             outcome = of_cluster => outcome,
-            () = reach(output.selection.until) => Ok(0),
+            () = reach(selection.until) => Ok(0),
         }
     };
     match &client {
@@ -111,15 +136,18 @@ fn sources(
 }
 
 /// Returns only with an error.
-async fn follow_host(journal: &mut EventReader, output: &Output) -> Outcome {
+async fn follow_host(
+    journal: &mut EventReader,
+    selection: &Selection,
+    show: impl Fn(&engine::Event) -> Result<(), Failure>,
+) -> Outcome {
     // It is an inotify descriptor, which is read like a pipe. What it says doesn't matter.
     let changes = journal.as_fd().try_clone_to_owned()?;
     let mut changes = pipe::Receiver::from_owned_fd_unchecked(changes)?;
     loop {
         for event in journal.read::<engine::Event>()? {
-            if output.selection.includes(event.time) {
-                let (line, json) = (host_event::line(&event), event::json(&event));
-                output.show(&line, &json, &event::fields(&event))?;
+            if selection.includes(event.time) {
+                show(&event)?;
             }
         }
         let _ = changes.read(&mut [0; 4096]).await?;

@@ -42,12 +42,25 @@ pub(crate) fn push(args: &Args, context: &Context) -> Outcome {
         }
     }
     for reference in &references {
-        match args.cluster || reference.is_in_cluster() {
+        match args.cluster {
             true => cluster_images::push(&engine, reference, args.quiet, context)?,
-            false => upload(&engine, reference, args.quiet)?,
+            false => send(&engine, reference, args.quiet, context)?,
         }
     }
     Ok(0)
+}
+
+/// Pushes one image to where its name says: a registry, or the cluster.
+pub(crate) fn send(
+    engine: &Engine,
+    reference: &Reference,
+    quiet: bool,
+    context: &Context,
+) -> Result<(), Failure> {
+    match reference.is_in_cluster() {
+        true => cluster_images::push(engine, reference, quiet, context),
+        false => upload(engine, reference, quiet),
+    }
 }
 
 /// Pushes one image, and shows the progress and the result.
@@ -72,7 +85,8 @@ pub(crate) fn upload(engine: &Engine, reference: &Reference, quiet: bool) -> Res
     })
 }
 
-fn local_name(engine: &Engine, name: &str) -> Result<Reference, Failure> {
+/// The reference for a name that an image of this host has.
+pub(crate) fn local_name(engine: &Engine, name: &str) -> Result<Reference, Failure> {
     let reference: Reference = name.parse().map_err(|error| Failure::of(&error))?;
     let tags = engine.tags_in(&reference)?;
     if reference.digest().is_some() {

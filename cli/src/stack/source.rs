@@ -26,9 +26,9 @@ pub(super) struct FileArgs {
         value_name = "FILE"
     )]
     compose_files: Vec<PathBuf>,
-    /// Read variables for the compose files from this file of NAME=VALUE lines (default: .env next to them)
-    #[arg(long, value_name = "FILE")]
-    env_file: Option<PathBuf>,
+    /// Read variables for the compose files from this file of NAME=VALUE lines; later files override earlier ones (default: .env)
+    #[arg(long = "env-file", value_name = "FILE")]
+    env_files: Vec<PathBuf>,
     /// Also deploy the services of this profile
     #[arg(long = "profile", value_name = "PROFILE")]
     profiles: Vec<String>,
@@ -60,7 +60,7 @@ impl FileArgs {
     pub(super) fn request(&self) -> Result<Request, Failure> {
         let mut request = Request {
             stack: self.stack.clone().unwrap_or_default(),
-            env_file: self.env_file.clone(),
+            env_files: self.env_files.clone(),
             profiles: self.profiles.clone(),
             ..compose_files::request(&self.compose_files, None, "-c")?
         };
@@ -166,7 +166,7 @@ mod tests {
     fn files(paths: &[PathBuf], stack: Option<&str>) -> FileArgs {
         FileArgs {
             compose_files: paths.to_vec(),
-            env_file: None,
+            env_files: Vec::new(),
             profiles: Vec::new(),
             stack: stack.map(str::to_owned),
         }

@@ -3,7 +3,7 @@
 use engine::docker::status::status;
 use engine::{Container, ExitStatus, HealthStatus, Status};
 use jiff::Timestamp;
-use project::labels::DEPENDS_ON;
+use project::labels::{self, DEPENDS_ON};
 use spec::restart::RestartPolicy;
 
 use super::listeners::{Listener, check_port, reachable_ports};
@@ -24,6 +24,10 @@ pub(super) struct Facts {
     pub(super) network_problems: Vec<String>,
     /// The name of its image now stands for another image.
     pub(super) has_newer_image: bool,
+    /// It is the new container of an update that was interrupted.
+    pub(super) is_unfinished_update: bool,
+    /// Another service waits until it has completed.
+    pub(super) is_job: bool,
     pub(super) log: Vec<String>,
 }
 
@@ -31,6 +35,12 @@ pub(super) fn diagnose(facts: &Facts, now: Timestamp) -> Report {
     let container = &facts.container;
     let name = container.name();
     let mut findings = match container.state.status {
+        Status::Created if facts.is_unfinished_update => Vec::new(),
+        Status::Exited if facts.is_job && container.state.exit_code == Some(0) => {
+            vec![Finding::note(
+                "it has completed, as the services that depend on it expect",
+            )]
+        }
         Status::Created => vec![never_started(container)],
         Status::Exited => exited(container),
         Status::Restarting => restarting(container, now),
@@ -40,6 +50,15 @@ pub(super) fn diagnose(facts: &Facts, now: Timestamp) -> Report {
         )],
         Status::Running => [restarted(container, now), health(container), ports(facts)].concat(),
     };
+    if facts.is_unfinished_update {
+        findings.push(Finding::problem(
+            format!(
+                "it was to replace {}, but the update was interrupted",
+                labels::final_name(container)
+            ),
+            "finish the update with `minictl up -d`",
+        ));
+    }
     if facts.has_newer_image {
         findings.push(Finding::note(format!(
             "its image {} has changed since it was created; to use the new one, create it again (with a compose file: `minictl up`)",
@@ -266,6 +285,8 @@ mod tests {
             listeners: listening("0.0.0.0:80"),
             network_problems: Vec::new(),
             has_newer_image: false,
+            is_unfinished_update: false,
+            is_job: false,
             log: vec!["last \x1b[2Jwords\n".to_owned()],
         };
         change(&mut facts);

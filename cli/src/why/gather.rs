@@ -24,11 +24,11 @@ const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The container of this name, or those of a compose project or service. Empty if there are none.
 pub(super) fn containers(engine: &Engine, name: &str) -> Result<Vec<container::Facts>, Failure> {
-    let mut found = engine.containers(true)?;
-    found.reverse();
+    let all = all_containers(engine)?;
+    let mut found = all.clone();
     // Names come first: `db` may also be the beginning of an ID.
     match found.iter().any(|container| container.name() == name) {
-        true => found.retain(|container| container.name() == name),
+        true => found.retain(|one| one.name() == name || labels::final_name(one) == name),
         false => found.retain(|container| {
             let names = [
                 labels::get(container, labels::PROJECT),
@@ -43,15 +43,33 @@ pub(super) fn containers(engine: &Engine, name: &str) -> Result<Vec<container::F
             other => found.push(other?),
         }
     }
+    Ok(facts(engine, found, &all))
+}
+
+/// The containers of a compose project, without those of `compose run`.
+pub(super) fn project(engine: &Engine, name: &str) -> Result<Vec<container::Facts>, Failure> {
+    let all = all_containers(engine)?;
+    let mut found = all.clone();
+    found.retain(|one| labels::get(one, labels::PROJECT) == name && !labels::is_one_off(one));
+    Ok(facts(engine, found, &all))
+}
+
+/// The oldest first.
+fn all_containers(engine: &Engine) -> Result<Vec<Container>, Failure> {
+    Ok(engine.containers(true)?.into_iter().rev().collect())
+}
+
+fn facts(engine: &Engine, found: Vec<Container>, all: &[Container]) -> Vec<container::Facts> {
     let problems = LazyCell::new(|| engine.network_problems());
     let facts = |container: Container| container::Facts {
         network_problems: match container.is_alive() {
             true => (*problems).clone(),
             false => Vec::new(),
         },
+        is_job: labels::is_awaited_job(&container, all),
         ..of_container(engine, container)
     };
-    Ok(found.into_iter().map(facts).collect())
+    found.into_iter().map(facts).collect()
 }
 
 fn of_container(engine: &Engine, container: Container) -> container::Facts {
@@ -70,6 +88,8 @@ fn of_container(engine: &Engine, container: Container) -> container::Facts {
         listeners: container.state.pid.and_then(listeners_of),
         network_problems: Vec::new(),
         has_newer_image: image.is_ok_and(|image| image.id.to_string() != record.image_id),
+        is_unfinished_update: project::is_unfinished_update(engine, &container),
+        is_job: false,
         log: lines(&log),
         container,
     }

@@ -9,31 +9,65 @@ mod report;
 mod service;
 
 use jiff::Timestamp;
+use project::labels;
 
+use crate::compose_files;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
 use crate::remote::manager;
-use report::Report;
+use report::{Finding, Report};
 
 /// Explain why a container, service or project is not running or not answering
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
+  minictl why
   minictl why web
   minictl why blog_db.1
 
 Exit codes: 0 no problem found, 1 problems found.")]
 pub(crate) struct Args {
-    /// A container, compose project or compose service of this host, or a service, task or stack of the cluster
+    /// A container, compose project or compose service of this host, or a service, task or stack of the cluster (default: the project of
+    /// the compose file in this directory)
     #[arg(value_name = "NAME")]
-    name: String,
+    name: Option<String>,
 }
 
 pub(crate) fn why(args: &Args, context: &Context) -> Outcome {
-    let reports = reports(&args.name, context)?;
+    let reports = match &args.name {
+        Some(name) => reports(name, context)?,
+        None => of_this_project(context)?,
+    };
     let texts: Vec<String> = reports.iter().map(Report::to_string).collect();
     print(&texts.join("\n"))?;
     Ok(i32::from(reports.iter().any(Report::has_problems)))
+}
+
+/// One report for each container of the project in the working directory, and one for each of its services that has none.
+fn of_this_project(context: &Context) -> Result<Vec<Report>, Failure> {
+    let mut request = compose_files::request(&[], None, "").map_err(|_| {
+        Failure::new("there is no compose file here; name a container, project or service, such as `minictl why web`")
+    })?;
+    request.only_printed = true;
+    let (project, _) = compose::load_project(&request).map_err(|error| Failure::of(&error))?;
+    let found = gather::project(&context.engine()?, &project.name)?;
+    let now = Timestamp::now();
+    let mut reports: Vec<Report> = found
+        .iter()
+        .map(|facts| container::diagnose(facts, now))
+        .collect();
+    for service in &project.services {
+        let is_own = |facts: &container::Facts| labels::service(&facts.container) == service.name;
+        if project::replicas(service) > 0 && !found.iter().any(is_own) {
+            let advice = format!("create it with `minictl up -d {}`", service.name);
+            reports.push(Report {
+                title: format!("service {}", service.name),
+                findings: vec![Finding::problem("it has no container", advice)],
+                log: Vec::new(),
+            });
+        }
+    }
+    Ok(reports)
 }
 
 /// One report for each object that the name stands for. This host is searched first.

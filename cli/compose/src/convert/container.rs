@@ -81,7 +81,7 @@ pub(super) fn words(view: &View<'_>) -> Result<CommandLine> {
 }
 
 /// `NAME=VALUE`, or `NAME` for a variable that is set nowhere: the container does not get it from its image either.
-fn environment(view: &View<'_>) -> Result<Vec<String>> {
+pub(super) fn environment(view: &View<'_>) -> Result<Vec<String>> {
     let entry = |(key, value): (&Key, View<'_>)| match value.node.is_null() {
         true => Ok(key.text.clone()),
         false => Ok(format!("{}={}", key.text, value.text()?)),

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use model::{Dependency, DependencyCondition, RestartCondition};
 use spec::suggest::did_you_mean;
 
+use super::health;
 use super::service::Service;
 use super::tables::full;
-use super::{deploy, health};
 use crate::error::{Fault, Result};
 use crate::host;
 use crate::location::{Notes, Path, TextRange};
@@ -169,7 +169,7 @@ fn check(dependency: &ServiceDependency, other: &Service, notes: &Notes) -> Resu
         DependencyCondition::Healthy => {}
         DependencyCondition::CompletedSuccessfully => {
             let again = other.spec.task.restart.condition == RestartCondition::Any as i32;
-            let job = other.spec.mode.as_ref().is_some_and(deploy::is_job);
+            let job = other.spec.is_job();
             if again && !job {
                 if other.has_restart_condition {
                     return fault(format!(

@@ -54,13 +54,6 @@ pub(super) fn mode(fields: &Fields<'_>, deploy: &Fields<'_>) -> Result<ServiceMo
     })
 }
 
-pub(super) fn is_job(mode: &ServiceMode) -> bool {
-    matches!(
-        mode,
-        ServiceMode::ReplicatedJob(_) | ServiceMode::GlobalJob(_)
-    )
-}
-
 pub(super) fn endpoint<'a>(
     deploy: &Fields<'a>,
     ports: Vec<PortSpec>,

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::container;
+use super::hooks;
 use crate::error::Result;
 use crate::host::{WatchAction, WatchRule};
 use crate::view::View;
@@ -30,7 +30,7 @@ fn rule(view: &View<'_>, has_build: bool) -> Result<WatchRule> {
     let ignore = fields.or_default("ignore", patterns)?;
     let include = fields.or_default("include", patterns)?;
     let initial_sync = fields.or_default("initial_sync", View::boolean)?;
-    let exec = fields.or_default("exec", command)?;
+    let exec = fields.maybe("exec", hooks::hook)?;
     fields.finish()?;
     let (Some(path), Some(action)) = (path, action) else {
         return Err(view.fault("must have `path` and `action`"));
@@ -42,7 +42,7 @@ fn rule(view: &View<'_>, has_build: bool) -> Result<WatchRule> {
     if action == WatchAction::Rebuild && !has_build {
         return Err(view.fault("`rebuild` needs `build` in the service"));
     }
-    if action == WatchAction::SyncExec && exec.is_empty() {
+    if action == WatchAction::SyncExec && exec.is_none() {
         return Err(view.fault("`sync+exec` needs `exec` with a `command`"));
     }
     Ok(WatchRule {
@@ -62,18 +62,4 @@ fn patterns(view: &View<'_>) -> Result<Vec<String>> {
         Some(pattern) => Ok(vec![pattern.to_owned()]),
         None => view.strings(),
     }
-}
-
-fn command(view: &View<'_>) -> Result<Vec<String>> {
-    const SAME: &str = "the command runs with the settings of the service";
-    let fields = view.fields()?;
-    let command = fields.or_default("command", container::words)?;
-    fields.unsupported(&[
-        ("user", SAME),
-        ("privileged", SAME),
-        ("working_dir", SAME),
-        ("environment", SAME),
-    ]);
-    fields.finish()?;
-    Ok(command.words)
 }

@@ -4,7 +4,6 @@ use model::{Autoscale, Canary, GateSpec, ServiceMode};
 use spec::schedule::Schedule;
 use spec::share::share;
 
-use super::deploy;
 use crate::error::Result;
 use crate::view::{Fields, View};
 
@@ -108,7 +107,7 @@ pub(super) fn schedule<'a>(
     let Some(view) = either(fields, deploy, "x-schedule") else {
         return Ok(String::new());
     };
-    if !deploy::is_job(mode) {
+    if !mode.is_job() {
         return Err(view.fault(
             "only a job has a schedule: add `mode: replicated-job` or `mode: global-job` to `deploy`",
         ));
@@ -125,7 +124,7 @@ pub(super) fn canary<'a>(
     let Some(view) = either(fields, deploy, "x-canary") else {
         return Ok(None);
     };
-    if deploy::is_job(mode) {
+    if mode.is_job() {
         return Err(
             view.fault("a job can't have canaries, because its runs don't replace each other")
         );

@@ -9,7 +9,7 @@ use spec::size::ByteSize;
 
 use super::depends::ServiceDependency;
 use super::tables::Tables;
-use super::{build, deploy, develop, ports, unsupported};
+use super::{build, develop, hooks, ports, unsupported};
 use crate::error::Result;
 use crate::host::{HostOptions, Owner};
 use crate::view::{Fields, View};
@@ -80,6 +80,8 @@ pub(super) fn options(
             .collect(),
         platform: fields.maybe("platform", View::string)?,
         is_detached: fields.maybe("attach", View::boolean)? == Some(false),
+        post_start: fields.or_default("post_start", hooks::list)?,
+        pre_stop: fields.or_default("pre_stop", hooks::list)?,
         watch: fields.or_default("develop", |view| develop::watch(view, build.is_some()))?,
         build,
     })
@@ -93,7 +95,7 @@ pub(super) fn adapt(
     deploy: &Fields<'_>,
     has_restart_condition: bool,
 ) -> Result<()> {
-    let is_job = spec.mode.as_ref().is_some_and(deploy::is_job);
+    let is_job = spec.is_job();
     let policy = &mut spec.task.restart;
     if !has_restart_condition && deploy.get("restart_policy").is_none() {
         policy.set_condition(RestartCondition::None);

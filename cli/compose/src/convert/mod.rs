@@ -8,6 +8,7 @@ mod develop;
 mod extensions;
 mod files;
 mod health;
+mod hooks;
 mod host;
 mod links;
 mod mounts;

@@ -119,7 +119,10 @@ impl Volumes {
             return Err(source.fault(why));
         };
         if let Some((location, why)) = &volume.refused {
-            return Err(location.fault(why));
+            if !source.notes.only_printed {
+                return Err(location.fault(why));
+            }
+            source.notes.warn(location.at, &location.path, why.clone());
         }
         mount.source = volume.name.clone();
         mount.driver_options = volume.options.clone();

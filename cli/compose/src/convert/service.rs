@@ -11,7 +11,7 @@ use super::{
     container, deploy, extensions, host, networks, ports, resources, restart, unsupported,
 };
 use crate::error::{Fault, Result};
-use crate::host::HostOptions;
+use crate::host::{HostOptions, built_image};
 use crate::tree::{Key, Map, Node};
 use crate::view::{Fields, View};
 
@@ -129,8 +129,8 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     deploy.finish()?;
     fields.finish()?;
     spec.task.container.image = match (&image, &host.build) {
-        (None, Some(_)) if view.on_host() => format!("{stack}-{}", key.text).to_lowercase(),
-        (None, Some(_)) => format!("cluster.local/{stack}-{}", key.text).to_lowercase(),
+        (None, Some(_)) if view.on_host() => built_image(stack, &key.text),
+        (None, Some(_)) => format!("cluster.local/{}", built_image(stack, &key.text)),
         _ => self::image(image.as_ref(), build.as_ref(), key, view)?,
     };
     Ok(Service {

@@ -6,15 +6,15 @@ use crate::view::{Fields, View};
 
 /// Reports each of them that a service has.
 pub(super) fn service(fields: &Fields<'_>) -> Result<()> {
-    const HOOK: &str = "hooks are not supported: put the command into the image's entrypoint, or into a job that other services wait for with `depends_on`";
     fields.refuse(&[
         (
             "external_links",
             "containers outside the stack can't be linked: connect both to a network with `external: true`, and use the container's name there",
         ),
-        ("post_start", HOOK),
-        ("pre_start", HOOK),
-        ("pre_stop", HOOK),
+        (
+            "pre_start",
+            "this hook is not supported: use a job that the service waits for with `depends_on`",
+        ),
         (
             "provider",
             "providers are not supported: name an `image`, or remove the service",
@@ -38,10 +38,15 @@ pub(super) fn service(fields: &Fields<'_>) -> Result<()> {
 
 /// The keys that only one host follows.
 fn in_cluster(fields: &Fields<'_>) -> Result<()> {
-    fields.refuse(&[(
-        "volumes_from",
-        "volumes of other services can't be imported: list them under `volumes` here too",
-    )])?;
+    const HOOK: &str = "hooks are not supported in a cluster: put the command into the image's entrypoint, or into a job that other services wait for with `depends_on`";
+    fields.refuse(&[
+        ("post_start", HOOK),
+        ("pre_stop", HOOK),
+        (
+            "volumes_from",
+            "volumes of other services can't be imported: list them under `volumes` here too",
+        ),
+    ])?;
     if let Some(runtime) = fields.get("runtime") {
         self::runtime(&runtime)?;
     }

@@ -49,13 +49,10 @@ fn a_replica_has_the_names_and_labels_of_docker_compose() {
 }
 
 #[test]
-fn only_the_first_replica_publishes_a_fixed_port() {
-    let keys = "ports: ['127.0.0.1:8080:80', '81', '9000-9009:82']";
-    let targets = |number| -> Vec<u16> {
-        let ports = replica(keys, number).ports;
-        ports.iter().map(|port| port.container_ports.0).collect()
-    };
-    assert_eq!((targets(1), targets(2)), (vec![80, 81, 82], vec![81, 82]));
+fn the_replicas_of_a_service_share_its_ports() {
+    let [first, second] = [1, 2].map(|number| replica("ports: ['8080:80']", number));
+    assert_eq!(first.ports, second.ports);
+    assert!(first.port_group.is_some() && first.port_group == second.port_group);
 }
 
 #[test]

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use compose::{Owner, Project, Service, WatchAction, WatchRule};
-use engine::{Container, CopyOptions, Engine, ExecSpec};
+use compose::{Hook, Owner, Project, Service, WatchAction, WatchRule};
+use engine::{Container, CopyOptions, Engine};
 use jiff::Timestamp;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::inotify::{InitFlags, Inotify};
@@ -16,8 +16,8 @@ use project::{Event, Runner, UpOptions, is_active};
 use sys::signals::Signals;
 
 use super::follow::{Followers, Output};
-use super::images::{BuildOptions, ImageArgs, build_all};
 use super::printer::Style;
+use super::images::{BuildOptions, ImageArgs, build_all};
 use super::source::{ProjectArgs, report, report_all};
 use crate::context::Context;
 use crate::failure::{Failure, Outcome};
@@ -238,11 +238,10 @@ impl<'a> Watcher<'a> {
         for (rule, changes) in changed {
             self.sync(service, rule, changes)?;
         }
-        for (rule, _) in changed
-            .iter()
-            .filter(|(rule, _)| rule.action == WatchAction::SyncExec)
-        {
-            self.exec(service, &rule.exec)?;
+        for (rule, _) in changed {
+            if let (WatchAction::SyncExec, Some(hook)) = (rule.action, &rule.exec) {
+                self.exec(service, hook)?;
+            }
         }
         if has(WatchAction::Restart) || has(WatchAction::SyncRestart) {
             self.runner
@@ -292,21 +291,10 @@ impl<'a> Watcher<'a> {
         Ok(())
     }
 
-    fn exec(&self, service: &Service, command: &[String]) -> Result<(), Failure> {
-        let spec = ExecSpec {
-            command: command.to_vec(),
-            ..ExecSpec::default()
-        };
-        for container in self
-            .containers(service)?
-            .iter()
-            .filter(|one| is_active(one))
-        {
-            let status = self.engine.exec_command(container.id(), &spec)?.status()?;
-            if !status.success() {
-                let (command, name) = (command.join(" "), container.name());
-                return Err(format!("`{command}` failed in {name}: {status}").into());
-            }
+    fn exec(&self, service: &Service, hook: &Hook) -> Result<(), Failure> {
+        let containers = self.containers(service)?;
+        for container in containers.iter().filter(|one| is_active(one)) {
+            self.runner.run_hook(container, hook)?;
         }
         Ok(())
     }

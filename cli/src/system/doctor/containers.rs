@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use engine::{Container, HealthStatus, Status};
+use engine::{Container, Engine, HealthStatus, Status};
+use project::labels;
 use spec::restart::RestartPolicy;
 
 use super::finding::Finding;
@@ -15,6 +16,7 @@ const MANY_RESTARTS: u32 = 3;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum BootUnit {
     Enabled,
+    /// It is disabled, or it is not running and so won't stop the containers at shutdown.
     NotEnabled,
     /// The unit doesn't apply: the host has no systemd, or the data root is not root's default.
     Unknown,
@@ -30,14 +32,17 @@ impl BootUnit {
         {
             return BootUnit::Unknown;
         }
-        let status = Command::new("systemctl")
-            .args(["is-enabled", "--quiet", "mini-containers.service"])
-            .stderr(Stdio::null())
-            .status();
-        match status {
-            Ok(status) if status.success() => BootUnit::Enabled,
-            Ok(_) => BootUnit::NotEnabled,
-            Err(_) => BootUnit::Unknown,
+        let ask = |question| {
+            let status = Command::new("systemctl")
+                .args([question, "--quiet", "mini-containers.service"])
+                .stderr(Stdio::null())
+                .status();
+            status.map(|status| status.success())
+        };
+        match (ask("is-enabled"), ask("is-active")) {
+            (Ok(true), Ok(true)) => BootUnit::Enabled,
+            (Ok(_), Ok(_)) => BootUnit::NotEnabled,
+            _ => BootUnit::Unknown,
         }
     }
 }
@@ -56,7 +61,7 @@ pub(super) fn check(
             BootUnit::Enabled => None,
             BootUnit::NotEnabled => Some(Finding::of(
                 "this host",
-                "containers with a restart policy will not start at boot: run `systemctl enable --now mini-containers`",
+                "containers will not be stopped at shutdown or started at boot: run `systemctl enable --now mini-containers`",
             )),
             BootUnit::Unknown if engine::rootless::is_rootless() => Some(Finding::note(
                 "containers with a restart policy start at boot only after `systemctl --user enable --now mini-containers`",
@@ -67,6 +72,21 @@ pub(super) fn check(
         });
     }
     findings
+}
+
+/// The updates of compose projects that were interrupted.
+pub(super) fn unfinished_updates(engine: &Engine, containers: &[Container]) -> Vec<Finding> {
+    let finding = |container: &Container| {
+        let directory = labels::get(container, labels::DIRECTORY);
+        Finding::of(
+            &format!("container {}", labels::final_name(container)),
+            format!("its update was interrupted: run `minictl up -d` in {directory}"),
+        )
+    };
+    let unfinished = containers
+        .iter()
+        .filter(|one| project::is_unfinished_update(engine, one));
+    unfinished.map(finding).collect()
 }
 
 /// Tasks are reported with their services.

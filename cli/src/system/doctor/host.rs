@@ -44,7 +44,9 @@ fn examine(context: &Context) -> Result<Vec<Finding>, Failure> {
     let found = found.into_iter().map(|it| Finding::of("this host", it));
     let mut findings: Vec<Finding> = found.collect();
     let boot_unit = || BootUnit::of_this_host(&config.data_root);
-    findings.extend(containers::check(&engine.containers(true)?, boot_unit));
+    let all = engine.containers(true)?;
+    findings.extend(containers::check(&all, boot_unit));
+    findings.extend(containers::unfinished_updates(&engine, &all));
     findings.extend(engine.dropping_firewalls().into_iter().map(|chain| {
         Finding::note(format!(
             "{chain} drops forwarded packets; while containers run, rules are added to it that let theirs pass"

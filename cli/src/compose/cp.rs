@@ -1,0 +1,69 @@
+//! `minictl compose cp`.
+
+use std::path::PathBuf;
+
+use project::labels;
+
+use super::source::ProjectArgs;
+use crate::container::cp::{CopyArgs, Place};
+use crate::context::Context;
+use crate::failure::{Failure, Outcome};
+
+/// Copy files between the containers of a service and this host
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+It copies into all containers of the service, and out of the first one. Paths are as for 'minictl cp'.
+
+Examples:
+  minictl compose cp ./site/. web:/usr/share/nginx/html
+  minictl compose cp --index 2 web:/var/log/app.log .")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    options: CopyArgs,
+    /// Use only the container with this number
+    #[arg(long, value_name = "NUMBER")]
+    index: Option<u64>,
+    /// SERVICE:PATH, a path on this host, or -
+    source: PathBuf,
+    /// SERVICE:PATH, a path on this host, or -
+    target: PathBuf,
+}
+
+pub(super) fn copy(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
+    let (source, target) = (Place::of(&args.source), Place::of(&args.target));
+    let ((Place::Container(service, path), _) | (_, Place::Container(service, path))) =
+        (source, target)
+    else {
+        return Err(Failure::new(
+            "either the source or the target must be in a service; write it as SERVICE:PATH",
+        ));
+    };
+    let (opened, mut containers) = project.replicas(&[service.to_owned()], context)?;
+    containers.retain(|one| args.index.is_none_or(|index| labels::number(one) == index));
+    let Some(first) = containers.first() else {
+        let number = args.index.map(|index| format!(" number {index}"));
+        return Err(format!(
+            "service {service} has no container{}",
+            number.unwrap_or_default()
+        )
+        .into());
+    };
+    match source {
+        Place::Container(..) => {
+            let source = Place::Container(first.name(), path);
+            args.options.copy(&opened.engine, source, target)?;
+        }
+        Place::Stream if containers.len() > 1 => {
+            return Err(format!(
+                "service {service} has several containers, and standard input can be read only once; choose one with --index"
+            ).into());
+        }
+        _ => {
+            for container in &containers {
+                let target = Place::Container(container.name(), path);
+                args.options.copy(&opened.engine, source, target)?;
+            }
+        }
+    }
+    Ok(0)
+}

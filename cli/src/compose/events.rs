@@ -1,0 +1,62 @@
+//! `minictl compose events`.
+
+use engine::{Event, EventKind};
+use project::labels;
+use serde_json::json;
+
+use super::source::ProjectArgs;
+use crate::context::Context;
+use crate::events::{host_event, of_host};
+use crate::failure::{Outcome, print};
+
+/// Show the events of the project's containers
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl compose events --json web")]
+pub(crate) struct Args {
+    /// Print each event as a JSON object
+    #[arg(long)]
+    json: bool,
+    /// Show events since a time (2026-01-02T15:04:05Z) or an age (10m)
+    #[arg(long, value_name = "TIME")]
+    since: Option<String>,
+    /// Exit at this time or age; 0s exits after the past events
+    #[arg(long, value_name = "TIME")]
+    until: Option<String>,
+    /// Services (default: all)
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+}
+
+pub(super) fn events(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
+    let (opened, _) = project.replicas(&args.services, context)?;
+    let (since, until) = (args.since.as_deref(), args.until.as_deref());
+    of_host(&opened.engine, since, until, |event| {
+        let is_own = event.kind == EventKind::Container
+            && event.attributes.get(labels::PROJECT) == Some(&opened.name);
+        match event.attributes.get(labels::SERVICE).filter(|_| is_own) {
+            Some(service) if args.services.is_empty() || args.services.contains(service) => {
+                print(&format!("{}\n", text(event.clone(), service, args.json)))
+            }
+            _ => Ok(()),
+        }
+    })
+}
+
+/// The event without the labels that every container of a project has.
+fn text(mut event: Event, service: &str, as_json: bool) -> String {
+    let is_internal =
+        |name: &str| name.starts_with("com.docker.compose.") || name.starts_with("mini.compose.");
+    event.attributes.retain(|name, _| !is_internal(name));
+    if !as_json {
+        return host_event::line(&event);
+    }
+    let object = json!({
+        "time": event.time,
+        "type": event.kind,
+        "service": service,
+        "id": event.id,
+        "action": event.action,
+        "attributes": event.attributes,
+    });
+    object.to_string()
+}

@@ -1,0 +1,70 @@
+//! Obstacles on the host: a full disk, a name that is taken, a network that is still needed.
+
+use super::Shop;
+use crate::faults::{large_disk, small_disk};
+
+#[test]
+fn a_disk_that_fills_up_during_a_swap_loses_nothing() {
+    let host = tests::host!();
+    small_disk(&host, 16);
+    let shop = Shop::new(host);
+    let write = |version: u32| {
+        let fill =
+            "sh -c 'test ! -e /data/fill || cat /dev/zero > /data/filler 2>/dev/null || true'";
+        shop.write(&format!(
+            "services: {{db: {{<<: *base, environment: [V={version}], volumes: ['data:/data'], pre_stop: [{{command: {fill}}}]}}}}\n\
+             volumes: {{data: {{}}}}\n"
+        ));
+    };
+    write(1);
+    shop.run("up -d").ok();
+    shop.run("compose exec db touch /data/fill /data/kept").ok();
+    let old = shop.id("db");
+    write(2);
+    let failed = shop.run("up -d").code(1);
+    assert!(
+        failed.stderr.to_lowercase().contains("no space"),
+        "{failed}"
+    );
+    // Whether the old one has room for its start depends on what the new one frees. The message must be true either way.
+    let (words, state) = match failed.stderr.contains("keeps running") {
+        true => ("shop-db-1 keeps running", "shop-db-1 running"),
+        false => ("shop-db-1 is down", "shop-db-1 exited"),
+    };
+    super::says(&failed, words);
+    assert_eq!((shop.id("db"), shop.containers()), (old, state.to_owned()));
+
+    let data = shop.host.data_root().join("volumes/shop_data/_data");
+    shop.host
+        .sh(&format!("cd {}; rm fill filler", data.display()))
+        .ok();
+    shop.run("up -d").ok();
+    shop.run("compose exec db sh -c 'echo $V; ls /data'")
+        .ok()
+        .prints("2\nkept");
+    shop.run("down -v").ok();
+    large_disk(&shop.host);
+}
+
+#[test]
+fn containers_of_others_keep_their_names_and_networks() {
+    let shop = Shop::new(tests::host!());
+    shop.write("services: {web: *base}\n");
+    shop.run("up -d").ok();
+    shop.run(&format!(
+        "create --name taken --network shop_default {} true",
+        shop.image
+    ))
+    .ok();
+    shop.write("services: {web: {<<: *base, container_name: taken}}\n");
+    shop.run("up -d").refused(1, &["the name taken is in use"]);
+    assert_eq!(shop.containers(), "shop-web-1 running, taken created");
+
+    shop.run("down").ok();
+    shop.run("up -d").refused(1, &["taken", "in use"]);
+    shop.run("down").ok();
+    shop.run("start -a taken").ok();
+    shop.run("rm taken").ok();
+    shop.run("down").ok();
+    assert!(!shop.run("network ls").ok().stdout.contains("shop"));
+}

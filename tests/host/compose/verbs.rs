@@ -1,0 +1,144 @@
+//! The commands beside `up` and `down`, replicas, and hooks.
+
+use tests::http;
+
+use super::{Shop, different_answers, says, web};
+
+#[test]
+fn the_commands_for_containers_work_on_services() {
+    let shop = Shop::new(tests::host!());
+    let pushed = shop.image.replace("busybox", "app");
+    shop.write(&format!(
+        "services:\n  web: {{<<: *base, environment: ['V=${{A}}${{B}}']}}\n  \
+         app: {{<<: *base, image: '{pushed}', build: {{dockerfile_inline: 'FROM {}'}}}}\n",
+        shop.image
+    ));
+    shop.host.write_file("shop/first.env", "A=1\nB=1\n");
+    shop.host.write_file("shop/second.env", "B=2\n");
+    let compose = |words: &str| {
+        shop.run(&format!(
+            "compose --env-file first.env --env-file second.env {words}"
+        ))
+    };
+    compose("create --build").ok();
+    assert_eq!(shop.containers(), "shop-app-1 created, shop-web-1 created");
+    compose("scale web=2").ok();
+    compose("exec --index 2 web sh -c 'echo $V'")
+        .ok()
+        .prints("12");
+    compose("top").ok().has("shop-web-2\nUID").has("sleep 1000");
+    compose("stats --no-stream --format {{.Name}}")
+        .ok()
+        .prints("shop-web-1\nshop-web-2");
+    compose("images --format '{{.ContainerName}} {{.Repository}}:{{.Tag}}' app")
+        .ok()
+        .prints(&format!("shop-app-1 {pushed}"));
+    compose("version --short")
+        .ok()
+        .prints(env!("CARGO_PKG_VERSION"));
+
+    compose("cp second.env web:/copied").ok();
+    compose("cp --index 2 web:/copied back").ok();
+    shop.host
+        .sh(&format!("cat {}", shop.host.path("shop/back").display()))
+        .ok()
+        .prints("B=2");
+    compose("cp - web:/").refused(1, &["several containers", "--index"]);
+    compose("cp --index 3 web:/copied .").refused(1, &["no container number 3"]);
+
+    compose("pause").ok();
+    assert_eq!(
+        shop.containers(),
+        "shop-app-1 created, shop-web-1 paused, shop-web-2 paused"
+    );
+    compose("unpause web").ok();
+    compose("events --until 0s web")
+        .ok()
+        .has("container unpause");
+    let created = compose("events --until 0s --json app").ok().json();
+    assert_eq!([&created["service"], &created["action"]], ["app", "create"]);
+
+    compose("push -q").ok().prints(&pushed);
+    compose("down --rmi all").ok();
+    shop.run("images -q").ok().prints("");
+    shop.run(&format!("pull -q {pushed}")).ok();
+}
+
+#[test]
+fn replicas_share_a_published_port() {
+    let shop = Shop::new(tests::host!());
+    let write = |version: &str| {
+        let command = format!("sh -c 'exec /probe serve 80 abrupt {version}-$$HOSTNAME', scale: 3");
+        shop.write(&web(&command).replace("'8080:80'", "'8080:80', '127.0.0.1:8081:80'"));
+    };
+    let all_answer = |version: &str, count: usize| {
+        for address in ["127.0.0.1:8080", "127.0.0.1:8081", "[::1]:8080"] {
+            let answers = different_answers(&shop.host, address, count);
+            assert!(
+                answers.iter().all(|one| one.starts_with(version)),
+                "{answers:?}"
+            );
+        }
+    };
+    write("v1");
+    shop.run("up -d").ok();
+    all_answer("v1", 3);
+    write("v2");
+    shop.run("up -d").ok();
+    all_answer("v2", 3);
+    shop.run("up -d -p other")
+        .refused(1, &["in use", "shop-web-"]);
+    shop.run("down -p other").ok();
+
+    // The port outlives the container that had it first.
+    shop.run("rm -f shop-web-1").ok();
+    for _ in 0..20 {
+        http::get(shop.host.namespaces(), "127.0.0.1:8080", "/").expect("an answer");
+    }
+    all_answer("v2", 2);
+    shop.run("down").ok();
+}
+
+#[test]
+fn hooks_run_after_a_start_and_before_a_stop() {
+    let shop = Shop::new(tests::host!());
+    let write = |last: &str| {
+        shop.write(&format!(
+            r#"
+services:
+  web:
+    <<: *base
+    user: "7"
+    volumes: [./notes:/notes]
+    post_start:
+      - {{command: sh -c 'echo started $$A $$(id -u) >> all', user: root, working_dir: /notes, environment: {{A: b}}}}
+      - {{command: "{last}"}}
+    pre_stop:
+      - {{command: "false"}}
+      - {{command: sh -c 'echo stopping >> /notes/all', user: root}}
+"#
+        ));
+    };
+    let notes = || {
+        let text = std::fs::read_to_string(shop.host.path("shop/notes/all"));
+        text.expect("notes").lines().collect::<Vec<_>>().join(", ")
+    };
+    write("true");
+    shop.run("up -d").ok();
+    says(
+        &shop.run("compose restart").ok(),
+        "warning: hook `false` failed",
+    );
+    assert_eq!(notes(), "started b 0, stopping, started b 0");
+
+    let working = shop.id("web");
+    write("ls /missing");
+    shop.run("up -d").refused(
+        1,
+        &["keeps running", "`ls /missing` failed", "No such file"],
+    );
+    assert_eq!(shop.id("web"), working);
+    let before = notes();
+    shop.host.minictl("down -p shop").ok();
+    assert_eq!(notes(), before + ", stopping");
+}
