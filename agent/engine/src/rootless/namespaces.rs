@@ -86,6 +86,11 @@ fn inode(path: &Path) -> Result<u64> {
 /// Opens the user and mount namespaces through any process that is in them.
 fn find(inodes: &Inodes, netns: &Path) -> Option<(File, File)> {
     let netns = fs::canonicalize(netns).ok()?;
+    let identity = |path: &Path| {
+        let directory = fs::metadata(path.parent()?).ok()?;
+        Some((directory.dev(), directory.ino()))
+    };
+    let own_directory = identity(&netns)?;
     let netns = Path::new("root").join(netns.strip_prefix("/").ok()?);
     fs::read_dir("/proc").ok()?.flatten().find_map(|process| {
         let open = |name: &Path, inode: u64| {
@@ -96,7 +101,8 @@ fn find(inodes: &Inodes, netns: &Path) -> Option<(File, File)> {
         let mount = open("ns/mnt".as_ref(), inodes.mount)?;
         let user = open("ns/user".as_ref(), inodes.user)?;
         open(&netns, inodes.network)?;
-        Some((user, mount))
+        // With a /run of its own, another engine can have the same path, and get the same inode numbers after ours have ended.
+        (identity(&process.path().join(&netns))? == own_directory).then_some((user, mount))
     })
 }
 
