@@ -44,6 +44,7 @@ mod rootless;
 mod state;
 mod switch;
 pub mod sysctl;
+mod targets;
 pub mod transport;
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! Reserving host ports. For IPv4, a bound socket that never listens makes the port "in use" for everybody else, without a process that
 //! passes the data on. For IPv6, the socket takes clients, and its holder forwards them to the IPv4 side: see [`forward_target`].
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsRawFd, OwnedFd};
 
@@ -13,7 +12,7 @@ use nix::sys::socket::{
 
 use crate::conflict::{self, PortUse};
 use crate::error::{Error, Holder, Result};
-use crate::model::{Endpoint, PortMapping, loopback_for};
+use crate::model::{PortMapping, loopback_for};
 use crate::networks::Networks;
 use crate::protocol::Protocol;
 use crate::rootless;
@@ -149,35 +148,6 @@ pub fn allow_sharing(reservations: &[OwnedFd]) -> Result<()> {
             .map_err(Error::system("share", "a reserved port"))?;
     }
     Ok(())
-}
-
-/// An endpoint that a published port leads to.
-#[derive(Debug)]
-pub(crate) struct Target<'a> {
-    pub(crate) endpoint: &'a Endpoint,
-    /// Its address and its own port.
-    pub(crate) address: SocketAddrV4,
-}
-
-/// The targets of all published ports, the newest last. A port has several if they are of one group. `key` identifies a port of the host.
-pub(crate) fn targets<K: Ord>(
-    endpoints: &[Endpoint],
-    key: impl Fn(&PortMapping) -> K,
-) -> BTreeMap<K, Vec<Target<'_>>> {
-    let mut by_age: Vec<&Endpoint> = endpoints.iter().collect();
-    by_age.sort_by_key(|endpoint| endpoint.connected);
-    let mut all: BTreeMap<K, Vec<Target<'_>>> = BTreeMap::new();
-    for endpoint in by_age {
-        let group = &endpoint.port_group;
-        for mapping in &endpoint.ports {
-            let targets = all.entry(key(mapping)).or_default();
-            // An earlier endpoint of another group is going, and has not said so yet.
-            targets.retain(|earlier| group.is_some() && earlier.endpoint.port_group == *group);
-            let address = SocketAddrV4::new(endpoint.ip, mapping.container_port);
-            targets.push(Target { endpoint, address });
-        }
-    }
-    all
 }
 
 /// How often a port is chosen that is free for IPv4, and then isn't for IPv6.

@@ -24,8 +24,8 @@ use super::clause::{Clause, Is};
 use super::table::{Chain, Datum, Element, Hook, LOOPBACK, NAME, Point, Set, Table, Type};
 use super::wire::Family;
 use crate::model::{Driver, Endpoint, Network, PortMapping};
-use crate::ports::targets;
 use crate::protocol::Protocol;
+use crate::targets::targets;
 use crate::transport::ENCRYPTED_LINK;
 
 /// Where the resolver listens, on the gateway of each user-made network. Packets to port 53 are brought here, so that

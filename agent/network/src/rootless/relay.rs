@@ -20,8 +20,8 @@ use proxy::{PortId, Proxy};
 use crate::error::{Error, Result};
 use crate::model::Endpoint;
 use crate::netns::Netns;
-use crate::ports::targets;
 use crate::protocol::Protocol;
+use crate::targets::targets;
 
 /// For each port that can't be published: the ID of its endpoint, and the reason.
 pub(super) type Problems = Vec<(String, String)>;

@@ -73,6 +73,19 @@ fn only_deploying_needs_the_file_of_a_secret() {
 }
 
 #[test]
+fn only_deploying_needs_the_driver_of_a_volume() {
+    let deployed =
+        request("services: {db: {image: db, volumes: ['v:/v']}}\nvolumes: {v: {driver: cloud}}");
+    assert!(load(&deployed).is_err());
+    let printed = Request {
+        only_printed: true,
+        ..deployed
+    };
+    let warning = load(&printed).unwrap().warnings[0].to_string();
+    assert!(warning.contains("`cloud` is not supported"), "{warning}");
+}
+
+#[test]
 fn files_are_found_as_compose_finds_them() {
     let top = tempfile::tempdir().unwrap();
     let below = top.path().join("a/b");
