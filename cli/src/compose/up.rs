@@ -15,8 +15,8 @@ use project::{Event, Recreate, Runner, UpOptions, is_active, labels};
 use sys::signals::Signals;
 
 use super::follow::{Followers, Output};
-use super::printer::Style;
 use super::images::ImageArgs;
+use super::printer::Style;
 use super::source::{ProjectArgs, Timeout, report, report_all};
 use super::watch::Watcher;
 use crate::context::Context;

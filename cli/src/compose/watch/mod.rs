@@ -16,8 +16,8 @@ use project::{Event, Runner, UpOptions, is_active};
 use sys::signals::Signals;
 
 use super::follow::{Followers, Output};
-use super::printer::Style;
 use super::images::{BuildOptions, ImageArgs, build_all};
+use super::printer::Style;
 use super::source::{ProjectArgs, report, report_all};
 use crate::context::Context;
 use crate::failure::{Failure, Outcome};
