@@ -21,7 +21,7 @@ endef
 
 BUILD_PACKAGES := gcc libc6-dev
 TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl
-DEMO_PACKAGES  := $(TEST_PACKAGES)
+DEMO_PACKAGES  := mmdebstrap docker-registry iproute2 nftables curl
 BENCH_PACKAGES := $(TEST_PACKAGES) e2fsprogs iptables
 # The programs that benchmarks compare us with: the command, and the Debian package to install if it is missing. Docker and containerd
 # come from tests/setup/docker.
