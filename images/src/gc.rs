@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use crate::digest::Digest;
+use crate::reference::Reference;
 use crate::store::{
     BUILD_CACHE, Image, RefRecord, Store, StoreLock, StoreResult, disk_size, is_locked, names_in,
     parse_digest,
@@ -175,7 +176,10 @@ impl Store {
         let mut reachable = Reachable::default();
         for record in records {
             let reason = match &record.reference {
-                Some(name) => format!("image {name}"),
+                Some(name) => match name.parse::<Reference>() {
+                    Ok(short) => format!("image {short}"),
+                    Err(_) => format!("image {name}"),
+                },
                 None => "untagged image".to_owned(),
             };
             self.mark_image(&mut reachable, record, &reason)?;

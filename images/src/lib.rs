@@ -47,7 +47,7 @@ pub use options::{CredentialSource, Policy, PullOptions};
 pub use platform::{Platform, PlatformError};
 pub use progress::{LayerState, NoProgress, Progress, PullEvent, PushEvent, UploadState};
 pub use pull::{RemoteDescriptor, RemoteImage, credentials, describe, look_up, pull};
-pub use push::{Pushed, push, push_list};
+pub use push::{Pushed, push, push_index, push_list};
 pub use reference::{DEFAULT_REGISTRY, Reference, ReferenceError};
 pub use registry::{Repository, search};
 pub use snapshot::Snapshot;

@@ -5,6 +5,7 @@
 
 use std::fs::{self, File};
 use std::io::Read;
+use std::os::fd::OwnedFd;
 use std::path::Path;
 
 use serde_json::{Value, json};
@@ -14,7 +15,7 @@ use crate::layer::{self, Afterwards, GzipWriter, LayerOptions, Limits, Lower, Up
 use crate::manifest::{Blob, write_oci};
 use crate::media_type;
 use crate::reference::Reference;
-use crate::snapshot::Snapshot;
+use crate::snapshot::{Access, Snapshot};
 use crate::store::{
     Image, ImageCommit, Layer, LayerMeta, Lease, StagingDir, Store, StoreError, StoreResult,
     chain_id, parse_digest, to_json,
@@ -257,6 +258,14 @@ impl LayerDraft {
         &self.snapshot
     }
 
+    /// Mounts it for writing, like [`Snapshot::mount_detached`]. This works only once, and nothing is synced before [`LayerDraft::commit`].
+    ///
+    /// # Errors
+    /// I/O errors. Needs CAP_SYS_ADMIN.
+    pub fn mount(&self) -> StoreResult<OwnedFd> {
+        self.snapshot.mount_for(Access::Volatile)
+    }
+
     /// Compresses the changes to a blob, and moves the writable layer itself into the store. It must not be mounted any more. The new layer
     /// is added to the lease.
     ///
@@ -271,7 +280,8 @@ impl LayerDraft {
         } = self;
         let parent = parent.as_ref();
         let upper = snapshot.open_upper(&options.exclude)?;
-        let (layer, entries) = write_blob(&staging, &upper, parent, options, Afterwards::Unpacked)?;
+        let write = || write_blob(&staging, &upper, parent, options, Afterwards::Unpacked);
+        let (layer, entries) = store.with_writeback(write)??;
         rename(&snapshot.upper, &staging.path().join("fs"))?;
         staging.remove("work")?;
         store.publish_layer(staging, &layer, parent, entries, lease)?;

@@ -193,11 +193,19 @@ impl Snapshot {
     /// # Errors
     /// I/O errors. Needs CAP_SYS_ADMIN.
     pub fn mount_detached(&self, read_only: bool) -> StoreResult<OwnedFd> {
-        self.mount(read_only, has_lowerdir_plus())
+        self.mount_for(match read_only {
+            true => Access::Read,
+            false => Access::Write,
+        })
+    }
+
+    pub(crate) fn mount_for(&self, access: Access) -> StoreResult<OwnedFd> {
+        self.mount(access, has_lowerdir_plus())
             .map_err(StoreError::io("mount overlay of", &self.upper))
     }
 
-    pub(crate) fn mount(&self, read_only: bool, one_by_one: bool) -> io::Result<OwnedFd> {
+    pub(crate) fn mount(&self, access: Access, one_by_one: bool) -> io::Result<OwnedFd> {
+        let read_only = access == Access::Read;
         // Uses descriptors instead of paths, which may be too long for a parameter or need escaping.
         let open = |path: &Path| File::open(path).map_err(at(path));
         let mut lower = Vec::new();
@@ -212,7 +220,7 @@ impl Snapshot {
         } else {
             Some((open(&self.upper)?, open(&self.work)?))
         };
-        let assemble = |parameter| assemble(&lower, writable.as_ref(), read_only, parameter);
+        let assemble = |parameter| assemble(&lower, writable.as_ref(), access, parameter);
         if one_by_one {
             return assemble(LayerParameter::OneByOne);
         }
@@ -228,6 +236,15 @@ impl Snapshot {
                 .unwrap_or_else(|_| Err(io::Error::other("the thread that mounts ended early")))
         })
     }
+}
+
+/// What a mount is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Access {
+    Read,
+    Write,
+    /// Writing without any sync, not even at the unmount. The snapshot can't be mounted again (overlayfs.rst, "Volatile mount").
+    Volatile,
 }
 
 /// The directory whose entries are this process's descriptors.
@@ -256,7 +273,7 @@ fn has_lowerdir_plus() -> bool {
 fn assemble(
     lower: &[File],
     writable: Option<&(File, File)>,
-    read_only: bool,
+    access: Access,
     parameter: LayerParameter,
 ) -> io::Result<OwnedFd> {
     let context = MountContext::open(c"overlay")?;
@@ -294,7 +311,10 @@ fn assemble(
         }
         None => context.flag(c"ro")?,
     }
-    context.mount(read_only)
+    if access == Access::Volatile {
+        context.flag(c"volatile")?;
+    }
+    context.mount(access == Access::Read)
 }
 
 fn by_descriptor(file: &File) -> io::Result<CString> {

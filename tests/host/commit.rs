@@ -46,6 +46,11 @@ fn a_container_becomes_an_image() {
     let archive = host.path("c.tar");
     let archive = archive.display();
     host.minictl(format!("export -o {archive} web")).ok();
+    host.sh(&format!(
+        "tar -tf {archive} | grep -E '^(\\.dockerenv|dev/.|etc/mtab|v/)'"
+    ))
+    .ok()
+    .prints("v/");
     host.minictl(format!("import {archive} flat:1")).ok();
     host.minictl("kill web").ok();
     script(

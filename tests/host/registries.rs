@@ -89,6 +89,32 @@ fn a_login_is_checked_and_used_until_logout() {
     assert!(done.stdout.contains("Login Succeeded"), "{done}");
     assert!(!done.stdout.contains(PASSWORD), "{done}");
     host.minictl(pull.as_str()).ok();
+
+    // A credential helper keeps the password out of the file. If it fails, so does the command.
+    host.write_file("home/.docker/config.json", r#"{"credsStore": "own"}"#);
+    let helper = "#!/bin/sh
+        case $1 in
+        store) cat > kept ;;
+        erase) rm kept ;;
+        get) cat kept || { echo credentials not found in native keychain; exit 1; } ;;
+        esac";
+    host.write_file("home/docker-credential-own", helper);
+    let with_helper = |script: &str| {
+        host.sh(&format!(
+            "cd; chmod +x docker-credential-own; PATH=$PATH:$HOME; {script}"
+        ))
+    };
+    with_helper(&format!(
+        "{minictl} login -u {USER} -p '{PASSWORD}' {server}; test -z \"$(grep -w auth .docker/config.json)\"
+        {minictl} {pull}; {minictl} logout {server}; test ! -e kept"
+    ))
+    .ok();
+    with_helper(&format!("{minictl} {pull}")).refused(1, &["minictl login"]);
+    host.write_file(
+        "home/docker-credential-own",
+        "#!/bin/sh\necho locked; exit 1",
+    );
+    with_helper(&format!("{minictl} {pull}")).refused(1, &["docker-credential-own", "locked"]);
     drop(registry);
 }
 

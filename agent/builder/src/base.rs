@@ -52,11 +52,6 @@ pub(crate) fn resolve(
 }
 
 pub(crate) fn platform(text: &str) -> Result<Platform> {
-    if text.contains(',') {
-        return Err(Error::Invalid(format!(
-            "can't build for several platforms at once ({text}); build and push each, then combine them with `minictl manifest create`"
-        )));
-    }
     Ok(text.parse().map_err(images::Error::from)?)
 }
 

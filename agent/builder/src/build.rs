@@ -10,19 +10,41 @@ use jiff::Timestamp;
 
 use crate::cache::Cache;
 use crate::context::{Context, Instructions};
+use crate::document::Document;
 use crate::error::{Error, Result};
-use crate::progress::{self, Progress, Tracker};
+use crate::output::Destination;
+use crate::parallel::in_parallel;
+use crate::progress::{Progress, Tracker};
 use crate::request::{Request, Source};
 use crate::session::Session;
-use crate::{base, output, run, stage};
+use crate::{base, run, stage};
 
-/// Builds an image. Returns it, unless the request's outputs are only files.
+/// Builds an image for one platform. Returns it, unless the request's outputs are only files.
 ///
 /// # Errors
 /// The first step that fails, or [`Error::Cancelled`]. The steps that were completed stay in the cache.
 pub fn build(engine: &Engine, request: &Request, progress: &dyn Progress) -> Result<Option<Image>> {
-    let names = output::names(&request.tags)?;
-    let options = options(request)?;
+    if platforms(request)?.len() > 1 {
+        return Err(Error::Invalid(
+            "an image on this host has one platform; for several, use `minictl build --push`"
+                .to_owned(),
+        ));
+    }
+    Ok(build_platforms(engine, request, progress)?.pop())
+}
+
+/// Builds an image for each platform of the request, one after the other. Returns them, unless the outputs are only files. Of several
+/// images, only the one that this host runs gets the request's names.
+///
+/// # Errors
+/// As [`build`].
+pub fn build_platforms(
+    engine: &Engine,
+    request: &Request,
+    progress: &dyn Progress,
+) -> Result<Vec<Image>> {
+    let platforms = platforms(request)?;
+    let destination = Destination::new(request, &platforms)?;
     let tracker = Tracker::new(progress);
     let store = engine.store()?;
     let mut session = Session {
@@ -42,42 +64,74 @@ pub fn build(engine: &Engine, request: &Request, progress: &dyn Progress) -> Res
         session.contexts.insert(None, context);
         Ok(instructions)
     })?;
-    let plan = plan(&mut session, &instructions, &options, &tracker)?;
-    for warning in &plan.warnings {
-        tracker.warn(&format!("{}: {warning}", instructions.place(warning.lines)));
+    let mut documents = Vec::new();
+    for platform in &platforms {
+        let prefix = match platforms.len() {
+            1 => String::new(),
+            _ => format!("{platform} "),
+        };
+        let options = options(request, platform);
+        let plan = plan(&mut session, &instructions, &options, &tracker)?;
+        for warning in plan.warnings.iter().filter(|_| documents.is_empty()) {
+            tracker.warn(&format!("{}: {warning}", instructions.place(warning.lines)));
+        }
+        prepare(&mut session, &plan, &instructions, &tracker)?;
+        documents.push(stages(&session, &plan, &prefix, &instructions, &tracker)?);
     }
-    prepare(&mut session, &plan, &instructions, &tracker)?;
+    let mut images = Vec::new();
+    for (platform, document) in platforms.iter().zip(&documents) {
+        images.extend(destination.write(&session, platform, document, &tracker)?);
+    }
+    Ok(images)
+}
 
+/// Builds all stages of a plan, and returns its target. `prefix` begins the titles of their steps.
+fn stages(
+    session: &Session<'_>,
+    plan: &Plan,
+    prefix: &str,
+    instructions: &Instructions,
+    tracker: &Tracker<'_>,
+) -> Result<Document> {
     let built = in_parallel(plan.stages.iter().enumerate(), |(index, stage)| {
-        let built = stage::build(&session, stage, &instructions, &tracker);
+        let built = stage::build(session, stage, prefix, instructions, tracker);
         session.stages[index].get_or_init(|| built.as_ref().ok().cloned());
         built
     });
     let mut contexts = session.contexts.values();
     let saved = contexts.try_for_each(|context| context.checksums.save());
     let target = built?.pop().expect("a plan has its target");
-    saved?;
-    output::write(&session, &target, &names, &tracker)
+    saved.map(|()| target)
 }
 
-fn options(request: &Request) -> Result<Options> {
-    let target = request
-        .platform
-        .as_deref()
-        .map(base::platform)
-        .transpose()?;
+/// The platforms to build for, each once.
+fn platforms(request: &Request) -> Result<Vec<Platform>> {
+    let Some(list) = &request.platform else {
+        return Ok(vec![Platform::host()]);
+    };
+    let mut platforms = Vec::new();
+    for text in list.split(',') {
+        let platform = base::platform(text)?;
+        if !platforms.contains(&platform) {
+            platforms.push(platform);
+        }
+    }
+    Ok(platforms)
+}
+
+fn options(request: &Request, target: &Platform) -> Options {
     let context = |(name, source): (&String, &Source)| match source {
         Source::Image(image) => (name.clone(), Some(image.clone())),
         _ => (name.clone(), None),
     };
-    Ok(Options {
+    Options {
         args: request.args.clone(),
         target: request.target.clone(),
         labels: request.labels.clone(),
         contexts: request.contexts.iter().map(context).collect(),
         build_platform: Platform::host().to_string(),
-        target_platform: target.unwrap_or_default().to_string(),
-    })
+        target_platform: target.to_string(),
+    }
 }
 
 fn epoch(request: &Request) -> Result<Option<Timestamp>> {
@@ -144,6 +198,7 @@ fn prepare(
             }
         }
     }
+    names.retain(|name| !session.contexts.contains_key(&Some(name.to_string())));
     for name in names {
         let source = &session.request.contexts[name];
         let context = tracker.step(&format!("load the context {name}"), |step| {
@@ -151,14 +206,6 @@ fn prepare(
         })?;
         session.contexts.insert(Some(name.clone()), context);
     }
-    session.stages.resize_with(plan.stages.len(), OnceLock::new);
+    session.stages = plan.stages.iter().map(|_| OnceLock::new()).collect();
     Ok(())
-}
-
-/// Does `work` for all items at once.
-fn in_parallel<I: Send, T: Send>(
-    items: impl IntoIterator<Item = I>,
-    work: impl Fn(I) -> Result<T> + Sync,
-) -> Result<Vec<T>> {
-    progress::all(sys::parallel::in_parallel(items, work))
 }

@@ -89,7 +89,10 @@ impl<'a> Context<'a> {
                 None
             }
             Source::Path(path) => Some(path),
-            Source::Url(url) => remote::download(url, &saved, step).map(|()| Some(&saved))?,
+            Source::Url(url) => {
+                remote::download_for(Some(step), url, &saved)?;
+                Some(&saved)
+            }
             Source::Stdin => File::create(&saved)
                 .and_then(|mut file| io::copy(&mut io::stdin(), &mut file))
                 .map(|_| Some(&saved))

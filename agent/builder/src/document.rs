@@ -16,6 +16,8 @@ pub(crate) struct Document {
     /// The time of the last layer, in RFC 3339. It comes from the cache, so a build in which nothing changed gives the same image.
     created: Option<String>,
     history: Vec<Value>,
+    /// How many entries of the history are those of the base image; `None` once this build has added a layer.
+    inherited: Option<usize>,
 }
 
 impl Document {
@@ -28,6 +30,7 @@ impl Document {
             author: None,
             created: None,
             history: Vec::new(),
+            inherited: Some(0),
         }
     }
 
@@ -54,11 +57,12 @@ impl Document {
             config: config.unwrap_or_default(),
             author: text("author").map(str::to_owned),
             created: text("created").map(str::to_owned),
+            inherited: Some(history.len()),
             history,
         })
     }
 
-    /// Adds an instruction to the history. Without a time, it has that of the instruction before it.
+    /// Adds an instruction to the history. Without a time, it has that of the layer before it, or that of the first new layer.
     pub(crate) fn add(&mut self, created_by: &str, layer: Option<Layer>, time: Option<String>) {
         self.created = time.or(self.created.take());
         let mut entry = json!({ "created_by": created_by });
@@ -67,6 +71,10 @@ impl Document {
         }
         if layer.is_none() {
             entry["empty_layer"] = json!(true);
+        } else if let Some(inherited) = self.inherited.take() {
+            for earlier in &mut self.history[inherited..] {
+                earlier["created"] = json!(self.created);
+            }
         }
         self.history.push(entry);
         self.layers.extend(layer);

@@ -20,6 +20,7 @@ mod document;
 mod error;
 mod files;
 mod output;
+mod parallel;
 mod progress;
 mod prune;
 mod remote;
@@ -28,8 +29,9 @@ mod run;
 mod session;
 mod stage;
 
-pub use build::build;
+pub use build::{build, build_platforms};
 pub use error::{Error, Result};
 pub use progress::{Event, Outcome, Progress};
 pub use prune::{CacheItem, CacheKind, PruneReport, PruneSpec, cache_usage, prune};
+pub use remote::download;
 pub use request::{Dockerfile, Output, Request, Secret, Source};

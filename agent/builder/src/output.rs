@@ -9,74 +9,119 @@ use std::path::Path;
 
 use engine::Event;
 use images::layer::{Extractor, Owner, write_tar};
-use images::{Image, Reference};
+use images::{Image, Platform, Reference};
 use sys::files::{Draft, Durable};
 
 use crate::document::Document;
 use crate::error::{Error, Result};
+use crate::files::Tree;
 use crate::progress::Tracker;
-use crate::request::Output;
+use crate::request::{Output, Request};
 use crate::session::Session;
 
-/// Parses the names for the image.
-pub(crate) fn names(tags: &[String]) -> Result<Vec<Reference>> {
-    let parse = |tag: &String| {
-        let name: Reference = tag.parse().map_err(images::Error::from)?;
-        match name.digest() {
-            Some(_) => Err(Error::Invalid(format!(
-                "invalid tag {tag}: it has a digest; use NAME or NAME:TAG"
-            ))),
-            None => Ok(name),
-        }
-    };
-    tags.iter().map(parse).collect()
+/// Where the images of a build go.
+pub(crate) struct Destination<'a> {
+    outputs: &'a [Output],
+    names: Vec<Reference>,
+    platforms: &'a [Platform],
 }
 
-/// Writes each output of the request. Returns the image, if one of them is an image.
-pub(crate) fn write(
-    session: &Session<'_>,
-    document: &Document,
-    names: &[Reference],
-    tracker: &Tracker<'_>,
-) -> Result<Option<Image>> {
-    let layers = &document.layers;
-    let outputs = match session.request.outputs.as_slice() {
-        [] => &[Output::Image],
-        outputs => outputs,
-    };
-    let mut image = None;
-    for output in outputs {
-        let title = match output {
-            Output::CacheOnly => continue,
-            Output::Image => "store the image".to_owned(),
-            Output::Tar(None) | Output::Archive(None) => "write to standard output".to_owned(),
-            Output::Directory(path) | Output::Tar(Some(path)) | Output::Archive(Some(path)) => {
-                format!("write {}", path.display())
-            }
+impl<'a> Destination<'a> {
+    /// Checks the names and the outputs of a request.
+    pub(crate) fn new(request: &'a Request, platforms: &'a [Platform]) -> Result<Destination<'a>> {
+        let outputs = match request.outputs.as_slice() {
+            [] => &[Output::Image],
+            outputs => outputs,
         };
-        tracker.step(&title, |_| {
+        let is_archive = |output: &Output| matches!(output, Output::Tar(_) | Output::Archive(_));
+        if platforms.len() > 1 && outputs.iter().any(is_archive) {
+            return Err(Error::Invalid(
+                "an archive has one platform; build for each, or use --push or --output type=local"
+                    .to_owned(),
+            ));
+        }
+        Ok(Destination {
+            outputs,
+            names: request.tags.iter().map(name).collect::<Result<_>>()?,
+            platforms,
+        })
+    }
+
+    /// Writes the result for one platform to each output. Returns the image, if one of them is an image.
+    pub(crate) fn write(
+        &self,
+        session: &Session<'_>,
+        platform: &Platform,
+        document: &Document,
+        tracker: &Tracker<'_>,
+    ) -> Result<Option<Image>> {
+        let (layers, names) = (&document.layers, self.names_for(platform));
+        let title = |path: Option<&Path>| match path {
+            Some(path) => format!("write {}", path.display()),
+            None => "write to standard output".to_owned(),
+        };
+        let mut image = None;
+        for output in self.outputs {
             match output {
                 Output::CacheOnly => {}
-                Output::Image => image = Some(store(session, document, names)?),
-                Output::Archive(path) => {
-                    image = Some(archive(session, document, names, path.as_deref())?);
+                Output::Image => {
+                    image =
+                        Some(tracker.step("store the image", |_| store(session, document, names))?);
                 }
-                Output::Tar(path) => session.read_layers(layers, |tree| {
-                    write_file(path.as_deref(), |out| Ok(write_tar(tree.root(), out)?))
-                })?,
-                Output::Directory(path) => session.read_layers(layers, |tree| {
-                    let directory = fs::create_dir_all(path).and_then(|()| File::open(path));
-                    let directory = directory.map_err(Error::io("create", path))?;
-                    let extractor =
-                        Extractor::new(directory.as_fd(), Path::new("/"), Owner::Caller);
-                    let all = OsStr::new(".");
-                    Ok(extractor.copy(tree.root(), all, all).map(drop)?)
-                })?,
+                Output::Archive(path) => {
+                    let path = path.as_deref();
+                    image = Some(
+                        tracker.step(&title(path), |_| archive(session, document, names, path))?,
+                    );
+                }
+                Output::Tar(path) => {
+                    let path = path.as_deref();
+                    let write =
+                        |tree: &Tree| write_file(path, |out| Ok(write_tar(tree.root(), out)?));
+                    tracker.step(&title(path), |_| session.read_layers(layers, write))?;
+                }
+                Output::Directory(path) => {
+                    let path = match self.platforms {
+                        [_] => path.clone(),
+                        _ => path.join(platform.to_string().replace('/', "_")),
+                    };
+                    let write = |tree: &Tree| copy_files(tree, &path);
+                    tracker.step(&title(Some(&path)), |_| session.read_layers(layers, write))?;
+                }
             }
-            Ok(())
-        })?;
+        }
+        Ok(image)
     }
-    Ok(image)
+
+    /// The store has one image for each name. Of several, that is the one that fits this host best.
+    fn names_for(&self, platform: &Platform) -> &[Reference] {
+        let host = Platform::host();
+        let best = self.platforms.iter().filter_map(|one| host.rank(one)).max();
+        let is_best = best.is_some() && host.rank(platform) == best;
+        match self.platforms.len() == 1 || is_best {
+            true => &self.names,
+            false => &[],
+        }
+    }
+}
+
+fn name(tag: impl AsRef<str>) -> Result<Reference> {
+    let tag = tag.as_ref();
+    let name: Reference = tag.parse().map_err(images::Error::from)?;
+    match name.digest() {
+        Some(_) => Err(Error::Invalid(format!(
+            "invalid tag {tag}: it has a digest; use NAME or NAME:TAG"
+        ))),
+        None => Ok(name),
+    }
+}
+
+fn copy_files(tree: &Tree, path: &Path) -> Result<()> {
+    let directory = fs::create_dir_all(path).and_then(|()| File::open(path));
+    let directory = directory.map_err(Error::io("create", path))?;
+    let extractor = Extractor::new(directory.as_fd(), Path::new("/"), Owner::Caller);
+    let all = OsStr::new(".");
+    Ok(extractor.copy(tree.root(), all, all).map(drop)?)
 }
 
 fn store(session: &Session<'_>, document: &Document, names: &[Reference]) -> Result<Image> {

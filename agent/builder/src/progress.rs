@@ -121,16 +121,3 @@ impl Running<'_> {
         self.is_cached.store(true, Ordering::Relaxed);
     }
 }
-
-/// Collects the results of threads. The error is that of the first one that has really failed, rather than been cancelled.
-pub(crate) fn all<T>(results: impl IntoIterator<Item = Result<T>>) -> Result<Vec<T>> {
-    let mut values = Ok(Vec::new());
-    for result in results {
-        match (result, &mut values) {
-            (Ok(value), Ok(values)) => values.push(value),
-            (Err(error), Ok(_) | Err(Error::Cancelled)) => values = Err(error),
-            _ => {}
-        }
-    }
-    values
-}

@@ -17,8 +17,18 @@ use crate::progress::Running;
 /// How long a server may be silent.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Downloads a file. As with Docker, its mode is 0600, and its time is that of `Last-Modified`, or else 1970.
-pub(crate) fn download(url: &str, path: &Path, step: &Running<'_>) -> Result<()> {
+/// Downloads a new file. As with Docker, its mode is 0600, and its time is that of `Last-Modified`, or else 1970.
+///
+/// Blocks until it is done, so don't call it from async code.
+///
+/// # Errors
+/// [`Error::External`] if the server can't be reached or refuses the request, or I/O errors.
+pub fn download(url: &str, path: &Path) -> Result<()> {
+    download_for(None, url, path)
+}
+
+/// The same for a step, which shows the progress and can cancel.
+pub(crate) fn download_for(step: Option<&Running<'_>>, url: &str, path: &Path) -> Result<()> {
     let failed = |why: String| Error::External {
         operation: format!("download {}", dockerfile::without_password(url)),
         why,
@@ -48,10 +58,12 @@ pub(crate) fn download(url: &str, path: &Path, step: &Running<'_>) -> Result<()>
         let modified = modified.and_then(|time| SystemTime::try_from(time).ok());
         let mut size = 0;
         while let Some(chunk) = response.chunk().await.map_err(broken)? {
-            step.check()?;
             file.write_all(&chunk).map_err(Error::io("write", path))?;
             size += chunk.len() as u64;
-            step.downloaded(size);
+            if let Some(step) = step {
+                step.check()?;
+                step.downloaded(size);
+            }
         }
         file.set_modified(modified.unwrap_or(SystemTime::UNIX_EPOCH))
             .map_err(Error::io("write", path))
@@ -117,7 +129,6 @@ pub(crate) fn check_out(url: &str, directory: &Path, keep_git_dir: bool) -> Resu
 fn git(directory: &Path, arguments: &[&str]) -> Result<String, String> {
     let mut command = Command::new("git");
     command.args(arguments).current_dir(directory);
-    sys::user_namespace::start_as_ordinary_user(&mut command);
     command.env("GIT_TERMINAL_PROMPT", "0").stdin(Stdio::null());
     // They are set if the build is started by a Git hook, and would lead to the caller's repository.
     for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE"] {

@@ -20,7 +20,7 @@ pub struct Request {
     pub args: BTreeMap<String, String>,
     /// The stage to build; `None` is the last one.
     pub target: Option<String>,
-    /// `OS/ARCH[/VARIANT]`; `None` is the host's.
+    /// `OS/ARCH[/VARIANT]`, or several with commas between them; `None` is the host's.
     pub platform: Option<String>,
     /// Names for the image.
     pub tags: Vec<String>,

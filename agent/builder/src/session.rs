@@ -76,7 +76,7 @@ impl Session<'_> {
         write: impl FnOnce(&Tree) -> Result<()>,
     ) -> Result<Layer> {
         let draft = self.store.draft_layer(layers, &self.lease)?;
-        write(&Tree::of_mount(draft.snapshot().mount_detached(false)?))?;
+        write(&Tree::of_mount(draft.mount()?))?;
         Ok(draft.commit(&self.layer_options(), &self.lease)?)
     }
 

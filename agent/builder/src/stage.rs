@@ -15,10 +15,11 @@ use crate::{base, cache, run};
 /// Raise it when the same action on the same files begins to give another layer.
 const KEY_VERSION: u32 = 1;
 
-/// Builds a stage. It waits for another stage only at the step that reads it.
+/// Builds a stage. It waits for another stage only at the step that reads it. `prefix` begins the titles of its steps.
 pub(crate) fn build(
     session: &Session<'_>,
     stage: &Stage,
+    prefix: &str,
     instructions: &Instructions,
     tracker: &Tracker<'_>,
 ) -> Result<Document> {
@@ -43,7 +44,7 @@ pub(crate) fn build(
             session.document(input)?;
         }
         number += 1;
-        let title = format!("[{} {number}/{total}] {}", stage.name, step.text);
+        let title = format!("[{prefix}{} {number}/{total}] {}", stage.name, step.text);
         let made = tracker.step(&title, |running| {
             let builder = StepBuilder {
                 session,

@@ -40,9 +40,26 @@ impl Engine {
     pub fn push(&self, reference: &Reference, progress: &dyn Fn(PushEvent)) -> Result<Pushed> {
         let options = self.pull_options(None)?;
         let pushed = images::push(self.store()?, reference, &options, progress)?;
+        self.record_push(reference);
+        Ok(pushed)
+    }
+
+    /// Pushes images for several platforms under one name.
+    pub fn push_index(
+        &self,
+        reference: &Reference,
+        images: &[Image],
+        progress: &dyn Fn(PushEvent),
+    ) -> Result<Pushed> {
+        let options = self.pull_options(None)?;
+        let pushed = images::push_index(self.store()?, reference, images, &options, progress)?;
+        self.record_push(reference);
+        Ok(pushed)
+    }
+
+    fn record_push(&self, reference: &Reference) {
         let name = reference.to_string();
         self.record_event(Event::image("push", &name, &name));
-        Ok(pushed)
     }
 
     /// Pushes a manifest list to its registry.

@@ -36,8 +36,11 @@ pub(crate) fn open(root: impl AsFd, path: &Path, flags: OFlag) -> io::Result<Own
 
 /// The absolute path inside `root` that `path` leads to, without symbolic links and `..`. Parts that don't exist stay as they are.
 ///
-/// The tree may change afterwards, so the result is only safe to use with the other functions here.
-pub(crate) fn resolve(root: impl AsFd, path: &Path) -> io::Result<PathBuf> {
+/// The tree may change afterwards, so the result is only safe for calls that stay inside `root` themselves (openat2(2)).
+///
+/// # Errors
+/// Too many links, or I/O errors.
+pub fn resolve(root: impl AsFd, path: &Path) -> io::Result<PathBuf> {
     let mut rest: Vec<OsString> = path.iter().rev().map(Into::into).collect();
     let mut resolved = PathBuf::from("/");
     let mut links = 0;
@@ -48,7 +51,10 @@ pub(crate) fn resolve(root: impl AsFd, path: &Path) -> io::Result<PathBuf> {
             // The part `/` of an absolute path starts again at the root.
             resolved.push(part);
         }
-        let found = if_there(open(&root, &resolved, OFlag::O_PATH | OFlag::O_NOFOLLOW))?;
+        let found = match open(&root, &resolved, OFlag::O_PATH | OFlag::O_NOFOLLOW) {
+            Err(error) if error.kind() == io::ErrorKind::NotADirectory => None,
+            found => if_there(found)?,
+        };
         if let Some(target) = found.and_then(|found| readlinkat(found, "").ok()) {
             links += 1;
             if links > MAX_LINKS {

@@ -105,10 +105,11 @@ pub use images::layer::expand_xz_or_bzip2;
 pub use images::{
     Change, ChangeKind, CredentialLocation, CredentialSource, Credentials, Damage, DiskUsage,
     GcKind, Image, ImageSummary, LayerState, ListEntry, Loaded, ManifestList, Platform, Progress,
-    PullEvent, PullOptions, PushEvent, Reference, Remedy, RemoteImage, Removed, Repository,
+    PullEvent, PullOptions, PushEvent, Pushed, Reference, Remedy, RemoteImage, Removed, Repository,
     StoredObject, UploadState, credentials, log_in, log_out, look_up, registry_of, remote_manifest,
     search,
 };
+pub use in_root::resolve as resolve_in_root;
 pub use logs::{LogCursor, LogEntry, LogProgress, LogStream};
 pub use network::resolver::TTL as NAME_TTL_SECONDS;
 pub use network::{

@@ -1,8 +1,9 @@
 //! `minictl import`: a new image from a tar archive of files.
 
+use std::io::Read;
 use std::path::PathBuf;
 
-use engine::NewImage;
+use engine::{Engine, NewImage};
 
 use crate::archive_file;
 use crate::context::Context;
@@ -21,7 +22,7 @@ pub(crate) struct Args {
     /// Set the platform of the image, such as linux/arm64 [default: this host's]
     #[arg(long)]
     platform: Option<String>,
-    /// The archive, which may be compressed with gzip, zstd, xz or bzip2; - is standard input
+    /// File or URL of the archive, which may be compressed with gzip, zstd, xz or bzip2; - is standard input
     file: PathBuf,
     /// Name of the new image
     #[arg(value_name = "REPOSITORY[:TAG]")]
@@ -29,12 +30,8 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn import(args: Args, context: &Context) -> Outcome {
-    let shown = args.file.to_string_lossy();
-    if shown.starts_with("http://") || shown.starts_with("https://") {
-        return Err(Failure::new(format!(
-            "can't import from a URL; use `curl -fL {shown} | minictl import -`"
-        )));
-    }
+    let source = args.file.to_string_lossy();
+    let shown = dockerfile::without_password(&source);
     let new = NewImage {
         name: args.name,
         author: None,
@@ -44,8 +41,19 @@ pub(crate) fn import(args: Args, context: &Context) -> Outcome {
         changes: args.changes,
     };
     let engine = context.engine()?;
-    let input = archive_file::open(Some(&args.file))?;
+    let input = match source.starts_with("http://") || source.starts_with("https://") {
+        true => download(&engine, &source)?,
+        false => archive_file::open(Some(&args.file))?,
+    };
     let image = engine.import(input, &new, args.platform.as_deref())?;
     print(&format!("{}\n", image.id))?;
     Ok(0)
+}
+
+/// The file has no name any more when this returns.
+fn download(engine: &Engine, url: &str) -> Result<Box<dyn Read + Send>, Failure> {
+    let workspace = engine.build_workspace()?;
+    let path = workspace.directory().join("archive");
+    builder::download(url, &path).map_err(|error| Failure::of(&error))?;
+    archive_file::open(Some(&path))
 }

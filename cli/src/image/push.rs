@@ -1,6 +1,6 @@
 //! `minictl push`: uploads images to their registries.
 
-use engine::{Engine, Reference};
+use engine::{Engine, PushEvent, Pushed, Reference};
 
 use crate::cluster_images;
 use crate::context::Context;
@@ -65,6 +65,18 @@ pub(crate) fn send(
 
 /// Pushes one image, and shows the progress and the result.
 pub(crate) fn upload(engine: &Engine, reference: &Reference, quiet: bool) -> Result<(), Failure> {
+    show(reference, quiet, |progress| {
+        engine.push(reference, progress)
+    })
+    .map(drop)
+}
+
+/// Shows the progress and the result of `push`.
+pub(super) fn show(
+    reference: &Reference,
+    quiet: bool,
+    push: impl FnOnce(&dyn Fn(PushEvent)) -> engine::Result<Pushed>,
+) -> Result<Pushed, Failure> {
     let progress = if quiet {
         Reporter::silent()
     } else {
@@ -75,14 +87,15 @@ pub(crate) fn upload(engine: &Engine, reference: &Reference, quiet: bool) -> Res
         reference.registry(),
         reference.repository()
     ));
-    let pushed = engine.push(reference, &|event| progress.push_event(event));
+    let pushed = push(&|event| progress.push_event(event));
     progress.finish();
     let pushed = pushed?;
     let tag = reference.tag().unwrap_or_default();
     print(&match quiet {
         true => format!("{}\n", reference.canonical()),
         false => format!("{tag}: digest: {} size: {}\n", pushed.digest, pushed.size),
-    })
+    })?;
+    Ok(pushed)
 }
 
 /// The reference for a name that an image of this host has.

@@ -12,7 +12,6 @@ mod look_up;
 mod resolve;
 #[cfg(test)]
 mod tests;
-mod writeback;
 
 use std::cell::Cell;
 use std::fs::{File, TryLockError};
@@ -24,7 +23,6 @@ use layer::{LayerDownloads, StagedLayer};
 use layer_progress::LayerProgress;
 pub use look_up::{RemoteDescriptor, RemoteImage, describe, look_up};
 use resolve::{Resolved, Resolver};
-use writeback::Writeback;
 
 use crate::auth::Credentials;
 use crate::config_file;
@@ -35,6 +33,9 @@ use crate::progress::{LayerState, Progress, PullEvent};
 use crate::reference::Reference;
 use crate::registry::{Client, async_runtime};
 use crate::store::{Image, ImageCommit, Store, StoreError};
+
+/// Pulls of fewer compressed bytes are synced only at their end.
+const WRITEBACK_FROM: u64 = 8 << 20;
 
 /// Downloads what the store lacks of an image, and tags it.
 ///
@@ -167,30 +168,35 @@ fn layers(
         .filter(|(_, chain)| !store.has_layer(chain))
         .map(|(blob, _)| blob.size);
     let size = size.fold(0, u64::saturating_add);
-    let mut layers = thread::scope(|scope| {
-        let _writeback = Writeback::start(scope, store, size);
-        let downloads = LayerDownloads {
-            scope,
-            store,
-            client,
-            options,
-        };
-        let work = blobs
-            .iter()
-            .zip(&resolved.chain)
-            .zip(&layer_progress)
-            .enumerate();
-        let work = work.map(|(index, ((blob, chain), progress))| {
+    let fetch = || {
+        thread::scope(|scope| {
+            let downloads = LayerDownloads {
+                scope,
+                store,
+                client,
+                options,
+            };
+            let work = blobs
+                .iter()
+                .zip(&resolved.chain)
+                .zip(&layer_progress)
+                .enumerate();
+            let work = work.map(|(index, ((blob, chain), progress))| {
             let downloads = &downloads;
             async move { Ok::<_, Error>((index, downloads.fetch(blob, chain, progress).await?)) }
         });
-        let work: Vec<_> = work.collect();
-        runtime.block_on(
-            stream::iter(work)
-                .buffer_unordered(options.parallel.max(1))
-                .try_collect::<Vec<_>>(),
-        )
-    })?;
+            let work: Vec<_> = work.collect();
+            runtime.block_on(
+                stream::iter(work)
+                    .buffer_unordered(options.parallel.max(1))
+                    .try_collect::<Vec<_>>(),
+            )
+        })
+    };
+    let mut layers = match size >= WRITEBACK_FROM {
+        true => store.with_writeback(fetch)??,
+        false => fetch()?,
+    };
     layers.sort_by_key(|(index, _)| *index);
     Ok(layers.into_iter().map(|(_, ready)| ready).collect())
 }

@@ -17,10 +17,11 @@ use crate::error::{Error, Result};
 use crate::manifest::Blob;
 use crate::manifest_list::{ManifestList, fetch_member};
 use crate::options::PullOptions;
+use crate::platform::Platform;
 use crate::progress::{PushEvent, UploadState};
 use crate::reference::Reference;
 use crate::registry::{BlobUpload, Client, Uploader, block_on};
-use crate::store::{Store, StoreError};
+use crate::store::{Image, ImageContent, Store, StoreError};
 
 /// From how many repositories the registry is asked to mount a layer.
 const MAX_SOURCES: usize = 3;
@@ -52,22 +53,40 @@ pub fn push(
     })?;
     let lease = store.lease(&format!("push of {reference}"))?;
     let content = store.content(&image, &lease)?;
-    let known = store.layers_by_name()?;
-    let upload = |blob: &Blob| {
-        Ok(BlobUpload {
-            blob: blob.clone(),
-            file: Some(Arc::new(store.existing_blob(&blob.digest)?)),
-            sources: mount_sources(&known, reference, &blob.digest),
-        })
-    };
     let push = Push::new(reference, options, progress)?;
-    let pushed = block_on(async {
-        push.blobs(&content.config, &content.layers, upload).await?;
-        push.manifest(tag, content.media_type, &content.manifest)
-            .await
-    })??;
+    let pushed = block_on(push.image(store, &content, tag))??;
     store.record_push(&image, reference, &content.manifest, &lease)?;
     Ok(pushed)
+}
+
+/// Pushes images of the store, one for each platform, and then an index of them under the name `reference`.
+///
+/// Blocks until it is done, so don't call it from async code.
+///
+/// # Errors
+/// As [`push`].
+pub fn push_index(
+    store: &Store,
+    reference: &Reference,
+    images: &[Image],
+    options: &PullOptions,
+    progress: &dyn Fn(PushEvent),
+) -> Result<Pushed> {
+    let tag = tag_of(reference)?;
+    let lease = store.lease(&format!("push of {reference}"))?;
+    let contents = images.iter().map(|image| store.content(image, &lease));
+    let contents = contents.collect::<Result<Vec<_>>>()?;
+    let push = Push::new(reference, options, progress)?;
+    let mut list = ManifestList::new(reference.clone())?;
+    block_on(async {
+        for (image, content) in images.iter().zip(&contents) {
+            let manifest = Blob::of(content.media_type, &content.manifest);
+            push.image(store, content, &manifest.digest.to_string())
+                .await?;
+            list.add_pushed(manifest, Platform::of_config(&image.config));
+        }
+        push.list(tag, &list).await
+    })?
 }
 
 /// Pushes a manifest list. Images from other repositories are first added to the list's repository, without downloading their layers.
@@ -106,17 +125,13 @@ pub fn push_list(
             push.manifest(&entry.digest().to_string(), manifest.media_type(), &bytes)
                 .await?;
         }
-        push.manifest(
-            tag,
-            list.media_type(),
-            list.document().to_string().as_bytes(),
-        )
-        .await
+        push.list(tag, list).await
     })?
 }
 
 /// A push to one repository.
 struct Push<'a> {
+    reference: &'a Reference,
     uploader: Uploader,
     parallel: usize,
     progress: &'a dyn Fn(PushEvent),
@@ -124,16 +139,39 @@ struct Push<'a> {
 
 impl<'a> Push<'a> {
     fn new(
-        reference: &Reference,
+        reference: &'a Reference,
         options: &PullOptions,
         progress: &'a dyn Fn(PushEvent),
     ) -> Result<Push<'a>> {
         let credentials = config_file::find(reference.registry(), &options.credentials)?;
         Ok(Push {
+            reference,
             uploader: Uploader::new(reference, options, credentials),
             parallel: options.parallel.max(1),
             progress,
         })
+    }
+
+    /// Sends an image of the store. `target` is a tag, or the digest of its manifest.
+    async fn image(&self, store: &Store, content: &ImageContent, target: &str) -> Result<Pushed> {
+        let known = store.layers_by_name()?;
+        let upload = |blob: &Blob| {
+            Ok(BlobUpload {
+                blob: blob.clone(),
+                file: Some(Arc::new(store.existing_blob(&blob.digest)?)),
+                sources: mount_sources(&known, self.reference, &blob.digest),
+            })
+        };
+        self.blobs(&content.config, &content.layers, upload).await?;
+        self.manifest(target, content.media_type, &content.manifest)
+            .await
+    }
+
+    /// Sends an index whose images the repository has.
+    async fn list(&self, tag: &str, list: &ManifestList) -> Result<Pushed> {
+        let document = list.document().to_string();
+        self.manifest(tag, list.media_type(), document.as_bytes())
+            .await
     }
 
     /// Sends the blobs of one image, each once. `upload` says where the content of a blob is.

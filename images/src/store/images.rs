@@ -54,7 +54,7 @@ pub struct ImageSummary {
 /// Something that was removed.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Removed {
-    /// The full name that was removed.
+    /// The name that was removed, in its short form.
     Untagged(String),
     /// The ID of the image that was removed.
     Image(Digest),
@@ -217,7 +217,11 @@ impl Store {
             )?;
         }
         self.remove_ref(&locked, &ref_file_name(&name))?;
-        self.finish_removal(locked, &before, vec![Removed::Untagged(name)])
+        self.finish_removal(
+            locked,
+            &before,
+            vec![Removed::Untagged(reference.to_string())],
+        )
     }
 
     /// Removes an image with all its names.
@@ -242,7 +246,11 @@ impl Store {
                     container,
                 });
             }
-            removed.extend(record.reference.map(Removed::Untagged));
+            removed.extend(
+                image
+                    .reference
+                    .map(|name| Removed::Untagged(name.to_string())),
+            );
             files.push(file);
         }
         if files.is_empty() {

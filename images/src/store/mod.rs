@@ -34,6 +34,7 @@ mod staging;
 #[cfg(test)]
 mod tests;
 mod usage;
+mod writeback;
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Read};

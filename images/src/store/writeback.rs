@@ -1,44 +1,32 @@
-//! Writes dirty pages to the disk during a large pull, so that the sync at its end is short.
+//! Writes dirty pages to the disk while layers are unpacked or compressed, so that the sync at the end is short.
 
-use std::fs::File;
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
-use std::thread::Scope;
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::thread;
 use std::time::Duration;
 
-use crate::store::Store;
+use super::{Store, StoreResult};
 
 /// Between two syncs.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// Smaller pulls (in compressed bytes) don't need it.
-const MIN_SIZE: u64 = 8 << 20;
 
-/// Runs until it is dropped.
-pub(super) struct Writeback {
-    _stop: Option<Sender<()>>,
-}
-
-impl Writeback {
-    /// Starts for a pull of `size` compressed bytes. It only saves time, so errors are ignored.
-    pub(super) fn start<'scope>(
-        scope: &'scope Scope<'scope, '_>,
-        store: &Store,
-        size: u64,
-    ) -> Writeback {
-        let root = File::open(store.root()).ok().filter(|_| size >= MIN_SIZE);
-        let Some(root) = root else {
-            return Writeback { _stop: None };
-        };
-        let (stop, stopped) = channel::<()>();
-        let started = std::thread::Builder::new()
-            .name("writeback".to_owned())
-            .spawn_scoped(scope, move || {
+impl Store {
+    /// Syncs again and again while `work` runs. It fails if a sync fails, because the kernel reports a lost write only once (syncfs(2)).
+    pub(crate) fn with_writeback<T>(&self, work: impl FnOnce() -> T) -> StoreResult<T> {
+        thread::scope(|scope| {
+            let (stop, stopped) = channel::<()>();
+            let sync = move || -> StoreResult<()> {
                 while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                    // The final sync reports errors of the disk.
-                    let _ = nix::unistd::syncfs(&root);
+                    self.sync()?;
                 }
-            });
-        Writeback {
-            _stop: started.ok().map(|_| stop),
-        }
+                Ok(())
+            };
+            let thread = thread::Builder::new().name("writeback".to_owned());
+            let started = thread.spawn_scoped(scope, sync);
+            let result = work();
+            drop(stop);
+            // It only saves time, so the work is also done if the thread can't start.
+            let synced = started.ok().and_then(|thread| thread.join().ok());
+            synced.unwrap_or(Ok(())).map(|()| result)
+        })
     }
 }

@@ -54,7 +54,7 @@ COPY --link asset /
     host.minictl("builder prune -f")
         .ok()
         .has("removed")
-        .has("kept: used by image docker.io/library/app");
+        .has("kept: used by image app:latest");
     host.minictl("rmi app").ok();
     host.minictl("system prune -f").ok();
     host.minictl("builder du").ok().has("Total: 0B");
@@ -84,6 +84,17 @@ RUN echo made > made
         .ok();
     assert_eq!(created("settings"), created("127.0.0.1:5000/busybox"));
 
+    // In a build that adds a layer, ENV is not as old as the base image.
+    host.write_file("context/old", "");
+    host.write_file("context/new", "");
+    host.minictl(format!("build --network none -t app {path}"))
+        .ok();
+    let times = host
+        .minictl("history --format {{.CreatedAt}} app")
+        .ok()
+        .lines();
+    assert_eq!(times[3], times[2]);
+
     let build = |options: &str| {
         host.sh(&format!("cd {path}; touch -d @1000 old; touch new"))
             .ok();
@@ -109,7 +120,7 @@ RUN --mount=type=cache,target=/c touch /c/b; until [ -e /c/a ]; do sleep 0.05; d
 COPY --from=a /a /
 ";
 
-fn start_and_wait(host: &Host, path: &str) -> Running {
+pub(super) fn start_and_wait(host: &Host, path: &str) -> Running {
     let build = host.spawn(format!("build --network none -t app {path}"));
     eventually("the command waits", || {
         build.stderr().contains("waiting").then_some(())
@@ -117,7 +128,7 @@ fn start_and_wait(host: &Host, path: &str) -> Running {
     build
 }
 
-fn let_go(host: &Host) {
+pub(super) fn let_go(host: &Host) {
     let mounts = host.data_root().join("build-cache/mounts");
     host.sh(&format!("cd {}/*/data; touch go", mounts.display()))
         .ok();
@@ -179,4 +190,19 @@ fn a_build_may_be_killed_at_any_moment() {
     }
     host.minictl(format!("build -t app {path}")).ok();
     inside(&host, "app", "cmp copy /l/Dockerfile");
+
+    // The same for a push, and for the removal of all that the killed builds have left.
+    let pushed = "127.0.0.1:5000/app";
+    host.minictl(format!("tag app {pushed}")).ok();
+    for command in [&format!("push {pushed}"), "system prune -f"] {
+        for hundredth in [2, 4, 8, 16] {
+            let running = host.spawn(command);
+            std::thread::sleep(whole * hundredth / 100);
+            running.kill9();
+        }
+        host.minictl(command).ok();
+    }
+    host.minictl("image verify").ok().prints("No damage found");
+    host.minictl("system prune -af").ok();
+    inside(&host, pushed, "cmp copy /l/Dockerfile");
 }

@@ -28,6 +28,7 @@ BEGIN { print "awk" > "/script" }
 SCRIPT
 RUN ln -sf /h /etc/hostname
 RUN cmp /h /etc/hostname
+RUN chmod 755 /bin/fetch
 USER alice
 WORKDIR /tmp
 ENV GREETING="hello $WHO"
@@ -55,6 +56,7 @@ CMD echo $GREETING from $(id -un) in $PWD
         "script",
         "etc/ etc/hostname",
         "",
+        "bin/ bin/fetch",
         "",
     ];
     assert_eq!(layers[3..], changes);
@@ -211,6 +213,21 @@ RUN true
         .prints("mips64le\namd64");
     host.minictl(&*build)
         .refused(1, &["Dockerfile:7", "binfmt_misc", "linux/mips64le"]);
+
+    let name = "127.0.0.1:5000/app:all";
+    let both = format!("build -q --platform linux/mips64le,linux/amd64 --target cross {path}");
+    host.minictl(&*both).refused(1, &["--push"]);
+    let index = host.minictl(format!("{both} --push -t {name}")).ok().text();
+    inside(&host, name, "cat /for").prints("amd64");
+    host.minictl(format!("{both} -o {path}/out")).ok();
+    host.sh(&format!("cat {path}/out/linux_*/for"))
+        .ok()
+        .prints("amd64\nmips64le");
+    host.sh(&format!(
+        "skopeo inspect --tls-verify=false --override-arch mips64le -f {{{{.Architecture}}}}@{{{{.Digest}}}} docker://{name}"
+    ))
+    .ok()
+    .prints(&format!("mips64le@{index}"));
 }
 
 #[test]

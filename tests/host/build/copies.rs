@@ -1,5 +1,7 @@
 //! `COPY`, `ADD` and `WORKDIR` on an image: owners, archives, `--link`, and links that point to the host.
 
+use tests::image::{Compression, Image, Layer};
+
 use super::{context, inside, layers};
 
 #[test]
@@ -18,6 +20,7 @@ COPY --from=other /srv /kept
 COPY --link f /lnk/
 COPY --link --chmod=700 f /via/
 COPY --link --chown=7:8 f /linked/
+COPY --link f /tmp/
 COPY <<TEXT /text
 one
 TEXT
@@ -43,6 +46,7 @@ ADD f ./in/
         "/via lrwxrwxrwx 0:0",
         "/real/f -rwx------ 0:0",
         "/linked drwxr-xr-x 7:8",
+        "/tmp drwxr-xr-x 0:0",
         "/text -rw-r--r-- 0:0",
         "/w drwxr-xr-x 7:8",
         "/w/x drwxr-xr-x 7:8",
@@ -63,6 +67,7 @@ fn add_extracts_archives_and_copies_other_files() {
 ADD --chmod=600 --chown=7:8 t.tar /plain/
 ADD t.tgz /gzip
 ADD t.tar.xz /xz/
+ADD t.tar.zst /zstd/
 ADD text.gz empty /files/
 ADD --unpack=false t.tar /files/
 COPY t.tgz /files/
@@ -73,10 +78,15 @@ COPY t.tgz /files/
         tar -cSf t.tar m disk; gzip < t.tar > t.tgz; xz -0 < t.tar > t.tar.xz; echo text | gzip > text.gz"
     ))
     .ok();
+    let zstd = Image::new().layer(Layer::new().file("m", 0o644, "zstd\n"), Compression::Zstd);
+    let mut blobs = zstd.blobs().into_iter();
+    let layer = blobs.find(|blob| blob.digest == zstd.layer_digests()[0]);
+    host.write_file("context/t.tar.zst", layer.unwrap().bytes);
     host.minictl(format!("build -t app {path}")).ok();
-    let script = "stat -c '%a %u:%g %s' /plain/m /plain/disk; cat /gzip/m /xz/m; echo $(ls /files)";
+    let script =
+        "stat -c '%a %u:%g %s' /plain/m /plain/disk; cat /gzip/m /xz/m /zstd/m; echo $(ls /files)";
     inside(&host, "app", script)
-        .prints("644 7:8 7\n644 7:8 1048580\nmember\nmember\nempty t.tar t.tgz text.gz");
+        .prints("644 7:8 7\n644 7:8 1048580\nmember\nmember\nzstd\nempty t.tar t.tgz text.gz");
 }
 
 #[test]

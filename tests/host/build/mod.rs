@@ -3,6 +3,7 @@
 mod cache;
 mod commands;
 mod copies;
+mod faults;
 mod sources;
 
 use tests::command::Output;

@@ -69,6 +69,16 @@ fn a_context_is_a_directory_an_archive_a_url_or_a_repository() {
     shell(&host, "minictl build repository").refused(1, &["has no Dockerfile"]);
     shell(&host, "minictl build context/Dockerfile").refused(1, &["use -f"]);
     host.minictl("images -q").ok().prints("");
+
+    host.minictl("import http://127.0.0.1:8000/absent")
+        .refused(1, &["404"]);
+    host.minictl("import http://127.0.0.1:8000/context.tgz files")
+        .ok();
+    let read = "printf 'FROM files' | minictl build -qo - - | tar -xO b";
+    shell(&host, read).ok().prints("b");
+    host.minictl("rmi files")
+        .ok()
+        .has("Untagged: files:latest\n");
 }
 
 #[test]
@@ -142,8 +152,34 @@ fn the_result_is_written_to_a_directory_an_archive_or_a_registry() {
     host.minictl("images -q").ok().prints("");
 
     let name = format!("{}/app:1", host.registry().address());
-    let script = format!(
-        "minictl build --push -t {name} context >&2; skopeo copy -q --src-tls-verify=false docker://{name} oci:copy"
+    shell(&host, &format!("minictl build --push -t {name} context")).ok();
+    let manifest = host.minictl(["manifest", "inspect", &name]).ok().json();
+    assert_eq!(
+        manifest["mediaType"],
+        "application/vnd.oci.image.manifest.v1+json"
     );
-    shell(&host, &script).ok();
+}
+
+/// buildah pulls and unpacks with the libraries of podman.
+#[test]
+fn another_engine_runs_what_was_built_and_pushed() {
+    let mut host = tests::host!();
+    let path = context(
+        &mut host,
+        "FROM BASE
+RUN rm -r /srv/data /bin/notexec && mkdir /srv/data && truncate -s 1M /srv/data/holes && ln /bin/fetch /srv/data/link
+COPY --link Dockerfile /srv/data/
+",
+    );
+    let name = "127.0.0.1:5000/app";
+    host.minictl(format!("build --network none --push -t {name} {path}"))
+        .ok();
+    let buildah = "buildah --root $PWD/buildah --runroot $PWD/buildah-run --storage-driver vfs";
+    let look = "ls /srv/data; stat -c %s /srv/data/holes; test ! -e /bin/notexec";
+    let script = format!(
+        "{buildah} run --isolation chroot $({buildah} from -q --tls-verify=false {name}) sh -ec '{look}'"
+    );
+    shell(&host, &script)
+        .ok()
+        .prints("Dockerfile\nholes\nlink\n1048576");
 }

@@ -253,7 +253,7 @@ fn is_closed(ignore: &Ignore, directory: &Path) -> bool {
     excludes(ignore, directory) && !ignore.has_exceptions_below(&directory.to_string_lossy())
 }
 
-/// Merges the matches of `--parents`, which share directories.
+/// Merges the matches of `--parents`, which share directories. If one match is a link and another leads through it, the directory is kept.
 fn merged(selected: Vec<Selected>) -> Selected {
     let mut all = Vec::new();
     for one in selected {
@@ -262,7 +262,8 @@ fn merged(selected: Vec<Selected>) -> Selected {
             Selected::Directory(entries) => all.extend(entries),
         }
     }
-    all.sort_by(|a, b| a.name.cmp(&b.name));
+    let is_file = |entry: &Entry| !entry.stat.is_directory();
+    all.sort_by(|a, b| (&a.name, is_file(a)).cmp(&(&b.name, is_file(b))));
     all.dedup_by(|a, b| a.name == b.name);
     Selected::Directory(all)
 }

@@ -115,6 +115,13 @@ fn files_arrive_where_docker_puts_them() {
             "--parents **/a.txt /",
             "a.txt=a.txt d/a.txt=d/a.txt d/e/a.txt=d/e/a.txt",
         ),
+        // It matches the link, and the file behind it.
+        (
+            "d/l->/real real/f",
+            "",
+            "--parents **/*/* /",
+            "d/l/f=real/f real/f=real/f",
+        ),
         (nested, "", "--parents d/./e /o", "o/e/a.txt=d/e/a.txt"),
         (nested, "", "--exclude=*.txt d /", "b=d/b e/a.txt=d/e/a.txt"),
         (nested, "", "--exclude=*.txt d/* /", "b=d/b"),

@@ -1,6 +1,6 @@
 //! A directory that is treated as a root: no path and no symbolic link leads out of it.
 //!
-//! [`Tree::resolve`] follows links itself. All other methods take its results, and let the kernel refuse every link (openat2(2)). So a
+//! [`Tree::resolve`] follows links inside the tree. All other methods take its results, and let the kernel refuse every link (openat2(2)). So a
 //! context can't lead out either by changing while it is read.
 
 use std::ffi::{CString, OsStr, OsString};
@@ -8,16 +8,13 @@ use std::fs::{self, File, Metadata};
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use dockerfile::Ignore;
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2, readlinkat};
 use sys::files::{beneath, if_there};
 
 use crate::error::{Error, Result};
-
-/// The kernel's limit of links in one path.
-const MAX_LINKS: usize = 40;
 
 #[derive(Debug)]
 pub(crate) struct Tree {
@@ -81,48 +78,30 @@ impl Tree {
     /// Follows all links in a path. The result is relative, and need not exist.
     pub(crate) fn resolve(&self, path: impl AsRef<Path>) -> Result<PathBuf> {
         let path = path.as_ref();
-        let mut resolved = PathBuf::new();
-        self.follow(path, &mut resolved, &mut 0)
-            .map_err(Error::io("look up", path))?;
-        Ok(resolved)
-    }
-
-    fn follow(&self, path: &Path, resolved: &mut PathBuf, links: &mut usize) -> io::Result<()> {
-        for component in path.components() {
-            match component {
-                Component::RootDir => resolved.clear(),
-                Component::ParentDir => drop(resolved.pop()),
-                Component::Normal(name) => resolved.push(name),
-                Component::CurDir | Component::Prefix(_) => {}
-            }
-            if self.lstat(resolved)?.map(|stat| stat.kind()) == Some(libc::S_IFLNK) {
-                *links += 1;
-                if *links > MAX_LINKS {
-                    return Err(io::Error::from_raw_os_error(libc::ELOOP));
-                }
-                let target = self.link_target(resolved)?;
-                resolved.pop();
-                self.follow(&target, resolved, links)?;
-            }
-        }
-        Ok(())
+        let resolved = engine::resolve_in_root(&self.root, path);
+        let resolved = resolved.map_err(Error::io("look up", path))?;
+        Ok(resolved.iter().skip(1).collect())
     }
 
     /// `None` if there is no such file.
     pub(crate) fn stat(&self, path: &Path) -> Result<Option<Stat>> {
-        self.lstat(path).map_err(Error::io("look up", path))
+        let found = self.open(path, OFlag::O_PATH);
+        match if_there(found.and_then(|file| file.metadata())) {
+            Ok(metadata) => Ok(metadata.map(|metadata| self.describe(&metadata))),
+            Err(error) if error.kind() == io::ErrorKind::NotADirectory => Ok(None),
+            Err(error) => Err(Error::io("look up", path)(error)),
+        }
     }
 
     pub(crate) fn is_directory(&self, path: &Path) -> Result<bool> {
         Ok(self.stat(path)?.is_some_and(|stat| stat.is_directory()))
     }
 
-    fn lstat(&self, path: &Path) -> io::Result<Option<Stat>> {
-        match if_there(self.open(path, OFlag::O_PATH)) {
-            Ok(Some(file)) => Ok(Some(self.describe(&file.metadata()?))),
-            Err(error) if error.kind() != io::ErrorKind::NotADirectory => Err(error),
-            _ => Ok(None),
-        }
+    /// The directory that contains `path`, and the name in it.
+    pub(crate) fn locate<'p>(&self, path: &'p Path) -> io::Result<(File, &'p OsStr)> {
+        let flags = OFlag::O_PATH | OFlag::O_DIRECTORY;
+        let directory = self.open(path.parent().unwrap_or(path), flags)?;
+        Ok((directory, path.file_name().unwrap_or(OsStr::new("."))))
     }
 
     /// The entries of a directory, sorted by name.
@@ -157,8 +136,7 @@ impl Tree {
 
     /// The extended attributes that belong in an image: capabilities, and those of users.
     pub(crate) fn attributes(&self, path: &Path) -> io::Result<Vec<(CString, Vec<u8>)>> {
-        let parent = self.open(path.parent().unwrap_or(path), OFlag::O_PATH)?;
-        let name = path.file_name().unwrap_or(OsStr::new("."));
+        let (parent, name) = self.locate(path)?;
         let mut attributes = sys::attributes::all(&beneath(&parent, name))?;
         attributes.retain(|(name, _)| {
             let name = name.to_bytes();

@@ -1,5 +1,8 @@
 //! Copies selected files into a tree that no other process changes, by the rules of `COPY`.
+//!
+//! Each file is made by its name in an open directory, so no link on the way to it is followed.
 
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -16,6 +19,7 @@ use sys::files::beneath;
 use super::select::{Entry, Selected};
 use super::tree::Tree;
 use crate::error::{Error, Result};
+use crate::parallel;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Writer<'a> {
@@ -24,7 +28,7 @@ pub(crate) struct Writer<'a> {
     pub(crate) owner: Option<(u32, u32)>,
     pub(crate) chmod: Option<&'a Chmod>,
     /// Called for each file; it can cancel.
-    pub(crate) check: &'a dyn Fn() -> Result<()>,
+    pub(crate) check: &'a (dyn Fn() -> Result<()> + Sync),
 }
 
 impl Writer<'_> {
@@ -46,17 +50,25 @@ impl Writer<'_> {
             return self.write(source, entry, &resolved, &resolved);
         }
         self.create_directories(&resolved)?;
-        for entry in selected.entries() {
+        let write = |entry: &Entry| {
             (self.check)()?;
-            self.write(source, entry, &resolved, &resolved.join(&entry.name))?;
-        }
+            self.write(source, entry, &resolved, &resolved.join(&entry.name))
+        };
+        let entries = selected.entries().iter();
+        let (directories, others): (Vec<_>, Vec<_>) =
+            entries.partition(|entry| entry.stat.is_directory());
+        let (hard_links, files): (Vec<_>, Vec<_>) = others
+            .into_iter()
+            .partition(|entry| entry.hard_link.is_some());
+        directories.iter().copied().try_for_each(write)?;
+        parallel::for_each(&files, |entry| write(entry))?;
+        hard_links.into_iter().try_for_each(write)?;
         // Last, because new entries change the time of their directory.
-        for entry in selected.entries().iter().rev() {
-            if entry.stat.is_directory() {
-                let path = resolved.join(&entry.name);
-                self.set_attributes(source, entry, &path)
-                    .map_err(Error::io("copy to", &absolute(&path)))?;
-            }
+        for entry in directories.into_iter().rev() {
+            let path = resolved.join(&entry.name);
+            Place::of(self.target, &path)
+                .and_then(|place| self.set_attributes(source, entry, &place))
+                .map_err(|error| Error::io("copy to", &absolute(&path))(error))?;
         }
         Ok(())
     }
@@ -74,12 +86,13 @@ impl Writer<'_> {
             Some(Chmod::Octal(mode)) => *mode,
             _ => 0o755,
         };
-        let create = || -> nix::Result<()> {
-            mkdirat(self.target.root(), path, Mode::S_IRWXU)?;
+        let create = || -> io::Result<()> {
+            let place = Place::of(self.target, path)?;
+            mkdirat(&place.directory, place.name, Mode::S_IRWXU)?;
             if let Some(owner) = self.owner {
-                self.set_owner(path, owner)?;
+                place.set_owner(owner)?;
             }
-            self.set_mode(path, mode)
+            place.set_mode(mode)
         };
         create().map_err(Error::io("create", &absolute(path)))
     }
@@ -98,11 +111,9 @@ impl Writer<'_> {
                             absolute(path).display()
                         )));
                     }
-                    (false, false) => {
-                        unlinkat(self.target.root(), path, UnlinkatFlags::NoRemoveDir)
-                            .map_err(io::Error::from)
-                            .and_then(|()| create())
-                    }
+                    (false, false) => Place::of(self.target, path)
+                        .and_then(|place| place.remove())
+                        .and_then(|()| create()),
                 }
             }
             other => other,
@@ -112,66 +123,76 @@ impl Writer<'_> {
 
     /// Fails if anything is at `path`, even a link.
     fn create(&self, source: &Tree, entry: &Entry, top: &Path, path: &Path) -> io::Result<()> {
-        let root = self.target.root();
+        let place = Place::of(self.target, path)?;
+        let (directory, name) = (&place.directory, place.name);
         if let Some(first) = &entry.hard_link {
-            return Ok(linkat(
-                root,
-                &top.join(first),
-                root,
-                path,
-                AtFlags::empty(),
-            )?);
+            let first = top.join(first);
+            let (from, first) = self.target.locate(&first)?;
+            return Ok(linkat(from, first, directory, name, AtFlags::empty())?);
         }
         match entry.stat.kind() {
-            libc::S_IFDIR => return Ok(mkdirat(root, path, Mode::S_IRWXU)?),
+            libc::S_IFDIR => return Ok(mkdirat(directory, name, Mode::S_IRWXU)?),
             libc::S_IFREG => {
                 let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_CLOEXEC;
-                let mut file = File::from(openat(root, path, flags, Mode::S_IRUSR)?);
+                let mut file = File::from(openat(directory, name, flags, Mode::S_IRUSR)?);
                 io::copy(&mut source.content(&entry.path)?, &mut file)?;
             }
-            libc::S_IFLNK => symlinkat(&source.link_target(&entry.path)?, root, path)?,
+            libc::S_IFLNK => symlinkat(&source.link_target(&entry.path)?, directory, name)?,
             kind => {
                 let kind = SFlag::from_bits_truncate(kind);
-                mknodat(root, path, kind, Mode::empty(), entry.stat.device)?;
+                mknodat(directory, name, kind, Mode::empty(), entry.stat.device)?;
             }
         }
-        self.set_attributes(source, entry, path)
+        self.set_attributes(source, entry, &place)
     }
 
     /// The owner comes first, because changing it clears the setuid bit and capabilities.
-    fn set_attributes(&self, source: &Tree, entry: &Entry, path: &Path) -> io::Result<()> {
-        let (root, stat) = (self.target.root(), &entry.stat);
-        self.set_owner(path, self.owner.unwrap_or(stat.owner))?;
+    fn set_attributes(&self, source: &Tree, entry: &Entry, place: &Place<'_>) -> io::Result<()> {
+        let (directory, stat) = (&place.directory, &entry.stat);
+        place.set_owner(self.owner.unwrap_or(stat.owner))?;
         if stat.kind() != libc::S_IFLNK {
-            let mode = match self.chmod {
+            place.set_mode(match self.chmod {
                 Some(chmod) => chmod.apply(stat.mode, stat.is_directory()),
                 None => stat.mode,
-            };
-            self.set_mode(path, mode)?;
+            })?;
             for (name, value) in source.attributes(&entry.path)? {
-                sys::attributes::set(&beneath(root, path), &name, &value)?;
+                sys::attributes::set(&beneath(directory, place.name), &name, &value)?;
             }
         }
-        let time = TimeSpec::new(stat.modified.0, stat.modified.1);
+        // A layer has whole seconds, so its files need no second change.
+        let time = TimeSpec::new(stat.modified.0, 0);
         let flags = UtimensatFlags::NoFollowSymlink;
-        Ok(utimensat(root, path, &time, &time, flags)?)
+        Ok(utimensat(directory, place.name, &time, &time, flags)?)
+    }
+}
+
+/// A name in an open directory.
+struct Place<'a> {
+    directory: File,
+    name: &'a OsStr,
+}
+
+impl<'a> Place<'a> {
+    fn of(tree: &Tree, path: &'a Path) -> io::Result<Place<'a>> {
+        let (directory, name) = tree.locate(path)?;
+        Ok(Place { directory, name })
     }
 
-    fn set_owner(&self, path: &Path, (uid, gid): (u32, u32)) -> nix::Result<()> {
+    fn set_owner(&self, (uid, gid): (u32, u32)) -> io::Result<()> {
         let (uid, gid) = (Some(uid.into()), Some(gid.into()));
-        fchownat(
-            self.target.root(),
-            path,
-            uid,
-            gid,
-            AtFlags::AT_SYMLINK_NOFOLLOW,
-        )
+        let flags = AtFlags::AT_SYMLINK_NOFOLLOW;
+        Ok(fchownat(&self.directory, self.name, uid, gid, flags)?)
     }
 
-    /// `path` must not be a link.
-    fn set_mode(&self, path: &Path, mode: u32) -> nix::Result<()> {
-        let mode = Mode::from_bits_truncate(mode);
-        fchmodat(self.target.root(), path, mode, FchmodatFlags::FollowSymlink)
+    /// It must not be a link.
+    fn set_mode(&self, mode: u32) -> io::Result<()> {
+        let (mode, flags) = (Mode::from_bits_truncate(mode), FchmodatFlags::FollowSymlink);
+        Ok(fchmodat(&self.directory, self.name, mode, flags)?)
+    }
+
+    fn remove(&self) -> io::Result<()> {
+        let flags = UnlinkatFlags::NoRemoveDir;
+        Ok(unlinkat(&self.directory, self.name, flags)?)
     }
 }
 

@@ -30,6 +30,8 @@ use mounts::Mounts;
 const HOSTNAME: &str = "build";
 /// The engine mounts these in every step.
 const MOUNT_POINTS: [&str; 5] = ["/dev", "/proc", "/sys", "/etc/hosts", "/etc/resolv.conf"];
+/// With fewer free bytes, a command has probably failed because of the disk. Not every program says so.
+const FULL_BELOW: u64 = 1 << 20;
 /// Milliseconds between two checks for cancellation.
 const CHECK_INTERVAL: u8 = 100;
 
@@ -100,6 +102,16 @@ pub(crate) fn run(
     match exit.exit_code {
         0 => {}
         _ if exit.oom_killed => return Err(Error::OutOfMemory),
+        code if session
+            .store
+            .free_space()
+            .is_ok_and(|free| free < FULL_BELOW) =>
+        {
+            return Err(Error::Invalid(format!(
+                "the command exited with code {code}, and no space is left in {}; make room there, for example with `minictl system prune`",
+                engine.config().data_root.display()
+            )));
+        }
         code => return Err(Error::Command(code)),
     }
     drop(mounts);

@@ -61,6 +61,8 @@ fn root(input: &Input<'_>) -> OciMount {
     ];
     options.extend(images::Snapshot::OPTIONS.map(|(key, value)| format!("{key}={value}")));
     options.extend(input.host.in_user_namespace.then(|| "userxattr".to_owned()));
+    // The store syncs a step's files when they become a layer, so programs such as dpkg need not wait for the disk.
+    options.extend(input.record.spec.build_step.then(|| "volatile".to_owned()));
     options.extend(idmap(input));
     mount("/", "overlay", "overlay", options)
 }

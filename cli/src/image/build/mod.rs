@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use builder::Request;
-use engine::{Engine, Image};
+use engine::{Engine, Image, PushEvent};
 use sys::error::chain;
 use sys::signals::Signals;
 
@@ -29,19 +29,30 @@ pub(crate) fn build(args: Args, context: &Context) -> Outcome {
     let request = args.request()?;
     let mode = args.progress_mode();
     let engine = context.engine()?;
-    let Some(image) = run(&engine, &request, mode)? else {
-        return Ok(0);
-    };
+    let images = run(&engine, &request, mode)?;
+    let mut id = images.first().map(|image| image.id.clone());
+    for tag in request.tags.iter().filter(|_| args.push) {
+        let name = tag.parse().map_err(|error| Failure::of(&error))?;
+        let push = |progress: &dyn Fn(PushEvent)| match images.len() {
+            1 => engine.push(&name, progress),
+            _ => engine.push_index(&name, &images, progress),
+        };
+        let pushed = match args.quiet {
+            true => push(&|_| {})?,
+            false => super::push::show(&name, false, push)?,
+        };
+        // Only their index stands for several images.
+        if images.len() > 1 {
+            id = Some(pushed.digest);
+        }
+    }
+    let Some(id) = id else { return Ok(0) };
     if let Some(path) = &args.iidfile {
-        fs::write(path, image.id.to_string())
+        fs::write(path, id.to_string())
             .map_err(|error| format!("can't write {}: {error}", path.display()))?;
     }
     if args.quiet && !options::writes_to_stdout(&request) {
-        print(&format!("{}\n", image.id))?;
-    }
-    for tag in request.tags.iter().filter(|_| args.push) {
-        let name = tag.parse().map_err(|error| Failure::of(&error))?;
-        super::push::upload(&engine, &name, args.quiet)?;
+        print(&format!("{id}\n"))?;
     }
     Ok(0)
 }
@@ -52,11 +63,12 @@ pub(crate) fn build_image(
     request: &Request,
     mode: ProgressMode,
 ) -> Result<Image, Failure> {
-    run(engine, request, mode)?.ok_or_else(|| Failure::new("the build's output is not an image"))
+    let image = run(engine, request, mode)?.pop();
+    image.ok_or_else(|| Failure::new("the build's output is not an image"))
 }
 
 /// The build has its own thread. This one draws, and cancels the build on a signal.
-fn run(engine: &Engine, request: &Request, mode: ProgressMode) -> Result<Option<Image>, Failure> {
+fn run(engine: &Engine, request: &Request, mode: ProgressMode) -> Result<Vec<Image>, Failure> {
     let reporter = Reporter::new(mode);
     let mut signals = Signals::catch([libc::SIGINT, libc::SIGTERM, libc::SIGHUP])?;
     let mut interrupted: Option<(i32, Instant)> = None;
@@ -64,7 +76,7 @@ fn run(engine: &Engine, request: &Request, mode: ProgressMode) -> Result<Option<
     let result = thread::scope(|scope| {
         let build = scope.spawn(|| {
             let _running = running;
-            builder::build(engine, request, &reporter).map_err(|error| failure(&error))
+            builder::build_platforms(engine, request, &reporter).map_err(|error| failure(&error))
         });
         while finished.recv_timeout(FRAME) == Err(RecvTimeoutError::Timeout) {
             match (signals.take(), interrupted) {
@@ -85,11 +97,9 @@ fn run(engine: &Engine, request: &Request, mode: ProgressMode) -> Result<Option<
     match (result, signal.or_else(|| signals.take())) {
         (_, Some(signal)) => Err(Failure::new("the build was interrupted").with_code(128 + signal)),
         (Err(failure), None) => Err(failure),
-        (Ok(image), None) => {
-            if let Some(image) = &image {
-                reporter.summary(image, &request.tags);
-            }
-            Ok(image)
+        (Ok(images), None) => {
+            reporter.summary(&images, &request.tags);
+            Ok(images)
         }
     }
 }

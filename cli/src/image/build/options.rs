@@ -40,9 +40,9 @@ pub(crate) struct Args {
     /// Set a label on the image
     #[arg(long = "label", value_name = "KEY=VALUE")]
     labels: Vec<String>,
-    /// Build for this platform, such as linux/arm64
-    #[arg(long, value_name = "OS/ARCH[/VARIANT]")]
-    platform: Option<String>,
+    /// Build for this platform, such as linux/arm64; with --push, also for several
+    #[arg(long, value_name = "OS/ARCH[/VARIANT]", value_delimiter = ',')]
+    platform: Vec<String>,
     /// Pull base images even if they are on this host
     #[arg(long)]
     pull: bool,
@@ -130,7 +130,7 @@ impl Args {
             contexts: contexts(&self.contexts)?,
             args: pairs(&args),
             target: self.target.clone(),
-            platform: self.platform.clone(),
+            platform: Some(self.platform.join(",")).filter(|list| !list.is_empty()),
             tags: self.tags.clone(),
             labels: spec::environment::labels(&self.labels).map_err(String::from)?,
             outputs: Vec::new(),
@@ -157,6 +157,12 @@ impl Args {
         if self.push && request.tags.is_empty() {
             return Err(Failure::new(
                 "--push needs a name for the image; add -t REGISTRY/NAME:TAG",
+            ));
+        }
+        let is_stored = request.outputs.is_empty() || request.outputs.contains(&Output::Image);
+        if self.platform.len() > 1 && is_stored && !self.push {
+            return Err(Failure::new(
+                "an image on this host has one platform; add --push, or build for one platform",
             ));
         }
         if writes_to_stdout(&request) && io::stdout().is_terminal() {

@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use builder::{Event, Outcome};
 use clap::ValueEnum;
-use engine::Image;
+use engine::{Image, Platform};
 
 use crate::failure::print_stderr;
 use crate::output::size::decimal;
@@ -92,14 +92,18 @@ impl Reporter {
         print_stderr(&(view.screen.erase() + &view.failures));
     }
 
-    pub(super) fn summary(&self, image: &Image, names: &[String]) {
-        if self.view().mode != ProgressMode::Quiet {
-            let names = match names {
-                [] => String::new(),
-                _ => format!(" as {}", names.join(", ")),
+    pub(super) fn summary(&self, images: &[Image], names: &[String]) {
+        if self.view().mode == ProgressMode::Quiet {
+            return;
+        }
+        for image in images {
+            let what = match (images, names) {
+                ([_], []) => String::new(),
+                ([_], _) => format!(" as {}", names.join(", ")),
+                _ => format!(" for {}", Platform::of_config(&image.config)),
             };
             let (id, size) = (image.id.hex(), decimal(image.size));
-            print_stderr(&format!("Built {}{names} ({size})\n", short_id(&id, false)));
+            print_stderr(&format!("Built {}{what} ({size})\n", short_id(&id, false)));
         }
     }
 

@@ -9,6 +9,20 @@ fn names_may_have_any_bytes() {
 }
 
 #[test]
+fn unusual_archives_are_accepted() {
+    let tree = |bytes: &[u8]| stack(&[bytes.to_vec()]).unwrap().0;
+    let plain = archive(&[file("f", "1")]);
+    let global = E {
+        data: b"13 comment=x\n".to_vec(),
+        ..entry(EntryType::XGlobalHeader, "pax_global_header")
+    };
+    assert_eq!(tree(&archive(&[global, file("f", "1")])), tree(&plain));
+    let without_end = &plain[..plain.len() - 1024];
+    assert_eq!(tree(without_end), tree(&plain));
+    assert_eq!(tree(b""), [""; 0]);
+}
+
+#[test]
 fn old_gnu_sparse_files_keep_their_holes() {
     let mut header = Header::new_gnu();
     header.set_path("sparse").unwrap();

@@ -48,10 +48,7 @@ fn an_image_is_found_listed_and_removed() {
     assert_eq!(list[0].created.as_deref(), Some("2026-01-02T03:04:05Z"));
 
     let removed = test.store.untag(&reference("redis:7"), false).unwrap();
-    assert_eq!(
-        removed,
-        [Removed::Untagged("docker.io/library/redis:7".to_owned())]
-    );
+    assert_eq!(removed, [Removed::Untagged("redis:7".to_owned())]);
     let removed = test.store.untag(&reference("mine:1"), false).unwrap();
     assert_eq!(removed.len(), 4, "{removed:?}");
     for part in ["refs", "layers", "blobs/sha256"] {

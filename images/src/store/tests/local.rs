@@ -36,7 +36,7 @@ fn with_base() -> Option<(TestStore, Vec<Layer>)> {
 /// Makes every kind of change in a new writable layer.
 fn changed(test: &TestStore, base: &[Layer], lease: &Lease) -> LayerDraft {
     let draft = test.store.draft_layer(base, lease).unwrap();
-    let mount = draft.snapshot().mount_detached(false).unwrap();
+    let mount = draft.mount().unwrap();
     let at = |path: &str| beneath(&mount, path);
     fs::remove_file(at("gone")).unwrap();
     fs::remove_dir_all(at("d")).unwrap();

@@ -36,10 +36,7 @@ fn forced_untagging_keeps_what_a_container_needs() {
         .unwrap();
     test.store.prepare("c1", &image).unwrap();
     let removed = test.store.untag(&reference("web"), true).unwrap();
-    assert_eq!(
-        removed,
-        [Removed::Untagged("docker.io/library/web:latest".to_owned())]
-    );
+    assert_eq!(removed, [Removed::Untagged("web:latest".to_owned())]);
     assert!(
         test.store
             .find_by_id(&image.id.to_string())
@@ -96,7 +93,7 @@ fn a_detached_mount_shows_the_merged_tree() {
     }
     // As on kernels of any age.
     for one_by_one in [true, false] {
-        let mount = match snapshot.mount(true, one_by_one) {
+        let mount = match snapshot.mount(crate::snapshot::Access::Read, one_by_one) {
             Err(error) if one_by_one && error.raw_os_error() == Some(libc::EINVAL) => continue,
             other => other.unwrap(),
         };
