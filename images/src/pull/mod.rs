@@ -182,9 +182,9 @@ fn layers(
                 .zip(&layer_progress)
                 .enumerate();
             let work = work.map(|(index, ((blob, chain), progress))| {
-            let downloads = &downloads;
-            async move { Ok::<_, Error>((index, downloads.fetch(blob, chain, progress).await?)) }
-        });
+                let layer = downloads.fetch(blob, chain, progress);
+                async move { layer.await.map(|layer| (index, layer)) }
+            });
             let work: Vec<_> = work.collect();
             runtime.block_on(
                 stream::iter(work)
