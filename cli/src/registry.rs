@@ -2,7 +2,6 @@
 //! the credentials that nodes need to pull it.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -185,14 +184,11 @@ fn pin_in_cluster(
     Ok(true)
 }
 
-/// Short, for somebody waits: what is not found out now is found out by the nodes.
+/// Options for looking up an image. What is not found out now is found out by the nodes.
 pub(crate) fn options(context: &Context) -> Result<PullOptions, Failure> {
     Ok(PullOptions {
         insecure: context.config()?.insecure_registries,
-        attempts: 2,
-        connect_timeout: Duration::from_secs(3),
-        stall_timeout: Duration::from_secs(10),
-        ..PullOptions::default()
+        ..PullOptions::default().impatient()
     })
 }
 

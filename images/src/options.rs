@@ -35,6 +35,19 @@ pub struct PullOptions {
     pub limits: Limits,
 }
 
+impl PullOptions {
+    /// Shortens timeouts and attempts, for a lookup that somebody waits for and can do without.
+    #[must_use]
+    pub fn impatient(self) -> PullOptions {
+        PullOptions {
+            attempts: 2,
+            connect_timeout: Duration::from_secs(3),
+            stall_timeout: Duration::from_secs(10),
+            ..self
+        }
+    }
+}
+
 impl Default for PullOptions {
     fn default() -> PullOptions {
         PullOptions {

@@ -64,6 +64,12 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "api", "engine", "gossip", "identity", "model", "server", "store", "worker",
         ],
     ),
+    (
+        "docker-api",
+        &[
+            "api", "builder", "engine", "identity", "images", "model", "spec",
+        ],
+    ),
     ("compose", &["model", "spec"]),
     (
         "project",

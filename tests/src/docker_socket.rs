@@ -10,6 +10,7 @@ use std::sync::OnceLock;
 use serde_json::Value;
 
 use crate::args::Args;
+use crate::cluster::{Cluster, program};
 use crate::command::{Output, Running, TIMEOUT, run};
 use crate::host::{Host, binary};
 use crate::{images, wait};
@@ -34,7 +35,29 @@ impl<'a> DockerSocket<'a> {
     #[track_caller]
     pub fn start_with(host: &'a Host, options: &[&str]) -> DockerSocket<'a> {
         let path = host.path("docker.sock");
-        let mut command = host.command(binary("mini-docker-api"));
+        let command = host.command(binary("mini-docker-api"));
+        DockerSocket::spawn_server(host, command, path, options)
+    }
+
+    /// Starts the server on a node of a cluster, where the managers reach it too.
+    #[track_caller]
+    pub fn on_node(cluster: &'a Cluster, node: &str, options: &[&str]) -> DockerSocket<'a> {
+        let path = cluster
+            .sh(node, "echo $MINI_RUN_ROOT/docker.sock")
+            .ok()
+            .text();
+        let mut command = cluster.command(node, &program("mini-docker-api"));
+        command.arg("--end-with-input");
+        DockerSocket::spawn_server(cluster.host(), command, path.into(), options)
+    }
+
+    #[track_caller]
+    fn spawn_server(
+        host: &'a Host,
+        mut command: Command,
+        path: PathBuf,
+        options: &[&str],
+    ) -> DockerSocket<'a> {
         command.arg("--socket").arg(&path).args(options);
         let mut server = Running::start(command);
         wait::eventually("the Docker socket listens", || {

@@ -16,6 +16,7 @@ use spec::duration::Span;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 
+use crate::cluster;
 use crate::http::Router;
 use crate::listeners::{self, Listener};
 use crate::routes;
@@ -158,7 +159,8 @@ async fn serve(
 ) -> Result<(), Box<dyn Error>> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
-    let server = Server::new(Router::new(Arc::clone(&state), routes::all()));
+    let router = Router::new(Arc::clone(&state), cluster::view::intercept, routes::all());
+    let server = Server::new(router);
     if let Some(listener) = TlsListener::open(&arguments.tls).await? {
         tokio::spawn(listener.accept(server.clone()));
     }

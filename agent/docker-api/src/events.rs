@@ -6,6 +6,7 @@ use http::Method;
 use jiff::Timestamp;
 use spec::filter::Filter;
 
+use crate::cluster::events::Subscription;
 use crate::descriptor::sleep_until;
 use crate::error::{ApiError, Result};
 use crate::http::response::{self, Sender};
@@ -33,6 +34,7 @@ async fn events(call: Call) -> Result<Response> {
         return Err(ApiError::invalid("`since` is later than `until`"));
     }
     let mut live = call.state.events.subscribe(&call.state.engine)?;
+    let cluster = Subscription::start(&call.state, &selection.filters).await;
     let mut past: Vec<Event> = Vec::new();
     if call.query.text("since").is_some() || selection.until.is_some() {
         past = call
@@ -50,11 +52,13 @@ async fn events(call: Call) -> Result<Response> {
         for event in past {
             selection.send(&event, &body).await?;
         }
+        let mut cluster = std::pin::pin!(Subscription::follow(cluster, &selection.filters, &body));
         loop {
             let event = tokio::select! {
                 biased;
                 event = live.recv() => event,
                 () = sleep_until(selection.until) => return Ok(()),
+                failed = &mut cluster => return failed,
             };
             let event =
                 event.map_err(|_| ApiError::internal("a client reads events too slowly"))?;

@@ -7,6 +7,7 @@
 
 mod build;
 mod client_input;
+mod cluster;
 pub mod command;
 mod container_cache;
 mod containers;

@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 use spec::filter::{self, Filter};
 
+use crate::cluster::networks as overlay;
 use crate::endpoint;
 use crate::error::{ApiError, Result};
 use crate::fields::Fields;
@@ -38,6 +39,7 @@ async fn list(call: Call) -> Result<Response> {
     let mut networks = call
         .blocking(move |engine, _| of_host(engine, dangling.is_some()))
         .await?;
+    overlay::add_to(&call.state, &mut networks).await;
     networks.retain(|network| matches(network, &filters, dangling));
     Ok(response::json(&networks))
 }
@@ -73,17 +75,48 @@ fn matches(network: &Value, filters: &[Filter], dangling: Option<bool>) -> bool 
     })
 }
 
-async fn inspect(call: Call) -> Result<Response> {
-    let network = call.blocking(|engine, name| match predefined::find(name) {
-        Some(network) => Ok(describe_predefined(network)),
-        None => Ok(describe(&engine.network(name)?, &engine.containers(false)?)),
-    });
-    Ok(response::json(&network.await?))
+async fn inspect(mut call: Call) -> Result<Response> {
+    Ok(response::json(&find(&mut call).await?))
+}
+
+/// The network of a request. One of this host comes before one of the cluster, unless the parameter `scope` says otherwise.
+async fn find(call: &mut Call) -> Result<Value> {
+    let scope = call.query.text("scope").map(str::to_owned);
+    let wants_swarm = scope.as_deref() == Some("swarm");
+    if let Some(network) = predefined::find(&call.name) {
+        // The docker command attaches a service to the ID that it gets here, and services know these networks by name.
+        let id = if wants_swarm {
+            network.name
+        } else {
+            network.id
+        };
+        return Ok(skeleton(network.name, id, network.driver));
+    }
+    let local = call
+        .blocking(|engine, name| Ok(describe(&engine.network(name)?, &engine.containers(false)?)));
+    let local = local.await;
+    let part = local.as_ref().ok().filter(|it| it["Scope"] == "swarm");
+    let is_local = local.is_ok() && part.is_none();
+    if scope.as_deref() == Some("local") || (is_local && !wants_swarm) {
+        return local;
+    }
+    let name = part
+        .and_then(|part| part["Name"].as_str())
+        .unwrap_or(&call.name);
+    match overlay::inspect(&call.state, name, part).await? {
+        Some(network) => Ok(network),
+        None if is_local => Err(ApiError::no_such("network", &call.name)),
+        None => local,
+    }
 }
 
 async fn create(mut call: Call) -> Result<Response> {
     let request: NetworkCreateRequest = call.json().await?;
     refuse_predefined("create", &request.name)?;
+    if overlay::is_requested(&request) {
+        let id = overlay::create(&call.state, request).await?;
+        return Ok(response::created(&json!({ "Id": id, "Warning": "" })));
+    }
     let spec = bridge_spec(request)?;
     let network = call.blocking(move |engine, _| Ok(engine.create_network(&spec)?));
     Ok(response::created(
@@ -135,10 +168,19 @@ fn bridge_spec(request: NetworkCreateRequest) -> Result<NetworkSpec> {
     })
 }
 
-async fn remove(call: Call) -> Result<Response> {
+async fn remove(mut call: Call) -> Result<Response> {
     refuse_predefined("remove", &call.name)?;
-    call.blocking(|engine, name| Ok(engine.remove_network(name)?))
-        .await?;
+    match find(&mut call).await {
+        Ok(network) if network["Scope"] == "swarm" => {
+            overlay::remove(&call.state, network["Name"].as_str().unwrap_or_default()).await?;
+        }
+        Err(error) if error.status == StatusCode::SERVICE_UNAVAILABLE => return Err(error),
+        // A damaged network can't be inspected, but it can be removed.
+        _ => {
+            call.blocking(|engine, name| Ok(engine.remove_network(name)?))
+                .await?
+        }
+    }
     Ok(response::no_content())
 }
 

@@ -2,8 +2,8 @@
 
 use crate::http::Route;
 use crate::{
-    build, containers, events, exec, image, network, refused, registry_auth, system, version,
-    volume,
+    build, cluster, containers, events, exec, image, network, refused, registry_auth, system,
+    version, volume,
 };
 
 /// The routes of each area.
@@ -15,6 +15,7 @@ const AREAS: &[fn() -> Vec<Route>] = &[
     registry_auth::routes,
     network::routes,
     volume::routes,
+    cluster::routes,
     refused::routes,
     events::routes,
     containers::routes,

@@ -3,6 +3,7 @@
 use http::{HeaderValue, Method, StatusCode};
 use serde_json::json;
 
+use crate::cluster;
 use crate::error::Result;
 use crate::http::{ApiVersion, Call, Response, Route, response};
 
@@ -17,10 +18,14 @@ pub(crate) fn routes() -> Vec<Route> {
     ]
 }
 
-async fn ping(_: Call) -> Result<Response> {
+async fn ping(call: Call) -> Result<Response> {
+    let swarm = cluster::swarm::header(&call.state).await;
     let mut response = response::with_body(StatusCode::OK, response::TEXT, "OK");
     let uncached = HeaderValue::from_static("no-cache, no-store, must-revalidate");
     response.headers_mut().insert("cache-control", uncached);
+    if let Ok(swarm) = swarm.parse() {
+        response.headers_mut().insert("swarm", swarm);
+    }
     // The classic builder, not BuildKit.
     response
         .headers_mut()

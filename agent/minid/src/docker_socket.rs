@@ -14,6 +14,9 @@ const RESTART_DELAY: Duration = Duration::from_secs(2);
 
 /// Starts the server if the options ask for it, and starts it again whenever it ends.
 pub(crate) fn keep_serving(options: &Options) {
+    if let Err(error) = link_for_managers(options) {
+        tracing::warn!(%error, "managers can't reach the Docker socket of this node");
+    }
     let Some(socket) = &options.docker_socket else {
         return;
     };
@@ -26,6 +29,20 @@ pub(crate) fn keep_serving(options: &Options) {
             thread::sleep(RESTART_DELAY);
         }
     });
+}
+
+/// Links the socket to where the worker connects for the cluster view, or removes the link of an earlier start.
+fn link_for_managers(options: &Options) -> io::Result<()> {
+    let link = options.run_root.join(api::DOCKER_SOCKET);
+    if link.is_symlink() {
+        std::fs::remove_file(&link)?;
+    }
+    match &options.docker_socket {
+        Some(socket) if *socket != link => {
+            std::os::unix::fs::symlink(std::path::absolute(socket)?, link)
+        }
+        _ => Ok(()),
+    }
 }
 
 fn run(command: &mut Command) -> io::Result<ExitStatus> {

@@ -69,16 +69,25 @@ impl Route {
     }
 }
 
+/// Sees each permitted request before the handler of its route, and may answer it. It also gets the query as it was sent.
+pub(crate) type Interceptor =
+    for<'a> fn(&'a mut Call, &'a Route, &'a str) -> BoxFuture<'a, Result<Option<Response>>>;
+
 /// All operations, and the state that they share.
 pub(crate) struct Router {
     state: Arc<State>,
+    interceptor: Interceptor,
     routes: Vec<Route>,
 }
 
 impl Router {
     /// The first route that matches a request gets it.
-    pub(crate) fn new(state: Arc<State>, routes: Vec<Route>) -> Router {
-        Router { state, routes }
+    pub(crate) fn new(state: Arc<State>, interceptor: Interceptor, routes: Vec<Route>) -> Router {
+        Router {
+            state,
+            interceptor,
+            routes,
+        }
     }
 
     pub(crate) async fn answer(&self, caller: &Caller, request: Request<Body>) -> Response {
@@ -119,15 +128,19 @@ impl Router {
             let message = format!("page not found: {} {path} is not supported", head.method);
             return Err(ApiError::new(StatusCode::NOT_FOUND, message));
         };
-        let call = Call {
+        let query = head.uri.query().unwrap_or_default();
+        let mut call = Call {
             state: Arc::clone(&self.state),
             version,
             name: name.to_owned(),
-            query: Query::parse(head.uri.query().unwrap_or_default()),
+            query: Query::parse(query),
             headers: head.headers,
             body,
         };
-        (route.handler)(call).await
+        match (self.interceptor)(&mut call, route, query).await? {
+            Some(response) => Ok(response),
+            None => (route.handler)(call).await,
+        }
     }
 }
 
@@ -160,7 +173,10 @@ fn capture<'a>(pattern: &str, path: &'a str) -> Option<&'a str> {
     let (wildcard, after) = rest.split_once('}')?;
     let name = path.strip_prefix(before)?.strip_suffix(after)?;
     let name = name.strip_prefix('/').unwrap_or(name);
-    (!name.is_empty() && (wildcard == "*" || !name.contains('/'))).then_some(name)
+    // In the cluster view, a container is named `NODE/NAME`.
+    let allowed_slashes = usize::from(before == "/containers/");
+    (!name.is_empty() && (wildcard == "*" || name.matches('/').count() <= allowed_slashes))
+        .then_some(name)
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use images::Digest;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use crate::cluster;
 use crate::error::Result;
 use crate::http::{Call, Response, response};
 use crate::version::DOCKER_VERSION;
@@ -23,7 +24,8 @@ const LIMITS: [&str; 7] = [
 ];
 
 pub(super) async fn info(call: Call) -> Result<Response> {
-    let info = call.blocking(|engine, _| of_host(engine)).await?;
+    let mut info = call.blocking(|engine, _| of_host(engine)).await?;
+    info["Swarm"] = cluster::swarm::info(&call.state).await;
     Ok(response::json(&info))
 }
 
@@ -69,7 +71,6 @@ fn of_host(engine: &Engine) -> Result<Value> {
         "DefaultRuntime": "minirun",
         "LiveRestoreEnabled": true,
         "SecurityOptions": security,
-        "Swarm": { "NodeID": "", "NodeAddr": "", "LocalNodeState": "inactive", "ControlAvailable": false, "Error": "" },
         "Warnings": response::null_if_empty(rootless::problems(config)),
     });
     for name in LIMITS {
