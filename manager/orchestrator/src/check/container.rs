@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{ContainerSpec, FileReference, ResourceSpec, ServiceSpec};
+use model::{ContainerSpec, FileKind, FileReference, ResourceSpec, ServiceSpec};
 use spec::resources::MIN_MEMORY;
 use store::View;
 
@@ -13,10 +13,10 @@ const LONG_GRACE_MS: u64 = 60 * 60 * 1000;
 
 /// Refuses files that are not there.
 pub(super) fn files_of(view: &View, container: &ContainerSpec) -> Result<(), String> {
-    files("secret", "/run/secrets/", &container.secrets, |name| {
+    files(FileKind::Secret, &container.secrets, |name| {
         view.secrets().named(name).is_some()
     })?;
-    files("config", "/", &container.configs, |name| {
+    files(FileKind::Config, &container.configs, |name| {
         view.configs().named(name).is_some()
     })
 }
@@ -34,8 +34,7 @@ pub(super) fn warn(spec: &ServiceSpec, warnings: &mut Vec<String>) {
 }
 
 fn files(
-    noun: &str,
-    directory: &str,
+    noun: FileKind,
     files: &[FileReference],
     exists: impl Fn(&str) -> bool,
 ) -> Result<(), String> {
@@ -47,15 +46,11 @@ fn files(
                 file.source, file.source
             ));
         }
-        let target = match file.target.as_str() {
-            "" => file.source.as_str(),
-            target => target,
-        };
-        let path = match target.starts_with('/') {
-            true => target.to_owned(),
-            false => format!("{directory}{target}"),
-        };
-        if !targets.insert(path) {
+        if !targets.insert(file.mounted(noun)?.target) {
+            let target = match file.target.as_str() {
+                "" => file.source.as_str(),
+                target => target,
+            };
             return Err(format!(
                 "two {noun}s have the target `{target}`; give one of them another"
             ));
