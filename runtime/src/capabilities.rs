@@ -28,38 +28,57 @@ impl Sets {
         }
     }
 
-    /// Removes capabilities that are not in `own`, and returns their names.
-    pub(crate) fn restrict_to(self, own: u64) -> (Sets, Vec<&'static str>) {
-        let asked =
-            self.bounding | self.effective | self.permitted | self.inheritable | self.ambient;
-        let lacking = NAMES
-            .iter()
-            .filter(|(_, _, number)| asked & !own & 1 << number != 0)
-            .map(|(_, name, _)| *name);
-        let sets = Sets {
-            bounding: self.bounding & own,
-            effective: self.effective & own,
-            permitted: self.permitted & own,
-            inheritable: self.inheritable & own,
-            ambient: self.ambient & own,
+    /// Removes what the kernel would refuse: capabilities that are not in `available`, and those that another set must contain too. Returns
+    /// a warning for each reason.
+    pub(crate) fn grantable(mut self, available: u64) -> (Sets, Vec<String>) {
+        let mut warnings = Vec::new();
+        let mut keep = |sets: &mut [&mut u64], allowed: u64, what: &str| {
+            let removed = sets.iter().fold(0, |all, set| all | **set) & !allowed;
+            sets.iter_mut().for_each(|set| **set &= allowed);
+            if removed != 0 {
+                let names: Vec<_> = numbers(removed).map(name).collect();
+                warnings.push(format!("{what}: {}", names.join(", ")));
+            }
         };
-        (sets, lacking.collect())
+        let Sets {
+            bounding,
+            effective,
+            permitted,
+            inheritable,
+            ambient,
+        } = &mut self;
+        keep(
+            &mut [bounding, effective, permitted, inheritable, ambient],
+            available,
+            "capabilities not granted, because this host does not have them",
+        );
+        keep(
+            &mut [effective],
+            *permitted,
+            "effective capabilities not granted, because they are not permitted",
+        );
+        keep(
+            &mut [inheritable],
+            *bounding,
+            "inheritable capabilities not granted, because they are not in the bounding set",
+        );
+        keep(
+            &mut [ambient],
+            *permitted & *inheritable,
+            "ambient capabilities not granted, because they are not both permitted and inheritable",
+        );
+        (self, warnings)
     }
 
     /// Drops capabilities from the bounding set. Needs CAP_SETPCAP, so it comes before [`Sets::apply`].
     pub(crate) fn apply_bounding(self) -> Result<()> {
-        for number in 0..64 {
-            if self.bounding & 1 << number != 0 {
-                continue;
-            }
-            match process::in_bounding(number) {
-                Ok(true) => process::drop_bounding(number)
-                    .map_err(Error::sys("drop from the bounding set", name(number)))?,
-                Ok(false) => {}
+        for number in numbers(!self.bounding) {
+            match process::drop_bounding(number) {
+                Ok(()) => {}
                 // The kernel does not have this capability or any higher one.
                 Err(Errno::EINVAL) => break,
                 Err(errno) => {
-                    return Err(Error::sys("read the bounding set", "of capabilities")(
+                    return Err(Error::sys("drop from the bounding set", name(number))(
                         errno,
                     ));
                 }
@@ -73,25 +92,29 @@ impl Sets {
         process::set_capabilities(self.effective, self.permitted, self.inheritable)
             .map_err(Error::sys("set", "the capabilities"))?;
         process::clear_ambient().map_err(Error::sys("clear", "the ambient capabilities"))?;
-        for number in (0..64).filter(|number| self.ambient & 1 << number != 0) {
-            process::raise_ambient(number).map_err(Error::sys(
-                "make ambient (which must be permitted and inheritable)",
-                name(number),
-            ))?;
+        for number in numbers(self.ambient) {
+            process::raise_ambient(number).map_err(Error::sys("make ambient", name(number)))?;
         }
         Ok(())
     }
 }
 
-/// The capabilities that this process can grant: permitted, and in the bounding set.
-pub(crate) fn own() -> Result<u64> {
+/// Those of the `sets` that this process can grant: permitted, and in its bounding set. A user namespace has all that the kernel knows.
+pub(crate) fn available(sets: Sets, user_namespace: bool) -> Result<u64> {
+    let asked = sets.bounding | sets.effective | sets.permitted | sets.inheritable | sets.ambient;
     let [_, permitted, _] =
         process::capabilities().map_err(Error::sys("read", "the capabilities of minirun"))?;
-    let bounded =
-        |number: &u32| permitted & 1 << number != 0 && process::in_bounding(*number) == Ok(true);
-    Ok((0..64)
-        .filter(bounded)
+    let has = |number: &u32| {
+        process::in_bounding(*number)
+            .is_ok_and(|bounded| user_namespace || (bounded && permitted & 1 << number != 0))
+    };
+    Ok(numbers(asked)
+        .filter(has)
         .fold(0, |set, number| set | 1 << number))
+}
+
+fn numbers(set: u64) -> impl Iterator<Item = u32> {
+    (0..64).filter(move |number| set & 1 << number != 0)
 }
 
 /// Parses a name such as `CAP_CHOWN`.
@@ -196,11 +219,33 @@ mod tests {
 
     #[test]
     fn capabilities_that_can_not_be_granted_are_named() {
-        let sets = parse(r#"{"bounding": ["CAP_CHOWN", "CAP_BPF"], "permitted": ["CAP_BPF"]}"#);
-        let (left, lacking) = sets.restrict_to(1);
-        assert_eq!(
-            (left.bounding, left.permitted, lacking),
-            (1, 0, vec!["CAP_BPF"])
+        let check = |asked: &str, granted: &str, warning: &str| {
+            let (sets, warnings) = parse(asked).grantable(0xff);
+            assert_eq!(sets, parse(granted), "{asked}");
+            assert!(
+                matches!(&warnings[..], [only] if only.ends_with(warning)),
+                "{warnings:?}"
+            );
+        };
+        check(
+            r#"{"bounding": ["CAP_CHOWN", "CAP_BPF"], "permitted": ["CAP_BPF"]}"#,
+            r#"{"bounding": ["CAP_CHOWN"]}"#,
+            "does not have them: CAP_BPF",
+        );
+        check(
+            r#"{"effective": ["CAP_KILL"]}"#,
+            "{}",
+            "permitted: CAP_KILL",
+        );
+        check(
+            r#"{"inheritable": ["CAP_KILL"]}"#,
+            "{}",
+            "bounding set: CAP_KILL",
+        );
+        check(
+            r#"{"permitted": ["CAP_KILL"], "ambient": ["CAP_KILL"]}"#,
+            r#"{"permitted": ["CAP_KILL"]}"#,
+            "inheritable: CAP_KILL",
         );
     }
 

@@ -99,17 +99,30 @@ pub(crate) fn connect_to(path: &Path) -> Result<OwnedFd> {
 
 /// Sends a descriptor (SCM_RIGHTS).
 pub(crate) fn send(socket: &OwnedFd, descriptor: &OwnedFd) -> Result<()> {
+    send_with(socket, b"/dev/ptmx", descriptor)
+}
+
+/// Sends a descriptor together with a message.
+pub(crate) fn send_with(socket: &impl AsRawFd, message: &[u8], descriptor: &OwnedFd) -> Result<()> {
     let descriptors = [descriptor.as_raw_fd()];
     let control = [ControlMessage::ScmRights(&descriptors)];
     sendmsg::<()>(
         socket.as_raw_fd(),
-        &[IoSlice::new(b"/dev/ptmx")],
+        &[IoSlice::new(message)],
         &control,
         MsgFlags::MSG_NOSIGNAL,
         None,
     )
     .map(drop)
     .map_err(Error::sys("send", "a descriptor over the socket"))
+}
+
+/// Stops a terminal from turning LF into CR LF, for output that goes to a pipe or a file.
+pub(crate) fn keep_newlines(master: &OwnedFd) -> Result<()> {
+    let failed = || Error::sys("change", "the terminal");
+    let mut settings = termios::tcgetattr(master).map_err(failed())?;
+    settings.output_flags.remove(termios::OutputFlags::ONLCR);
+    termios::tcsetattr(master, SetArg::TCSANOW, &settings).map_err(failed())
 }
 
 /// The caller's terminal in raw mode, restored when dropped.

@@ -38,7 +38,7 @@ const SETTINGS: [fn() -> Result<(), Errno>; 16] = [
     || process::set_scheduling(Scheduling::default()),
     process::allow_all_processors,
     process::reset_timer_slack,
-    process::reset_memory_policy,
+    || process::set_memory_policy(0, &[]),
     || process::set_io_priority(0, 0),
     || write("/proc/self/oom_score_adj", "0"),
     || write("/proc/self/coredump_filter", "0x33"),
@@ -57,6 +57,14 @@ pub fn reset_inherited() {
         let _ = set();
     }
     umask(Mode::from_bits_truncate(0o022));
+}
+
+/// Resets the nice value, the CPU affinity and the limit of open files, so that a container does not depend on the shell that starts it. The
+/// OOM score stays, as the OCI runtime specification demands. Settings that need more privileges stay too.
+pub(crate) fn reset_for_container() {
+    let _ = process::set_scheduling(Scheduling::default());
+    let _ = process::allow_all_processors();
+    let _ = rlimits::reset_open_files();
 }
 
 fn write(path: &str, value: &str) -> Result<(), Errno> {

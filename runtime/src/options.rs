@@ -21,6 +21,10 @@ pub struct CreateOptions {
     pub die_with_parent: bool,
     /// Descriptors 3 to 2 + n of the caller stay open in the container.
     pub preserve_fds: u32,
+    /// Variables (`NAME=VALUE`) to add to the environment of init.
+    pub env: Vec<String>,
+    /// Give the container a socket for notifications to systemd, as `NOTIFY_SOCKET`.
+    pub notify_socket: bool,
     /// MS_MOVE and chroot instead of pivot_root, for a root in an initial ram disk.
     pub no_pivot: bool,
     /// Keep the caller's session keyring.
@@ -51,6 +55,8 @@ pub struct ExecOptions {
     pub cgroup: Option<String>,
     /// Reset priorities, limits, processors and everything else that [`crate::detach`] lists, instead of inheriting them from the caller.
     pub reset_inherited: bool,
+    /// If the container is paused, wait until it is resumed instead of failing.
+    pub ignore_paused: bool,
 }
 
 /// Standard input, output and error.
@@ -88,6 +94,8 @@ pub enum Terminal {
     /// The caller: [`crate::Created::terminal`].
     #[default]
     Caller,
+    /// The caller, which copies the output to a pipe or a file. Lines end in LF instead of CR LF.
+    Redirected,
     /// It is sent over this unix socket (SCM_RIGHTS).
     Socket(PathBuf),
 }

@@ -7,7 +7,7 @@ use libc::rlimit;
 use nix::errno::Errno;
 use oci_spec::runtime::{PosixRlimit, PosixRlimitType};
 
-use crate::sys::process::set_limit;
+use crate::sys::process::{capabilities, set_limit};
 use crate::sys::user_namespace;
 use crate::{Error, ErrorKind, Result};
 
@@ -39,7 +39,6 @@ pub(crate) fn reset() -> Result<(), Errno> {
     // Like the kernel calculates it for the first process.
     let threads = fs::read_to_string("/proc/sys/kernel/threads-max").unwrap_or_default();
     let tasks = threads.trim().parse().map_or(NONE, |most: u64| most / 2);
-    let files = most_descriptors().min(1 << 20);
     let all = [
         (libc::RLIMIT_CPU, NONE, NONE),
         (libc::RLIMIT_FSIZE, NONE, NONE),
@@ -48,7 +47,6 @@ pub(crate) fn reset() -> Result<(), Errno> {
         (libc::RLIMIT_CORE, 0, NONE),
         (libc::RLIMIT_RSS, NONE, NONE),
         (libc::RLIMIT_NPROC, tasks, tasks),
-        (libc::RLIMIT_NOFILE, files, files),
         (libc::RLIMIT_MEMLOCK, 8 << 20, 8 << 20),
         (libc::RLIMIT_AS, NONE, NONE),
         (libc::RLIMIT_LOCKS, NONE, NONE),
@@ -59,10 +57,21 @@ pub(crate) fn reset() -> Result<(), Errno> {
         (libc::RLIMIT_RTTIME, NONE, NONE),
     ];
     for (resource, soft, most) in all {
-        if set_limit(resource, soft, most) == Err(Errno::EPERM) {
-            let most = most.min(hard(resource));
-            set_limit(resource, soft.min(most), most)?;
-        }
+        set_at_most(resource, soft, most)?;
+    }
+    reset_open_files()
+}
+
+/// Like [`reset`], only for the number of open files.
+pub(crate) fn reset_open_files() -> Result<(), Errno> {
+    let files = most_descriptors().min(1 << 20);
+    set_at_most(libc::RLIMIT_NOFILE, files, files)
+}
+
+fn set_at_most(resource: u32, soft: u64, most: u64) -> Result<(), Errno> {
+    if set_limit(resource, soft, most) == Err(Errno::EPERM) {
+        let most = most.min(hard(resource));
+        set_limit(resource, soft.min(most), most)?;
     }
     Ok(())
 }
@@ -177,14 +186,10 @@ fn hard(resource: u32) -> u64 {
     }
 }
 
-/// Whether this process has CAP_SYS_RESOURCE, from /proc/self/status (proc(5)).
+/// Whether this process has CAP_SYS_RESOURCE.
 fn may_raise() -> bool {
     const SYS_RESOURCE: u32 = 24;
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let effective = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
-    let bits = effective.and_then(|text| u64::from_str_radix(text.trim(), 16).ok());
-    // Without /proc, the kernel will check the limits.
-    bits.is_none_or(|bits| bits >> SYS_RESOURCE & 1 == 1)
+    capabilities().is_ok_and(|[effective, ..]| effective >> SYS_RESOURCE & 1 == 1)
 }
 
 fn most_descriptors() -> u64 {

@@ -9,12 +9,13 @@ use oci_spec::runtime::{LinuxResources, Process, Spec};
 
 use crate::cgroup::{Cgroups, Stats};
 use crate::error::{Error, ErrorKind, Result};
-use crate::hooks;
+use crate::hooks::{self, HookState, Point};
 use crate::id::ContainerId;
 use crate::options::{CreateOptions, ExecOptions};
 use crate::process::exec::{self, ExecProcess};
 use crate::process::gate;
-use crate::process::spawn::{self, Created};
+use crate::process::spawn;
+use crate::process::start::{self, Created};
 use crate::spec;
 use crate::state::{
     Init, OCI_VERSION, Record, State, StateDir, Status, is_locked, not_found, read_record,
@@ -61,7 +62,7 @@ impl Runtime {
     /// [`ErrorKind::WrongStatus`] if it was started before; [`ErrorKind::CommandNotFound`] and
     /// [`ErrorKind::CommandNotExecutable`] if its program can't be executed, and the container has ended then.
     pub fn start(&self, id: &ContainerId) -> Result<()> {
-        spawn::start(self, id)
+        start::start(&self.root, id)
     }
 
     /// Executes a process in a container. The calling process must have one thread, because this forks.
@@ -82,7 +83,7 @@ impl Runtime {
     /// # Errors
     /// [`ErrorKind::NotFound`].
     pub fn state(&self, id: &ContainerId) -> Result<State> {
-        let directory = self.root.join(id.as_str());
+        let directory = self.directory(id);
         if !directory.is_dir() {
             return Err(not_found(id));
         }
@@ -166,7 +167,7 @@ impl Runtime {
         }
         let (_, init) = self.running_init(id)?;
         // A frozen sandbox would not answer its runtime.
-        if let Some(runtime) = record.external_runtime(&self.root.join(id.as_str()))
+        if let Some(runtime) = record.external_runtime(&self.directory(id))
             && signal != libc::SIGKILL
             && !cgroups.is_frozen()
         {
@@ -225,9 +226,10 @@ impl Runtime {
         cgroups.remove().map_err(failed)?;
         if record.hooks {
             // The container is deleted even if its hooks fail.
-            let state = spawn::hook_state(&record).as_json("stopped");
-            let _ = spawn::stored_hooks(&directory)
-                .and_then(|stored| hooks::run("poststop", stored.poststop().as_ref(), &state));
+            let _ = spec::stored(directory.path()).and_then(|config| {
+                let stored = config.hooks().clone().unwrap_or_default();
+                hooks::run(Point::Poststop, &stored, &HookState::of(&record))
+            });
         }
         directory.remove().map_err(failed)
     }
@@ -294,15 +296,18 @@ impl Runtime {
         }
     }
 
+    /// The state directory of one container.
+    pub(crate) fn directory(&self, id: &ContainerId) -> PathBuf {
+        self.root.join(id.as_str())
+    }
+
     /// The specification that the container was created with.
     pub(crate) fn stored_spec(&self, id: &ContainerId) -> Result<Spec> {
-        let path = self.root.join(id.as_str()).join("config.json");
-        let text = std::fs::read(&path).map_err(Error::sys("read", path.display()))?;
-        spec::parse(&text)
+        spec::stored(&self.directory(id))
     }
 
     pub(crate) fn record(&self, id: &ContainerId) -> Result<Record> {
-        let directory = self.root.join(id.as_str());
+        let directory = self.directory(id);
         read_record(&directory)?.ok_or_else(|| match directory.is_dir() {
             true => Error::new(
                 ErrorKind::WrongStatus,
@@ -341,10 +346,11 @@ fn sharing_mounts_with(init: Init) -> Vec<i32> {
     pids
 }
 
-fn stopped(id: &ContainerId) -> Error {
+/// Containerd and CRI-O recognize an ended container by the words "container not running".
+pub(crate) fn stopped(id: &ContainerId) -> Error {
     Error::new(
         ErrorKind::WrongStatus,
-        format!("container {id} is not running"),
+        format!("container not running: {id}"),
     )
 }
 

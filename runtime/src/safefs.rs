@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::Write;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::{Component, Path, PathBuf};
 
 use nix::errno::Errno;
@@ -188,6 +188,11 @@ fn names(path: &Path) -> Result<VecDeque<OsString>> {
     Ok(names)
 }
 
+/// A path for exactly the file that `fd` refers to, for calls that take no `O_PATH` descriptor. It needs the host's `/proc`.
+pub(crate) fn path_of(fd: impl AsFd) -> PathBuf {
+    PathBuf::from(format!("/proc/self/fd/{}", fd.as_fd().as_raw_fd()))
+}
+
 pub(crate) fn is_directory(fd: impl AsFd) -> Result<bool, Errno> {
     Ok(SFlag::from_bits_truncate(fstat(fd)?.st_mode & SFlag::S_IFMT.bits()) == SFlag::S_IFDIR)
 }
@@ -220,6 +225,14 @@ impl Proc {
             ));
         }
         Ok(Proc(fd))
+    }
+
+    /// Opens a namespace of this process by its name in `/proc/self/ns`.
+    pub(crate) fn own_namespace(&self, name: &str) -> Result<OwnedFd> {
+        let path = format!("self/ns/{name}");
+        let flags = OFlag::O_RDONLY | OFlag::O_CLOEXEC;
+        nix::fcntl::openat(&self.0, path.as_str(), flags, Mode::empty())
+            .map_err(Error::sys("open", format!("/proc/{path}")))
     }
 
     /// Writes `value` to a file in `/proc` with one write. Does not cross mounts or magic links.

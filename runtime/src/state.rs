@@ -1,7 +1,8 @@
 //! The state directory of a container, with its record and its lock.
 //!
 //! `ROOT/ID/` holds `state.json` (replaced by rename), `config.json` (a copy: the bundle may be gone when the container is
-//! deleted) and, until it is started, `start.sock`. A process that changes a container locks its directory (flock(2)).
+//! deleted) and, until it is started, `start.sock`. The root of a container without a mount namespace is mounted at `root`.
+//! A process that changes a container locks its directory (flock(2)).
 
 use std::collections::BTreeMap;
 use std::fs::{DirBuilder, File};
@@ -12,6 +13,7 @@ use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg, OFlag};
+use nix::mount::{MntFlags, umount2};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, ErrorKind, Result};
@@ -19,7 +21,7 @@ use crate::external::External;
 use crate::id::ContainerId;
 
 /// The version of the OCI runtime specification that states are written in.
-pub(crate) const OCI_VERSION: &str = "1.2.0";
+pub(crate) const OCI_VERSION: &str = "1.3.0";
 
 /// The status of a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,6 +98,9 @@ pub(crate) struct Record {
     /// `config.json` has hooks for after its start or its end.
     #[serde(default)]
     pub(crate) hooks: bool,
+    /// Its seccomp filter notifies an agent.
+    #[serde(default)]
+    pub(crate) seccomp_agent: bool,
     /// Its processes keep the session keyring of their caller.
     #[serde(default)]
     pub(crate) no_new_keyring: bool,
@@ -271,8 +276,23 @@ impl StateDir {
         read_record(&self.path)
     }
 
+    /// Where the root of a container without a mount namespace is mounted.
+    pub(crate) fn mount_point(&self) -> PathBuf {
+        self.path.join("root")
+    }
+
     /// Removes the directory recursively.
     pub(crate) fn remove(self) -> Result<()> {
+        // Nothing is removed recursively while the container's files are still below it.
+        let mount_point = self.mount_point();
+        while let Err(error) = std::fs::remove_dir(&mount_point) {
+            match error.kind() {
+                std::io::ErrorKind::NotFound => break,
+                std::io::ErrorKind::ResourceBusy => umount2(&mount_point, MntFlags::MNT_DETACH)
+                    .map_err(Error::sys("unmount", mount_point.display()))?,
+                _ => return Err(Error::sys("remove", mount_point.display())(error)),
+            }
+        }
         match std::fs::remove_dir_all(&self.path) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 Err(Error::sys("remove", self.path.display())(error))
@@ -395,6 +415,7 @@ mod tests {
             cgroups: BTreeMap::new(),
             init: Some(Init::of(std::process::id() as i32).unwrap()),
             hooks: false,
+            seccomp_agent: false,
             no_new_keyring: false,
             external: None,
         };

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::os::fd::{AsFd, OwnedFd};
+use std::process::Command;
 
 use nix::sys::stat::{SFlag, fstat};
 use nix::unistd::{Gid, Uid, fchown};
@@ -46,9 +47,40 @@ impl Mappings {
 
     /// Sets the mappings of the new user namespace that a process is in.
     pub(crate) fn write(&self, pid: i32) -> Result<()> {
+        if !Uid::effective().is_root() && self.is_more_than_own() {
+            return self.write_with_helpers(pid);
+        }
+        if !Uid::effective().is_root() {
+            // The kernel demands this of ordinary users, who could otherwise leave a group that denies them something.
+            let path = format!("/proc/{pid}/setgroups");
+            std::fs::write(&path, "deny").map_err(Error::sys("write", &path))?;
+        }
         for (file, lines) in [("gid_map", &self.gid), ("uid_map", &self.uid)] {
             let path = format!("/proc/{pid}/{file}");
             std::fs::write(&path, lines).map_err(Error::sys("write the mappings to", &path))?;
+        }
+        Ok(())
+    }
+
+    /// Whether they map anything but the user and the group of this process.
+    fn is_more_than_own(&self) -> bool {
+        let only = |lines: &str, id: u32| {
+            lines.lines().count() == 1 && lines.ends_with(&format!(" {id} 1\n"))
+        };
+        !only(&self.uid, Uid::effective().as_raw()) || !only(&self.gid, Gid::effective().as_raw())
+    }
+
+    /// Lets newuidmap(1) and newgidmap(1) set the mappings. They allow the ranges in `/etc/subuid` and `/etc/subgid`.
+    fn write_with_helpers(&self, pid: i32) -> Result<()> {
+        for (helper, lines) in [("newgidmap", &self.gid), ("newuidmap", &self.uid)] {
+            let mut command = Command::new(helper);
+            command.arg(pid.to_string()).args(lines.split_whitespace());
+            let output = command.output().map_err(Error::sys("execute", helper))?;
+            if !output.status.success() {
+                let said = String::from_utf8_lossy(&output.stderr);
+                let message = format!("set the ID mappings: {}", said.trim());
+                return Err(Error::new(ErrorKind::Permission, message));
+            }
         }
         Ok(())
     }

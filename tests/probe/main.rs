@@ -10,6 +10,7 @@
 //! probe ignore            ignores SIGTERM and sleeps
 //! probe udp PORT          answers each datagram with the same bytes
 //! probe unix PATH         says `hello` to a Unix socket, prints the answer
+//! probe notify MESSAGE    sends a message to `NOTIFY_SOCKET`
 //! probe caller PORT       tells each caller its address
 //! probe serve PORT MANNER [WHO]   answers HTTP with `WHO CALLER PATH`; told to end it does so as MANNER says: graceful or abrupt
 //! probe flood ADDRESS KIND COUNT   makes so many connections at once that say `noise`, `http` (in the clear), `hello` (the start
@@ -54,6 +55,13 @@ fn main() {
         ),
         ["udp", port] => udp(port.parse().expect("a port")),
         ["unix", path] => println!("{}", unix(path).expect("an answer")),
+        ["notify", message] => {
+            let path = std::env::var("NOTIFY_SOCKET").expect("NOTIFY_SOCKET");
+            let socket = std::os::unix::net::UnixDatagram::unbound().expect("a socket");
+            socket
+                .send_to(message.as_bytes(), path)
+                .expect("a receiver");
+        }
         ["ask", targets @ ..] => ask::ask(targets),
         _ => {
             eprintln!("probe: unknown question: {}", arguments.join(" "));

@@ -171,3 +171,19 @@ fn systemd_creates_the_scope_if_asked() {
         "{refused}"
     );
 }
+
+#[test]
+fn a_pids_limit_of_zero_is_a_limit_since_version_1_3() {
+    let host = tests::host!();
+    let forks = |version: &str, pids: serde_json::Value| {
+        Bundle::new(&host, "c1", "")
+            .set("/ociVersion", json!(version))
+            .set("/process/args", json!(["/bin/probe", "forks", "3"]))
+            .set("/linux/resources", json!({"pids": pids}))
+            .run()
+            .ok()
+    };
+    forks("1.3.0", json!({"limit": 0})).prints("0");
+    forks("1.3.0", json!({})).prints("3");
+    forks("1.2.0", json!({"limit": 0})).prints("3");
+}

@@ -302,3 +302,53 @@ fn containers_cannot_type_into_the_callers_terminal() {
     let done = tests::command::run(script);
     assert!(!done.stdout.contains("ok"), "{done}");
 }
+
+/// The runtime reads `/etc/passwd` of the image to find the home directory.
+#[test]
+fn an_endless_passwd_does_not_block_the_start() {
+    let host = tests::host!();
+    for replace in ["mkfifo passwd", "ln -s /dev/zero passwd"] {
+        let bundle = Bundle::new(&host, "c1", "echo $HOME");
+        let etc = bundle.rootfs().join("etc");
+        host.sh(&format!("cd {}; rm passwd; {replace}", etc.display()))
+            .ok();
+        bundle.run().ok().prints("/");
+    }
+}
+
+/// 2025-52565, 2026-41579, 2026-47766: `/dev` or the files of the terminal are links, and nothing is mounted over them.
+#[test]
+fn links_in_dev_cannot_leave_the_root_file_system() {
+    let host = tests::host!();
+    let prey = prey(&host);
+    for link in [
+        "dev",
+        "dev/console",
+        "dev/pts",
+        "dev/null",
+        "dev/ptmx",
+        "dev/own",
+    ] {
+        let mut bundle = Bundle::new(&host, "c1", "true")
+            .set("/process/terminal", json!(true))
+            .set(
+                "/linux/devices",
+                json!([{"path": "/dev/own/null", "type": "c", "major": 1, "minor": 3, "uid": 7}]),
+            );
+        bundle.config["mounts"]
+            .as_array_mut()
+            .expect("mounts")
+            .remove(1);
+        let path = bundle.rootfs().join(link);
+        let _ = fs::remove_dir(&path);
+        let target = if link == "dev" {
+            prey.clone()
+        } else {
+            format!("{prey}/new")
+        };
+        symlink(target, path).expect("a link");
+        let done = bundle.run();
+        assert!(!done.stderr.contains("panicked"), "{link}: {done}");
+        untouched(&prey);
+    }
+}

@@ -38,9 +38,14 @@ fn a_container_is_created_started_killed_and_deleted() {
     tests::eventually("it is stopped", || {
         (bundle.verb("state", &[]).ok().json()["status"] == "stopped").then_some(())
     });
-    bundle.verb("kill", &["TERM"]).refused(1, &["c1"]);
+    // Containerd and CRI-O look for these words.
+    bundle
+        .verb("kill", &["TERM"])
+        .refused(1, &["c1", "container not running"]);
     bundle.verb("delete", &[]).ok();
-    bundle.verb("state", &[]).refused(1, &["c1"]);
+    bundle
+        .verb("state", &[])
+        .refused(1, &["c1", "does not exist"]);
     tests::eventually("the process is reaped", || {
         (!std::path::Path::new(&format!("/proc/{pid}")).exists()).then_some(())
     });
@@ -158,23 +163,67 @@ fn containers_can_be_paused_and_updated() {
 }
 
 #[test]
-fn hooks_run_in_order() {
+fn a_started_container_is_never_reported_as_created() {
     let host = tests::host!();
-    let log = host.path("hooks");
-    let hook = |name: &str| json!([{"path": "/bin/sh", "args": ["sh", "-c", format!("cat >/dev/null; echo {name} >> {}", log.display())]}]);
-    let bundle = Bundle::new(&host, "c1", "true").set(
-        "/hooks",
-        json!({"prestart": hook("prestart"), "createRuntime": hook("createRuntime"), "poststart": hook("poststart"), "poststop": hook("poststop")}),
-    );
-    bundle.run().ok();
-    assert_eq!(
-        std::fs::read_to_string(&log).expect("the hooks ran"),
-        "prestart\ncreateRuntime\npoststart\npoststop\n"
-    );
-    let failing = Bundle::new(&host, "c2", "true")
-        .set("/hooks", json!({"createRuntime": [{"path": "/bin/false"}]}));
-    failing.run().refused(1, &["hook"]);
-    minirun(&host, ["state", "c2"]).refused(1, &["c2"]);
+    let bundle = Bundle::new(&host, "c1", "exec sleep 1000");
+    let create = bundle.command_line("create");
+    let (minirun, _) = create.split_once(" create").expect("a verb");
+    let round = format!("{create}; {minirun} start c1; {minirun} state c1; {minirun} delete -f c1");
+    host.sh(&format!(
+        "for i in $(seq 15); do {round}; done | grep -c running"
+    ))
+    .ok()
+    .prints("15");
+}
+
+#[test]
+fn a_created_container_ends_on_a_signal() {
+    let host = tests::host!();
+    let bundle = Bundle::new(&host, "c1", "echo started");
+    bundle.create().ok();
+    bundle.verb("kill", &["TERM"]).ok();
+    tests::eventually("it is stopped", || {
+        (bundle.verb("state", &[]).ok().json()["status"] == "stopped").then_some(())
+    });
+    assert_eq!(bundle.output(), "");
+    bundle.delete();
+}
+
+#[test]
+fn only_one_of_many_creates_with_one_id_succeeds() {
+    let host = tests::host!();
+    let bundle = Bundle::new(&host, "c1", "true");
+    let create = bundle.command_line("create");
+    let one = format!("{create} >/dev/null 2>&1 && echo created");
+    host.sh(&format!("for i in $(seq 64); do {{ {one}; }} & done; wait"))
+        .ok()
+        .prints("created");
+    bundle.verb("start", &[]).ok();
+    bundle.delete();
+}
+
+#[test]
+fn a_frozen_cgroup_does_not_block_commands() {
+    let host = tests::host!();
+    let bundle = Bundle::new(&host, "c1", "exec sleep 1000");
+    bundle.start();
+    bundle.verb("pause", &[]).ok();
+    for path in ["c1", "c1/below"] {
+        let path = json!(format!("{}/{path}", host.cgroup_parent()));
+        let other = Bundle::new(&host, "c2", "true").set("/linux/cgroupsPath", path);
+        other.run().refused(1, &["frozen"]);
+    }
+    bundle.verb("exec", &["true"]).refused(1, &["paused"]);
+    std::thread::scope(|scope| {
+        let waiting =
+            scope.spawn(|| bundle.verb_with("exec", &["--ignore-paused"], &["echo", "ran"]));
+        tests::eventually("the process waits in the cgroup", || {
+            (bundle.verb("ps", &[]).lines().len() == 2).then_some(())
+        });
+        bundle.verb("resume", &[]).ok();
+        waiting.join().expect("exec").ok().prints("ran");
+    });
+    bundle.delete();
 }
 
 #[test]

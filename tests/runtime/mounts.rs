@@ -163,13 +163,124 @@ fn sysfs_is_read_only_in_a_user_namespace_too() {
 }
 
 #[test]
-fn without_a_mount_namespace_nothing_is_mounted_on_the_host() {
+fn without_a_mount_namespace_no_mounts_are_left_on_the_host() {
     let host = tests::host!();
-    let mut bundle = Bundle::new(&host, "c1", "true");
-    bundle.config["linux"]["namespaces"] = json!([{"type": "pid"}]);
-    let done = bundle.run();
-    assert!(!done.stderr.contains("panicked"), "{done}");
-    // The host checks at the end that nothing is mounted.
+    let script = "readlink /proc/self/ns/mnt; ls /dev/pts";
+    let mut bundle = Bundle::new(&host, "c1", &format!("{script}; exec sleep 1000"));
+    bundle.config["linux"]["namespaces"] = json!([{"type": "pid"}, {"type": "uts"}]);
+    let mounts = host.sh("cat /proc/self/mountinfo").ok().text();
+    bundle.start();
+    let expected = format!("{}\nptmx", host.sh("readlink /proc/self/ns/mnt").text());
+    tests::eventually("it prints", || {
+        (bundle.output().trim() == expected).then_some(())
+    });
+    bundle
+        .verb("exec", &["sh", "-c", script])
+        .ok()
+        .prints(&expected);
+    bundle.delete();
+    host.sh("cat /proc/self/mountinfo").prints(&mounts);
+    assert!(bundle.rootfs().join("bin/busybox").exists());
+}
+
+#[test]
+fn targets_of_dangling_links_are_created_in_the_root() {
+    let host = tests::host!();
+    let outside = outside(&host);
+    let bind =
+        |to: &str, from: String| json!({"destination": to, "source": from, "options": ["bind"]});
+    let bundle = Bundle::new(
+        &host,
+        "c1",
+        "cat /file /directory/file; stat -fc %T /tmpfs/; pwd -P",
+    )
+    .mount(bind("/file", format!("{outside}/file")))
+    .mount(bind("/directory", outside.clone()))
+    .mount(json!({"destination": "/tmpfs", "type": "tmpfs"}))
+    .set("/process/cwd", json!("/cwd"));
+    for name in ["file", "directory", "tmpfs", "cwd"] {
+        let target = format!("../../../../../..{outside}/new/{name}");
+        std::os::unix::fs::symlink(target, bundle.rootfs().join(name)).expect("a link");
+    }
+    bundle
+        .run()
+        .ok()
+        .prints(&format!("outside\noutside\ntmpfs\n{outside}/new/cwd"));
+    host.sh(&format!("ls {outside}")).prints("file");
+}
+
+#[test]
+fn only_shared_volumes_pass_mounts_on_to_the_host() {
+    let host = tests::host!();
+    let outside = outside(&host);
+    // The bundle is on the same shared mount as the volumes.
+    let top = host.directory().display();
+    host.sh(&format!("mkdir {outside}/rshared {outside}/rslave; mount --bind {top} {top}; mount --make-shared {top}")).ok();
+    let mut bundle = Bundle::new(&host, "c1", "for way in rshared rslave; do mount -t tmpfs none /$way/$way; done; mount -t tmpfs none /tmp")
+        .capabilities(&["CAP_SYS_ADMIN"])
+        .set("/linux/rootfsPropagation", json!("rshared"));
+    for way in ["rshared", "rslave"] {
+        bundle = bundle.mount(
+            json!({"destination": format!("/{way}"), "source": outside, "options": ["rbind", way]}),
+        );
+    }
+    bundle.run().ok();
+    host.sh(&format!("grep -o ' {top}/[^ ]*' /proc/self/mounts"))
+        .prints(&format!("{outside}/rshared"));
+    host.sh(&format!("umount -R {top}")).ok();
+}
+
+#[test]
+fn the_root_has_its_propagation() {
+    let host = tests::host!();
+    for (propagation, tag) in [
+        ("shared", "shared"),
+        ("unbindable", "unbindable"),
+        ("private", "-"),
+        ("slave", "-"),
+    ] {
+        Bundle::new(
+            &host,
+            "c1",
+            "awk '$5 == \"/\" { print $7 }' /proc/self/mountinfo | cut -d: -f1",
+        )
+        .set("/linux/rootfsPropagation", json!(propagation))
+        .set("/linux/readonlyPaths", json!(["/etc"]))
+        .run()
+        .ok()
+        .prints(tag);
+    }
+}
+
+#[test]
+fn a_tmpfs_is_filled_before_it_becomes_read_only() {
+    let host = tests::host!();
+    let tmpfs = |to: &str, options: &[&str]| json!({"destination": to, "type": "tmpfs", "options": options});
+    let script = "stat -c %a /new /etc; cat /etc/link; ls /dev/null /dev/pts/ptmx; touch /dev/x /etc/x 2>&1 | grep -c Read-only";
+    let mut bundle = Bundle::new(&host, "c1", script)
+        .mount(tmpfs("/new", &[]))
+        .mount(tmpfs("/etc", &["tmpcopyup", "ro"]));
+    bundle.config["mounts"][1] = tmpfs("/dev", &["ro"]);
+    let etc = bundle.rootfs().join("etc");
+    host.sh(&format!(
+        "cd {}; mkdir sub; echo copied > sub/file; ln -s sub/file link; chmod 751 .",
+        etc.display()
+    ))
+    .ok();
+    bundle
+        .run()
+        .ok()
+        .prints("1777\n751\ncopied\n/dev/null\n/dev/pts/ptmx\n2");
+}
+
+#[test]
+fn nothing_is_created_in_a_dev_of_the_host() {
+    let host = tests::host!();
+    let outside = outside(&host);
+    let mut bundle = Bundle::new(&host, "c1", "ls /dev");
+    bundle.config["mounts"] =
+        json!([{"destination": "/dev", "source": outside, "options": ["rbind"]}]);
+    bundle.run().ok().prints("file");
 }
 
 #[test]

@@ -72,12 +72,95 @@ fn open_files_of_the_caller_are_not_inherited() {
 }
 
 #[test]
+fn preserved_descriptors_may_have_gaps() {
+    let host = tests::host!();
+    let bundle = Bundle::new(&host, "c1", "ls /proc/1/fd; true");
+    let run = bundle.command_line("run --preserve-fds 7");
+    host.sh(&format!(
+        "{run} 3<&- 4</dev/null 5<&- 6<&- 7<&- 8<&- 9</dev/null"
+    ))
+    .ok()
+    .prints("0\n1\n2\n4\n9");
+}
+
+#[test]
+fn the_last_value_of_a_variable_counts() {
+    let host = tests::host!();
+    Bundle::new(&host, "c1", "")
+        .set("/process/args", json!(["/bin/env"]))
+        .set("/process/env", json!(["A=1", "AB=2", "A=3"]))
+        .run()
+        .ok()
+        .prints("A=3\nAB=2\nHOME=/root");
+}
+
+#[test]
+fn priority_and_limits_of_the_caller_are_not_inherited() {
+    let host = tests::host!();
+    let script = "cut -d' ' -f19 /proc/self/stat; grep Cpus_allowed: /proc/self/status; ulimit -n";
+    let run = Bundle::new(&host, "c1", script).command_line("run");
+    let usual = host.sh(&run).ok().text();
+    host.sh(&format!("ulimit -Sn 77; nice -n 5 taskset 1 {run}"))
+        .ok()
+        .prints(&usual);
+}
+
+#[test]
+fn exec_has_the_settings_of_the_container() {
+    let host = tests::host!();
+    let script = "uname -m; head -1 /proc/self/numa_maps | cut -d' ' -f2; ulimit -n; cat /proc/self/oom_score_adj; grep CapEff /proc/self/status";
+    let bundle = Bundle::new(&host, "c1", &format!("{script}; exec sleep 1000"))
+        .capabilities(&["CAP_KILL"])
+        .set("/process/oomScoreAdj", json!(12))
+        .set(
+            "/process/rlimits",
+            json!([{"type": "RLIMIT_NOFILE", "soft": 99, "hard": 99}]),
+        )
+        .set("/linux/personality", json!({"domain": "LINUX32"}))
+        .set(
+            "/linux/memoryPolicy",
+            json!({"mode": "MPOL_BIND", "nodes": "0", "flags": ["MPOL_F_STATIC_NODES"]}),
+        );
+    bundle.start();
+    let machine = host.sh("linux32 uname -m").ok().text();
+    let expected = format!("{machine}\nbind=static:0\n99\n12\nCapEff:\t0000000000000020\n");
+    tests::eventually("init prints them", || {
+        (bundle.output() == expected).then_some(())
+    });
+    let script = format!("{script}; grep Cpus_allowed_list /proc/self/status");
+    let process =
+        json!({"args": ["/bin/sh", "-c", script], "cwd": "/", "execCPUAffinity": {"final": "0"}});
+    let file = host.write_file("process.json", process.to_string());
+    bundle
+        .verb_with("exec", &["--process", &file.display().to_string()], &[])
+        .ok()
+        .prints(&format!("{expected}Cpus_allowed_list:\t0"));
+    bundle.delete();
+}
+
+#[test]
+fn a_terminal_writes_plain_newlines_to_a_pipe() {
+    let host = tests::host!();
+    let bundle = Bundle::new(&host, "c1", "tty").set("/process/terminal", json!(true));
+    assert_eq!(bundle.run().ok().stdout, "/dev/pts/0\n");
+    bundle.create().refused(1, &["--console-socket"]);
+    let bundle = Bundle::new(&host, "c2", "exec sleep 1000");
+    bundle.start();
+    assert_eq!(
+        bundle.verb_with("exec", &["--tty"], &["tty"]).ok().stdout,
+        "/dev/pts/0\n"
+    );
+    bundle.delete();
+}
+
+#[test]
 fn exec_uses_the_keyring_of_the_container() {
     let host = tests::host!();
-    let bundle = Bundle::new(&host, "c1", "exec sleep 1000");
+    // The keyrings of other tests are listed too, so the ID is one that they don't use.
+    let bundle = Bundle::new(&host, "keyless", "exec sleep 1000");
     bundle.write();
     host.sh(&format!(
-        "exec {} --root {}/runtime create --no-new-keyring --bundle {} c1 </dev/null >/dev/null 2>&1",
+        "exec {} --root {}/runtime create --no-new-keyring --bundle {} keyless </dev/null >/dev/null 2>&1",
         tests::host::binary("minirun").display(),
         host.run_root().display(),
         bundle.directory().display()
@@ -86,7 +169,7 @@ fn exec_uses_the_keyring_of_the_container() {
     bundle.verb("start", &[]).ok();
     let keys = "cat /proc/keys 2>/dev/null; true";
     let keys = bundle.verb("exec", &["sh", "-c", keys]).ok();
-    assert!(!keys.stdout.contains("_ses.c1"), "{keys}");
+    assert!(!keys.stdout.contains("_ses.keyless"), "{keys}");
     bundle.verb_with("delete", &["--force"], &[]).ok();
 }
 

@@ -156,6 +156,46 @@ impl<'a> Bundle<'a> {
         done
     }
 
+    /// Creates the container and starts its program.
+    #[track_caller]
+    pub fn start(&self) {
+        self.create().ok();
+        self.verb("start", &[]).ok();
+    }
+
+    /// Deletes the container, even if it is running.
+    #[track_caller]
+    pub fn delete(&self) {
+        self.verb_with("delete", &["--force"], &[]).ok();
+    }
+
+    /// Writes the config, and returns the command line for a shell: `minirun VERB --bundle DIRECTORY ID`. `verb` may have options.
+    pub fn command_line(&self, verb: &str) -> String {
+        self.write();
+        let (program, root) = (binary("minirun"), runtime_root(self.host));
+        let (program, root, directory) =
+            (program.display(), root.display(), self.directory.display());
+        format!(
+            "{program} --root {root} {verb} --bundle {directory} {}",
+            self.id
+        )
+    }
+
+    /// Adds a namespace.
+    pub fn namespace(mut self, namespace: Value) -> Bundle<'a> {
+        let namespaces = self.config["linux"]["namespaces"].as_array_mut();
+        let namespaces = namespaces.expect("namespaces are a list");
+        namespaces.retain(|known| known["type"] != namespace["type"]);
+        namespaces.push(namespace);
+        self
+    }
+
+    /// Grants capabilities: bounding, permitted and effective.
+    pub fn capabilities(self, names: &[&str]) -> Bundle<'a> {
+        let sets = json!({"bounding": names, "permitted": names, "effective": names});
+        self.set("/process/capabilities", sets)
+    }
+
     /// The container's output since `create`.
     pub fn output(&self) -> String {
         fs::read_to_string(self.directory.join("out")).unwrap_or_default()

@@ -105,11 +105,11 @@ fn without_container(engine: &Engine, record: &Record, requested: &ExecSpec) -> 
         .arg(engine.layout.runtime())
         .args(["exec", "--reset-inherited", "--process"])
         .arg(format!("/proc/self/fd/{}", descriptor.as_raw_fd()));
-    command.arg(match (requested.detach, requested.tty) {
-        (true, _) => "--null-stdio",
-        (false, true) => "--tty",
+    command.args(match (requested.detach, requested.tty) {
+        (true, _) => &["--null-stdio"][..],
+        (false, true) => &["--tty", "--pipe-stdio"],
         // Never pass on the caller's streams: a container could truncate a file of the host that it gets as a stream.
-        (false, false) => "--pipe-stdio",
+        (false, false) => &["--pipe-stdio"],
     });
     if !requested.stdin {
         command.stdin(Stdio::null());

@@ -98,6 +98,11 @@ impl Group {
         }
     }
 
+    /// This directory and those above it, without the root of the hierarchy.
+    pub(super) fn ancestors(&self) -> impl Iterator<Item = &Path> {
+        self.path.ancestors().take_while(|path| *path != self.mount)
+    }
+
     /// Controllers of a v1 hierarchy.
     pub(super) fn controllers(&self) -> Vec<Controller> {
         self.names

@@ -5,7 +5,7 @@ use oci_spec::runtime::LinuxResources;
 use super::error::{CgroupError, NEEDS_DELEGATION, Result};
 use super::layout::{Controller, Layout, Version};
 use super::{v1, v2};
-use crate::sys::user_namespace;
+use crate::sys::is_rootless;
 
 /// A value for a file of the container's cgroup.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -134,7 +134,7 @@ pub(super) fn writes(resources: &LinuxResources, layout: &Layout) -> Result<Vec<
 
 fn missing(write: Write) -> CgroupError {
     let name = write.controller.v1_name();
-    let reason = match user_namespace::is_inside() {
+    let reason = match is_rootless() {
         true => format!(
             "the {name} cgroup controller is not delegated to you ({NEEDS_DELEGATION}); remove the limit, or add the controller to Delegate= of user@.service"
         ),

@@ -31,7 +31,7 @@ pub use stats::{CpuStats, HugepageStats, IoStats, MemoryStats, PidsStats, Stats}
 pub(crate) use scope::Scope;
 
 use crate::Result;
-use crate::sys::user_namespace;
+use crate::sys::is_rootless;
 use error::CgroupError;
 use group::Group;
 use layout::{Controller, Layout, Version};
@@ -84,7 +84,7 @@ impl Cgroups {
         let relative = group::relative(cgroups_path)?;
         let layout = Layout::usable_for(&relative)?;
         let groups = Group::all(&layout, &relative);
-        if groups.is_empty() && !user_namespace::is_inside() {
+        if groups.is_empty() && !is_rootless() {
             return Err(CgroupError::NoHierarchy.into());
         }
         let writes = match resources {
@@ -110,6 +110,7 @@ impl Cgroups {
         let Some(plan) = self.plan.take() else {
             return Ok(());
         };
+        self.refuse_frozen()?;
         let made = self.make(&plan);
         if made.is_err() {
             // Report the first error.
@@ -123,7 +124,7 @@ impl Cgroups {
             group.make()?;
         }
         files::write_all(&plan.writes, &|write| self.directory(write.controller))?;
-        if user_namespace::is_inside() {
+        if is_rootless() {
             // Device rules need the host's root. Here no device can be created, and those of the host keep their permissions.
             return Ok(());
         }
@@ -308,7 +309,7 @@ impl Layout {
     /// The hierarchies in which this process can create the cgroup `relative`.
     fn usable_for(relative: &Path) -> Result<Layout, CgroupError> {
         let layout = Layout::of_this_machine()?;
-        Ok(match user_namespace::is_inside() {
+        Ok(match is_rootless() {
             true => layout.delegated(relative),
             false => layout,
         })

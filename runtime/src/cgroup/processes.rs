@@ -115,6 +115,37 @@ impl Cgroups {
         }
     }
 
+    /// Fails if a new process would be frozen in these cgroups, which need not exist yet.
+    pub(super) fn refuse_frozen(&self) -> crate::Result<()> {
+        for group in self
+            .find(Controller::Freezer)
+            .into_iter()
+            .chain(self.unified())
+        {
+            // Both files also tell about the cgroups above.
+            let frozen = |directory: &Path| match group.version {
+                Version::V1 => fs::read_to_string(directory.join("freezer.state"))
+                    .ok()
+                    .map(|state| state.trim() != "THAWED"),
+                Version::V2 => files::read_key(&directory.join("cgroup.events"), "frozen")
+                    .map(|frozen| frozen == 1),
+            };
+            let nearest = group
+                .ancestors()
+                .find_map(|path| Some((path, frozen(path)?)));
+            if let Some((path, true)) = nearest {
+                return Err(crate::Error::new(
+                    crate::ErrorKind::WrongStatus,
+                    format!(
+                        "cgroup {} is frozen; thaw it, or use another one",
+                        path.display()
+                    ),
+                ));
+            }
+        }
+        Ok(())
+    }
+
     fn freeze_now(&self, timeout: Duration) -> Result<()> {
         if self.is_empty() {
             return Err(CgroupError::NotDelegated);

@@ -6,10 +6,10 @@ use lexopt::prelude::*;
 
 use super::arguments::{Id, parsed, usage, value};
 use super::global::Global;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::id::ContainerId;
 use crate::options::{CreateOptions, StartGate, Terminal};
-use crate::sys::descriptors;
+use crate::{detach, notify};
 
 pub(super) const HELP: &str = "\
 Create a container from a bundle, without starting its program
@@ -41,12 +41,7 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
     }
     let (id, bundle, mut options) = arguments.finish(global)?;
     options.start_gate = StartGate::Open;
-    let created = global.runtime.create(&id, &bundle, options)?;
-    created
-        .warnings
-        .iter()
-        .for_each(|warning| global.warn(warning));
-    Ok(0)
+    global.runtime.create(&id, &bundle, options).map(|_| 0)
 }
 
 /// The common arguments of `create` and `run`.
@@ -86,25 +81,29 @@ impl Arguments {
         Ok(())
     }
 
+    /// Completes the options from the environment, and resets what the container must not inherit from this process.
     pub(super) fn finish(self, global: &Global) -> Result<(ContainerId, PathBuf, CreateOptions)> {
-        check_preserved(self.options.preserve_fds)?;
-        let options = CreateOptions {
+        let mut options = CreateOptions {
             cgroup_driver: global.cgroup_driver,
+            notify_socket: notify::manager_socket().is_some(),
             ..self.options
         };
+        pass_activated_sockets(&mut options);
+        detach::reset_for_container();
         Ok((self.id.get()?, self.bundle, options))
     }
 }
 
-/// Checks that all descriptors to preserve are open, because another file could get the number of a closed one.
-pub(super) fn check_preserved(count: u32) -> Result<()> {
-    const MOST: u32 = 1 << 16;
-    for number in 3..3 + count.min(MOST) {
-        if !descriptors::is_inherited(number.cast_signed()) {
-            return Err(Error::invalid(format!(
-                "--preserve-fds {count}: descriptor {number} is not open"
-            )));
-        }
+/// Passes on the sockets that systemd has opened for this process (sd_listen_fds(3)). Preserved descriptors follow them.
+fn pass_activated_sockets(options: &mut CreateOptions) {
+    let number = |name: &str| std::env::var(name).ok()?.parse::<u32>().ok();
+    let is_for_us = number("LISTEN_PID").is_none_or(|pid| pid == std::process::id());
+    let Some(count) = number("LISTEN_FDS").filter(|count| is_for_us && *count > 0) else {
+        return;
+    };
+    options.preserve_fds = options.preserve_fds.saturating_add(count);
+    options.env = vec![format!("LISTEN_FDS={count}"), "LISTEN_PID=1".to_owned()];
+    if let Ok(names) = std::env::var("LISTEN_FDNAMES") {
+        options.env.push(format!("LISTEN_FDNAMES={names}"));
     }
-    Ok(())
 }

@@ -6,7 +6,6 @@ use lexopt::prelude::*;
 use oci_spec::runtime::{LinuxCapabilities, Process};
 
 use super::arguments::{Id, parsed, text, usage, value};
-use super::create::check_preserved;
 use super::foreground::Foreground;
 use super::global::Global;
 use super::stdio::StdioForwarder;
@@ -32,6 +31,8 @@ Options:
       --cwd DIR              Set the working directory
   -c, --cap NAME             Add a capability; can be repeated
       --no-new-privs         Prevent the process from gaining privileges
+      --apparmor PROFILE     Run with this AppArmor profile
+      --ignore-paused        Wait if the container is paused, instead of failing
       --cgroup PATH          Run in this cgroup below the container's own
   -d, --detach               Exit as soon as the process runs
       --null-stdio           Connect the standard streams to /dev/null
@@ -59,11 +60,11 @@ struct Arguments {
     cwd: Option<PathBuf>,
     capabilities: Vec<String>,
     no_new_privileges: bool,
+    apparmor: Option<String>,
 }
 
 pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
     let mut arguments = parse(parser)?;
-    check_preserved(arguments.options.preserve_fds)?;
     let mut options = std::mem::take(&mut arguments.options);
     let (detach, pipes) = (arguments.detach, arguments.pipes);
     if detach && pipes {
@@ -73,6 +74,16 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
     }
     let id = std::mem::take(&mut arguments.id).get()?;
     let process = process(global, &id, arguments)?;
+    if detach && process.terminal() == Some(true) && matches!(options.terminal, Terminal::Caller) {
+        return Err(Error::invalid(
+            "a terminal with --detach needs --console-socket",
+        ));
+    }
+    // With --pipe-stdio, the caller is an engine, whose users expect the output of a real terminal.
+    if !pipes {
+        options.terminal = Foreground::terminal(options.terminal);
+    }
+    crate::detach::reset_for_container();
     let foreground = if detach {
         None
     } else {
@@ -115,7 +126,8 @@ fn parse(parser: &mut lexopt::Parser) -> Result<Arguments> {
                 arguments.options.pidfd_socket = Some(PathBuf::from(value(parser)?))
             }
             Long("preserve-fds") => arguments.options.preserve_fds = parsed(parser)?,
-            Long("ignore-paused") => {}
+            Long("ignore-paused") => arguments.options.ignore_paused = true,
+            Long("apparmor") => arguments.apparmor = Some(text(parser)?),
             Value(given) if !arguments.id.is_set() => arguments.id.set(given)?,
             Value(given) => {
                 // The rest are arguments of the program.
@@ -150,25 +162,26 @@ fn process(global: &Global, id: &ContainerId, arguments: Arguments) -> Result<Pr
     }
     if let Some(user) = &arguments.user {
         let (uid, gid) = parse_user(user)?;
-        let mut user = oci_spec::runtime::User::default();
-        user.set_uid(uid).set_gid(gid.unwrap_or(0));
+        let mut user = process.user().clone();
+        user.set_gid(gid.unwrap_or(user.gid())).set_uid(uid);
         process.set_user(user);
     }
     if !arguments.groups.is_empty() {
         let mut user = process.user().clone();
-        user.set_additional_gids(Some(arguments.groups));
+        let own = user.additional_gids().clone().unwrap_or_default();
+        user.set_additional_gids(Some([own, arguments.groups].concat()));
         process.set_user(user);
     }
     if !arguments.env.is_empty() {
         let mut env = process.env().clone().unwrap_or_default();
-        let name = |variable: &String| variable.split('=').next().unwrap_or_default().to_owned();
-        let new: Vec<_> = arguments.env.iter().map(name).collect();
-        env.retain(|variable| !new.contains(&name(variable)));
         env.extend(arguments.env);
         process.set_env(Some(env));
     }
     if let Some(cwd) = arguments.cwd {
         process.set_cwd(cwd);
+    }
+    if arguments.apparmor.is_some() {
+        process.set_apparmor_profile(arguments.apparmor);
     }
     if arguments.no_new_privileges {
         process.set_no_new_privileges(Some(true));
@@ -207,6 +220,14 @@ fn with(mut sets: LinuxCapabilities, names: &[String]) -> Result<LinuxCapabiliti
         sets.set_bounding(bounding)
             .set_effective(effective)
             .set_permitted(permitted);
+        // Without this, users other than root lose it when the program is executed.
+        if sets
+            .inheritable()
+            .iter()
+            .any(|set| set.contains(&capability))
+        {
+            sets.set_ambient(add(sets.ambient()));
+        }
     }
     Ok(sets)
 }

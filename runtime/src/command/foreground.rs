@@ -1,5 +1,6 @@
 //! Waits for a process in the foreground: forwards its streams and signals, and returns its exit code.
 
+use std::io::IsTerminal;
 use std::os::fd::{AsFd, OwnedFd};
 
 use nix::errno::Errno;
@@ -10,6 +11,7 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use super::stdio::{QUIET, StdioForwarder};
 use crate::console::{self, Raw};
 use crate::error::{Error, Result};
+use crate::options::Terminal;
 use crate::sys::pidfd;
 
 /// Collects signals for [`Foreground::wait`]. Create it before the process, so that no signal is missed.
@@ -46,6 +48,14 @@ impl Foreground {
         let signals =
             SignalFd::with_flags(&passed, flags).map_err(Error::sys("listen to", "signals"))?;
         Ok(Foreground { signals })
+    }
+
+    /// The receiver of the terminal, given where our standard output goes.
+    pub(super) fn terminal(asked: Terminal) -> Terminal {
+        match asked {
+            Terminal::Caller if !std::io::stdout().is_terminal() => Terminal::Redirected,
+            other => other,
+        }
     }
 
     /// Waits for the child to end, reaps it, and returns its exit code. `forwarder` are its streams, if they are not our own; those of a

@@ -2,7 +2,6 @@
 
 use std::io::Write;
 
-use super::log::Log;
 use crate::error::{Error, Result};
 use crate::options::CgroupDriver;
 use crate::runtime::Runtime;
@@ -13,14 +12,6 @@ pub(super) struct Global {
     /// The runtime with the containers.
     pub(super) runtime: Runtime,
     pub(super) cgroup_driver: CgroupDriver,
-    pub(super) log: Log,
-}
-
-impl Global {
-    /// Logs a warning.
-    pub(super) fn warn(&self, message: &str) {
-        self.log.write("warning", message);
-    }
 }
 
 /// Prints to standard output. A closed pipe is not an error.

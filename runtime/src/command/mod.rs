@@ -12,7 +12,6 @@ mod global;
 mod init;
 mod kill;
 mod list;
-mod log;
 mod monitor;
 mod pause;
 mod ps;
@@ -24,21 +23,18 @@ mod state;
 mod stdio;
 mod update;
 
-use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use lexopt::prelude::*;
 
 use crate::error::{Error, ErrorKind, Result};
+use crate::logging::{self, Format, Log};
 use crate::options::CgroupDriver;
 use crate::runtime::Runtime;
 use crate::state::OCI_VERSION;
 use arguments::usage;
 use global::{Global, print};
-use log::{Format, Log};
-
-const DEFAULT_ROOT: &str = "/run/minirun";
 
 const HELP: &str = "\
 Run OCI containers
@@ -66,11 +62,12 @@ Commands:
   detach    Run a program in the background, independent of its caller
 
 Options:
-      --root DIR           Store the state of containers in this directory (default: /run/minirun)
-      --log FILE           Write errors and warnings to this file too
+      --root DIR           Store the state of containers in this directory (default: /run/minirun;
+                           without root: $XDG_RUNTIME_DIR/minirun)
+      --log FILE           Write errors and warnings to this file
       --log-format FORMAT  Set the format of that file: text (default) or json
       --systemd-cgroup     Let systemd create a scope for each container (linux.cgroupsPath is SLICE:PREFIX:NAME)
-      --debug              Print warnings to standard error too
+      --debug              Print all warnings to standard error
       --version            Print version
   -h, --help               Print help
 
@@ -79,14 +76,10 @@ Run 'minirun COMMAND --help' for more information on a command.
 
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
-    let mut log = Log::default();
-    match dispatch(&mut log) {
+    match dispatch() {
         Ok(code) => ExitCode::from(u8::try_from(code).unwrap_or(255)),
         Err(error) => {
-            let message = error.chain();
-            // Standard error may be closed.
-            let _ = writeln!(std::io::stderr(), "minirun: {message}");
-            log.write("error", &message);
+            logging::error(&error.chain());
             ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(1))
         }
     }
@@ -116,13 +109,14 @@ const VERBS: [(&str, Verb, &str, bool); 18] = [
     ("detach", detach::run, detach::HELP, false),
 ];
 
-fn dispatch(log: &mut Log) -> Result<i32> {
+fn dispatch() -> Result<i32> {
     let mut parser = lexopt::Parser::from_env();
-    let mut root = PathBuf::from(DEFAULT_ROOT);
+    let mut log = Log::default();
+    let mut root = None;
     let mut cgroup_driver = CgroupDriver::Cgroupfs;
     let verb = loop {
         match parser.next().map_err(usage)? {
-            Some(Long("root")) => root = PathBuf::from(parser.value().map_err(usage)?),
+            Some(Long("root")) => root = Some(PathBuf::from(parser.value().map_err(usage)?)),
             Some(Long("log")) => log.file = Some(PathBuf::from(parser.value().map_err(usage)?)),
             Some(Long("log-format")) => {
                 log.format = parser
@@ -131,7 +125,7 @@ fn dispatch(log: &mut Log) -> Result<i32> {
                     .parse_with(Format::parse)
                     .map_err(usage)?
             }
-            Some(Long("debug")) => log.to_stderr = true,
+            Some(Long("debug")) => log.debug = true,
             Some(Long("systemd-cgroup")) => cgroup_driver = CgroupDriver::Systemd,
             // Accepted for compatibility with runc, and ignored.
             Some(Long("rootless")) => drop(parser.optional_value()),
@@ -143,6 +137,7 @@ fn dispatch(log: &mut Log) -> Result<i32> {
             None => return print(HELP).map(|_| 1),
         }
     };
+    logging::init(log);
     if ["checkpoint", "restore"].contains(&verb.as_str()) {
         return Err(Error::new(
             ErrorKind::Unsupported,
@@ -161,11 +156,18 @@ fn dispatch(log: &mut Log) -> Result<i32> {
         crate::sys::reexec::protect()?;
     }
     let global = Global {
-        runtime: Runtime::new(absolute(root)?),
+        runtime: Runtime::new(absolute(root.unwrap_or_else(default_root))?),
         cgroup_driver,
-        log: log.clone(),
     };
     run(&global, &mut parser)
+}
+
+/// Podman names no state directory, and an ordinary user can't write to `/run`.
+fn default_root() -> PathBuf {
+    let own = std::env::var_os("XDG_RUNTIME_DIR")
+        .filter(|directory| !directory.is_empty() && crate::sys::is_rootless());
+    own.map_or_else(|| PathBuf::from("/run"), PathBuf::from)
+        .join("minirun")
 }
 
 fn absolute(path: PathBuf) -> Result<PathBuf> {

@@ -8,10 +8,11 @@ use super::arguments::{usage, value};
 use super::create::Arguments;
 use super::foreground::Foreground;
 use super::global::Global;
+use super::start;
 use super::stdio::StdioForwarder;
 use crate::error::Result;
-use crate::options::CreateOptions;
-use crate::process::spawn::Created;
+use crate::notify::Proxy;
+use crate::options::{CreateOptions, StartGate};
 
 pub(super) const HELP: &str = "\
 Create and start a container, wait until it exits, and delete it
@@ -42,8 +43,12 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
     }
     let (id, bundle, options) = arguments.finish(global)?;
     if detach {
-        let mut created = global.runtime.create(&id, &bundle, options)?;
-        return started(global, &mut created).map(|()| 0).or_else(|error| {
+        let options = CreateOptions {
+            start_gate: StartGate::Open,
+            ..options
+        };
+        global.runtime.create(&id, &bundle, options)?;
+        return start::start(global, &id).map(|()| 0).or_else(|error| {
             // Remove the container if it did not start.
             global.runtime.delete(&id, true).and(Err(error))
         });
@@ -51,15 +56,17 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
     let foreground = Foreground::new()?;
     let options = CreateOptions {
         die_with_parent: true,
+        terminal: Foreground::terminal(options.terminal),
         ..options
     };
     let mut created = global.runtime.create(&id, &bundle, options)?;
-    let waited = started(global, &mut created).and_then(|()| {
-        foreground.wait(
-            &created.pidfd,
-            created.terminal.take(),
-            StdioForwarder::default(),
-        )
+    let waited = Proxy::listen(&global.runtime.directory(&id), created.pid).and_then(|proxy| {
+        created.start()?;
+        if let Some(proxy) = proxy {
+            proxy.forward_in_background();
+        }
+        let terminal = created.terminal.take();
+        foreground.wait(&created.pidfd, terminal, StdioForwarder::default())
     });
     // Reaps a process that has failed to start.
     drop(created);
@@ -68,12 +75,4 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
     }
     let deleted = global.runtime.delete(&id, true);
     waited.and_then(|code| deleted.map(|()| code))
-}
-
-fn started(global: &Global, created: &mut Created) -> Result<()> {
-    created
-        .warnings
-        .iter()
-        .for_each(|warning| global.warn(warning));
-    created.start()
 }

@@ -4,6 +4,7 @@ use std::io::Read;
 
 use lexopt::prelude::*;
 use oci_spec::runtime::LinuxResources;
+use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::arguments::{Id, parsed, text, usage};
@@ -16,28 +17,36 @@ Update the limits of a container
 Usage: minirun update [OPTIONS] ID
 
 Options:
-  -r, --resources FILE           Read the limits from this JSON file, or - for standard input
-                                 (linux.resources in the OCI runtime specification)
-      --memory BYTES             Limit the memory
-      --memory-reservation BYTES Reserve memory for when the host runs low
-      --memory-swap BYTES        Limit memory and swap together
-      --cpu-period MICROSECONDS  Set the period of the CPU quota
-      --cpu-quota MICROSECONDS   Limit the CPU time in each period
-      --cpu-share WEIGHT         Set the share of CPU time relative to other containers
-      --cpuset-cpus LIST         Use only these CPUs: 0-3, 0,2
-      --cpuset-mems LIST         Use only these memory nodes: 0-3, 0,1
-      --pids-limit COUNT         Limit the number of processes and threads
-      --blkio-weight WEIGHT      Set the share of block I/O relative to other containers
+  -r, --resources FILE               Read the limits from this JSON file, or - for standard input
+                                     (linux.resources in the OCI runtime specification)
+      --memory BYTES                 Limit the memory
+      --memory-reservation BYTES     Reserve memory for when the host runs low
+      --memory-swap BYTES            Limit memory and swap together
+      --cpu-period MICROSECONDS      Set the period of the CPU quota
+      --cpu-quota MICROSECONDS       Limit the CPU time in each period
+      --cpu-share WEIGHT             Set the share of CPU time relative to other containers
+      --cpu-burst MICROSECONDS       Allow this much unused quota to be used in a later period
+      --cpu-idle 0|1                 Run only when the CPU would otherwise be idle
+      --cpu-rt-period MICROSECONDS   Set the period for realtime processes
+      --cpu-rt-runtime MICROSECONDS  Limit the CPU time of realtime processes in each period
+      --cpuset-cpus LIST             Use only these CPUs: 0-3, 0,2
+      --cpuset-mems LIST             Use only these memory nodes: 0-3, 0,1
+      --pids-limit COUNT             Limit the number of processes and threads
+      --blkio-weight WEIGHT          Set the share of block I/O relative to other containers
 ";
 
 /// Options with a number, and their path in the resources.
-const NUMBERS: [(&str, &str, &str); 8] = [
+const NUMBERS: [(&str, &str, &str); 12] = [
     ("memory", "memory", "limit"),
     ("memory-reservation", "memory", "reservation"),
     ("memory-swap", "memory", "swap"),
     ("cpu-period", "cpu", "period"),
     ("cpu-quota", "cpu", "quota"),
     ("cpu-share", "cpu", "shares"),
+    ("cpu-burst", "cpu", "burst"),
+    ("cpu-idle", "cpu", "idle"),
+    ("cpu-rt-period", "cpu", "realtimePeriod"),
+    ("cpu-rt-runtime", "cpu", "realtimeRuntime"),
     ("pids-limit", "pids", "limit"),
     ("blkio-weight", "blockIO", "weight"),
 ];
@@ -67,9 +76,13 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
             other => return Err(usage(other.unexpected())),
         }
     }
-    let resources: LinuxResources = serde_json::from_value(resources)
+    let id = id.get()?;
+    let mut limits = LinuxResources::deserialize(&resources)
         .map_err(|error| Error::caused(ErrorKind::InvalidSpec, "not valid resources", error))?;
-    global.runtime.update(&id.get()?, &resources).map(|()| 0)
+    global.runtime.running_init(&id)?;
+    let config = global.runtime.stored_spec(&id)?;
+    crate::spec::honour_zero_pids(config.version(), &resources, &mut limits);
+    global.runtime.update(&id, &limits).map(|()| 0)
 }
 
 fn read(path: &str) -> Result<Json> {

@@ -1,14 +1,14 @@
 //! Mounts the container's cgroups at `/sys/fs/cgroup`.
 
 use std::collections::BTreeMap;
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use super::options::{self, Options};
 use super::{Context, MountPlan, filesystem, open_path, place};
 use crate::error::{Error, Result};
-use crate::safefs::{Create, Root};
+use crate::safefs::{self, Create, Root};
 use crate::sys::mount::{self, Change, attr};
 
 /// The key of the unified hierarchy in the cgroup paths of a container.
@@ -40,13 +40,12 @@ pub(super) fn mount(root: &Root, planned: &MountPlan, context: &Context) -> Resu
                 },
                 ..planned.clone()
             };
-            let tree = filesystem::make(&tmpfs, &target)?;
+            let tree = filesystem::make(&tmpfs, None)?;
             place(&tree, &target, &tmpfs)?;
             for (directory, links, path) in hierarchies(&v1, unified.map(PathBuf::as_path)) {
                 bind(root, planned, &directory, path)?;
                 for link in links {
-                    let at =
-                        PathBuf::from(format!("/proc/self/fd/{}", tree.as_raw_fd())).join(&link);
+                    let at = safefs::path_of(&tree).join(&link);
                     symlink(&directory, at).map_err(Error::sys("link", link))?;
                 }
             }
@@ -103,7 +102,7 @@ fn cgroup2(planned: &MountPlan, path: &Path, context: &Context) -> Result<OwnedF
             source: PathBuf::from("cgroup"),
             ..planned.clone()
         };
-        if let Ok(tree) = filesystem::make(&fresh, &open_path(Path::new("/"))?) {
+        if let Ok(tree) = filesystem::make(&fresh, None) {
             return Ok(tree);
         }
     }

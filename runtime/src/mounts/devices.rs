@@ -1,18 +1,20 @@
 //! Device files, and the links that every `/dev` has.
 
 use std::ffi::OsStr;
+use std::fs::Permissions;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
-use nix::fcntl::{AtFlags, OFlag, openat};
-use nix::sys::stat::{FchmodatFlags, Mode, SFlag, fchmodat, fstat, makedev, mknodat};
-use nix::unistd::{Gid, Uid, fchownat, symlinkat};
+use nix::fcntl::{OFlag, openat};
+use nix::sys::stat::{Mode, SFlag, fstat, makedev, mknodat};
+use nix::unistd::symlinkat;
 use oci_spec::runtime::{LinuxDevice, LinuxDeviceType};
 
 use super::open_path;
 use crate::error::{Error, Result};
-use crate::safefs::{Create, Root};
+use crate::safefs::{self, Create, Root};
 use crate::sys::mount;
 
 /// One device file.
@@ -41,6 +43,10 @@ pub(crate) fn plan(spec: &[LinuxDevice]) -> Result<Vec<Device>> {
     let mut devices: Vec<Device> = DEFAULTS.into_iter().map(character).collect();
     for device in spec {
         let planned = from_spec(device)?;
+        // It is always a link to the container's own devpts.
+        if planned.path == Path::new("/dev/ptmx") {
+            continue;
+        }
         devices.retain(|known| known.path != planned.path);
         devices.push(planned);
     }
@@ -115,7 +121,7 @@ fn make_one(root: &Root, device: &Device, bind: bool) -> Result<()> {
     let parent = device.path.parent().unwrap_or(Path::new("/"));
     let name = device.path.file_name().unwrap_or_default();
     let directory = directory(root, parent)?;
-    if bind {
+    if bind && device.kind != SFlag::S_IFIFO {
         return bind_host(root, device);
     }
     let permissions = Mode::from_bits_truncate(device.mode);
@@ -127,25 +133,20 @@ fn make_one(root: &Root, device: &Device, bind: bool) -> Result<()> {
         makedev(device.major, device.minor),
     ) {
         Ok(()) => {}
-        Err(Errno::EEXIST) => return verify(&directory, name, device),
+        Err(Errno::EEXIST) => return verify(&directory, name, device).map(drop),
         Err(Errno::EPERM) => return bind_host(root, device),
         Err(errno) => return Err(Error::sys("make", device.path.display())(errno)),
     }
-    let set = || Error::sys("set owner and mode of", device.path.display());
-    if (device.uid, device.gid) != (0, 0) {
-        let (uid, gid) = (Uid::from_raw(device.uid), Gid::from_raw(device.gid));
-        fchownat(
-            &directory,
-            name,
-            Some(uid),
-            Some(gid),
-            AtFlags::AT_SYMLINK_NOFOLLOW,
-        )
-        .map_err(set())?;
-        // A change of owner clears some bits of the mode.
-        fchmodat(&directory, name, permissions, FchmodatFlags::FollowSymlink).map_err(set())?;
+    if (device.uid, device.gid) == (0, 0) {
+        return Ok(());
     }
-    Ok(())
+    // By descriptor, because another container may replace the file with a link to one of the host.
+    let file = verify(&directory, name, device)?;
+    let path = safefs::path_of(&file);
+    chown(&path, Some(device.uid), Some(device.gid))
+        // A change of owner clears some bits of the mode.
+        .and_then(|()| std::fs::set_permissions(&path, Permissions::from_mode(device.mode)))
+        .map_err(Error::sys("set owner and mode of", device.path.display()))
 }
 
 /// Opens the directory of a device, and creates it if it is missing. No symlinks are followed within `/dev`.
@@ -166,16 +167,17 @@ fn directory(root: &Root, path: &Path) -> Result<OwnedFd> {
     }
 }
 
-/// Checks that an existing file is this device.
-fn verify(directory: &OwnedFd, name: &OsStr, device: &Device) -> Result<()> {
+/// Opens an existing file, and checks that it is this device.
+fn verify(directory: &OwnedFd, name: &OsStr, device: &Device) -> Result<OwnedFd> {
     let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-    let there = openat(directory, name, flags, Mode::empty()).and_then(fstat);
-    let status = there.map_err(Error::sys("stat", device.path.display()))?;
+    let failed = || Error::sys("stat", device.path.display());
+    let file = openat(directory, name, flags, Mode::empty()).map_err(failed())?;
+    let status = fstat(&file).map_err(failed())?;
     let kind = SFlag::from_bits_truncate(status.st_mode & SFlag::S_IFMT.bits());
     let number =
         device.kind == SFlag::S_IFIFO || status.st_rdev == makedev(device.major, device.minor);
     if kind == device.kind && number {
-        return Ok(());
+        return Ok(file);
     }
     Err(Error::invalid(format!(
         "{} already exists and is not this device",

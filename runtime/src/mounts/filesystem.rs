@@ -1,27 +1,30 @@
 //! New file systems, by fsopen(2).
 
-use std::ffi::CString;
-use std::fs::File;
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::ffi::{CString, OsStr};
+use std::fs::{File, Permissions};
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::{PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
-use nix::sys::stat::fstat;
+use nix::fcntl::{OFlag, openat, readlinkat};
+use nix::sys::stat::{Mode, fstat};
 use nix::unistd::{chdir, fchdir};
 
 use super::MountPlan;
 use super::options::Options;
 use super::overlay;
 use crate::error::{Error, ErrorKind, Result};
-use crate::sys::mount::{Change, Context, attr, change};
+use crate::safefs;
+use crate::sys::mount::{Context, attr};
 
 /// Virtual file systems. For these, read-only is a flag of the mount, not of the file system.
 const VIRTUAL: [&str; 8] = [
     "proc", "sysfs", "tmpfs", "mqueue", "devpts", "cgroup", "cgroup2", "overlay",
 ];
 
-/// Creates a file system and a detached mount of it, for `target`.
-pub(crate) fn make(planned: &MountPlan, target: &OwnedFd) -> Result<OwnedFd> {
+/// Creates a file system and a detached mount of it, which will hide the directory `covered` if that exists already.
+pub(crate) fn make(planned: &MountPlan, covered: Option<&OwnedFd>) -> Result<OwnedFd> {
     let kind = terminated(&planned.kind)?;
     let context = Context::open(&kind).map_err(|errno| match errno {
         Errno::ENODEV => Error::new(
@@ -43,7 +46,7 @@ pub(crate) fn make(planned: &MountPlan, target: &OwnedFd) -> Result<OwnedFd> {
     set_source(&context, &planned.source).map_err(|errno| refused("source", errno))?;
     let options = &planned.options;
     let mut numbered = None;
-    for (key, value) in data(planned, target)? {
+    for (key, value) in data(planned, covered)? {
         if let ("overlay", "lowerdir", Some(layers)) = (planned.kind.as_str(), key.as_str(), &value)
         {
             numbered = overlay::set_layers(&context, layers)?;
@@ -65,26 +68,17 @@ pub(crate) fn make(planned: &MountPlan, target: &OwnedFd) -> Result<OwnedFd> {
     if read_only && !VIRTUAL.contains(&planned.kind.as_str()) {
         context.flag(c"ro").map_err(|errno| refused("ro", errno))?;
     }
-    let later = if options.copy_up { attr::RDONLY } else { 0 };
     let mount = || {
         context
-            .mount(options.own.set & !later)
+            .mount(options.own.set)
             .map_err(|errno| refused("it", errno))
     };
     let made = match &numbered {
         Some(_) => in_directory(overlay::DESCRIPTORS, mount)?,
         None => mount()?,
     };
-    if options.copy_up {
-        copy_up(target, &made)?;
-        change(
-            made.as_fd(),
-            Change {
-                set: options.own.set & later,
-                ..Change::default()
-            },
-        )
-        .map_err(Error::sys("make", "the copy read-only"))?;
+    if let Some(covered) = covered.filter(|_| options.copy_up && planned.kind == "tmpfs") {
+        copy_directory(covered, &made).map_err(Error::sys("copy up into", "the new tmpfs"))?;
     }
     Ok(made)
 }
@@ -98,11 +92,14 @@ fn in_directory<T>(directory: &str, work: impl FnOnce() -> Result<T>) -> Result<
     done
 }
 
-/// Options of the file system. A tmpfs without a mode gets that of the directory that it covers, as users expect of `/tmp`.
-fn data(planned: &MountPlan, target: &OwnedFd) -> Result<Vec<(String, Option<String>)>> {
+/// Options of the file system. A tmpfs without a mode gets that of the directory that it covers, or else the kernel's 1777.
+fn data(planned: &MountPlan, covered: Option<&OwnedFd>) -> Result<Vec<(String, Option<String>)>> {
     let mut data = planned.options.data.clone();
-    if planned.kind == "tmpfs" && !data.iter().any(|(key, _)| key == "mode") {
-        let status = fstat(target).map_err(Error::sys("stat", planned.destination.display()))?;
+    if let Some(covered) = covered
+        && planned.kind == "tmpfs"
+        && !data.iter().any(|(key, _)| key == "mode")
+    {
+        let status = fstat(covered).map_err(Error::sys("stat", planned.destination.display()))?;
         data.push((
             "mode".to_owned(),
             Some(format!("{:o}", status.st_mode & 0o7777)),
@@ -120,35 +117,33 @@ fn set_source(context: &Context, source: &Path) -> Result<(), Errno> {
     }
 }
 
-/// Copies the directory below a tmpfs into it.
-fn copy_up(from: &OwnedFd, to: &OwnedFd) -> Result<()> {
-    let path = |fd: &OwnedFd| PathBuf::from(format!("/proc/self/fd/{}/.", fd.as_raw_fd()));
-    copy_directory(&path(from), &path(to)).map_err(Error::sys("copy up into", "the new tmpfs"))
-}
-
-fn copy_directory(from: &Path, to: &Path) -> std::io::Result<()> {
-    use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
-    for entry in std::fs::read_dir(from)? {
-        let entry = entry?;
-        let (source, target) = (entry.path(), to.join(entry.file_name()));
-        // Does not follow symlinks.
-        let metadata = entry.metadata()?;
-        if metadata.is_symlink() {
-            symlink(std::fs::read_link(&source)?, &target)?;
-        } else if metadata.is_dir() {
-            std::fs::create_dir(&target)?;
-            copy_directory(&source, &target)?;
-        } else if metadata.is_file() {
-            std::io::copy(&mut File::open(&source)?, &mut File::create_new(&target)?)?;
-        } else {
-            continue;
+/// Copies a directory into a new tmpfs. Each file is opened once, without following links, because another container may replace it
+/// meanwhile with a link to a file of the host.
+fn copy_directory(from: &OwnedFd, to: &OwnedFd) -> std::io::Result<()> {
+    let open = |directory: &OwnedFd, name: &OsStr| {
+        let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
+        openat(directory, name, flags, Mode::empty())
+    };
+    for entry in std::fs::read_dir(safefs::path_of(from))? {
+        let name = entry?.file_name();
+        let (source, target) = (open(from, &name)?, safefs::path_of(to).join(&name));
+        let status = fstat(&source)?;
+        let kind = status.st_mode & libc::S_IFMT;
+        match kind {
+            libc::S_IFLNK => symlink(readlinkat(&source, "")?, &target)?,
+            libc::S_IFDIR => {
+                std::fs::create_dir(&target)?;
+                copy_directory(&source, &open(to, &name)?)?;
+            }
+            libc::S_IFREG => {
+                let mut content = File::open(safefs::path_of(&source))?;
+                std::io::copy(&mut content, &mut File::create_new(&target)?)?;
+            }
+            _ => continue,
         }
-        lchown(&target, Some(metadata.uid()), Some(metadata.gid()))?;
-        if !metadata.is_symlink() {
-            std::fs::set_permissions(
-                &target,
-                std::fs::Permissions::from_mode(metadata.mode() & 0o7777),
-            )?;
+        lchown(&target, Some(status.st_uid), Some(status.st_gid))?;
+        if kind != libc::S_IFLNK {
+            std::fs::set_permissions(&target, Permissions::from_mode(status.st_mode & 0o7777))?;
         }
     }
     Ok(())
@@ -169,5 +164,5 @@ pub(crate) fn private(kind: &str, words: &[&str]) -> Result<OwnedFd> {
         options,
         id_map: None,
     };
-    make(&planned, &super::open_path(Path::new("/"))?)
+    make(&planned, None)
 }

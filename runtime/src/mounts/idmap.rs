@@ -112,16 +112,9 @@ fn mapped_overlay(
         // An overlay writes to its upper layer with the credentials of whoever mounted it.
         let (uid, gid) = mappings.root()?;
         create_files_as(uid.as_raw(), gid.as_raw())?;
-        filesystem::make(planned, &root)
+        filesystem::make(planned, None)
     };
-    let created = std::thread::scope(|scope| {
-        let thread = std::thread::Builder::new().spawn_scoped(scope, create);
-        let thread = thread.map_err(Error::sys("start", "a thread"))?;
-        thread
-            .join()
-            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-    });
-    created.map_err(|error| error.within("mount overlay as the root file system"))
+    clone::in_thread(create).map_err(|error| error.within("mount overlay as the root file system"))
 }
 
 /// Makes the calling thread create files as this user and group of the host, with its capabilities unchanged. An idmapped mount refuses

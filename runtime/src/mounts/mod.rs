@@ -20,7 +20,7 @@ use nix::sys::statfs::{PROC_SUPER_MAGIC, SYSFS_MAGIC};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::safefs::{self, Create, Root};
-use crate::sys::mount;
+use crate::sys::mount::{self, attr};
 use crate::user_namespace::Mappings;
 use options::{Bind, Options};
 
@@ -129,13 +129,23 @@ impl MountPlan {
     }
 }
 
-/// Creates a mount in `root`. The `source` of a bind is from [`open_source`], or from [`idmap`] if it has ID mappings.
+/// The source of a bind mount.
+#[derive(Debug)]
+pub(crate) enum Source {
+    /// A file or directory in this mount namespace.
+    Path(OwnedFd),
+    /// A detached mount.
+    Detached(OwnedFd),
+}
+
+/// Creates a mount in `root`. A read-only tmpfs stays writable, so that mount points and devices can be created in it. It is returned, and
+/// the caller has to make it read-only.
 pub(crate) fn make(
     root: &Root,
     planned: &MountPlan,
-    source: Option<&OwnedFd>,
+    source: Option<Source>,
     context: &Context,
-) -> Result<()> {
+) -> Result<Option<OwnedFd>> {
     let failed = |error: Error| {
         error.within(format!(
             "mount {} at {}",
@@ -144,9 +154,15 @@ pub(crate) fn make(
         ))
     };
     let made = match (planned.kind.as_str(), source) {
-        ("bind", Some(source)) => bind(root, planned, source),
-        ("cgroup" | "cgroup2", _) => cgroup::mount(root, planned, context),
-        _ => new(root, planned),
+        ("bind", Some(source)) => bind(root, planned, source).map(|()| None),
+        ("cgroup" | "cgroup2", _) => cgroup::mount(root, planned, context).map(|()| None),
+        ("tmpfs", _) if (planned.options.own.set | planned.options.all.set) & attr::RDONLY != 0 => {
+            let mut writable = planned.clone();
+            writable.options.own.set &= !attr::RDONLY;
+            writable.options.all.set &= !attr::RDONLY;
+            new(root, &writable).map(Some)
+        }
+        _ => new(root, planned).map(|_| None),
     };
     made.map_err(failed)
 }
@@ -163,7 +179,7 @@ pub fn mount_detached(kind: &str, source: &Path, options: &[String]) -> Result<O
     spec.set_options(Some(options.to_vec()));
     let planned = MountPlan::new(&spec, Path::new("/"), None)?;
     let Some(source) = open_source(&planned)? else {
-        return filesystem::make(&planned, &open_path(Path::new("/"))?);
+        return filesystem::make(&planned, None);
     };
     let path = || planned.source.display();
     let recursive = planned.options.bind == Some(Bind::Tree);
@@ -198,6 +214,7 @@ pub(crate) fn open_source(planned: &MountPlan) -> Result<Option<OwnedFd>> {
         let what = format!("bind source {}", planned.source.display());
         let kind = match error.kind() {
             std::io::ErrorKind::NotFound => ErrorKind::InvalidSpec,
+            std::io::ErrorKind::PermissionDenied => ErrorKind::Permission,
             _ => ErrorKind::Io,
         };
         Error::sys("open", what)(error).with_kind(kind)
@@ -205,45 +222,41 @@ pub(crate) fn open_source(planned: &MountPlan) -> Result<Option<OwnedFd>> {
     Ok(Some(file.into()))
 }
 
-fn bind(root: &Root, planned: &MountPlan, source: &OwnedFd) -> Result<()> {
-    let source_path = || planned.source.display();
-    let make = match safefs::is_directory(source).map_err(Error::sys("stat", source_path()))? {
+fn bind(root: &Root, planned: &MountPlan, source: Source) -> Result<()> {
+    let tree = match source {
+        Source::Path(source) => clone_source(planned, source)?,
+        Source::Detached(tree) => tree,
+    };
+    let is_directory = safefs::is_directory(&tree);
+    let make = match is_directory.map_err(Error::sys("stat", planned.source.display()))? {
         true => Create::Directory,
         false => Create::File,
-    };
-    if planned.id_map.is_some() {
-        return place(
-            source,
-            &root.find_or_create(&planned.destination, make)?,
-            planned,
-        );
-    }
-    let recursive = planned.options.bind == Some(Bind::Tree);
-    let tree = match mount::clone_tree(source.as_fd(), recursive) {
-        Ok(tree) => tree,
-        // From `mount_detached`. In another mount namespace than its own, it can be attached but not cloned.
-        Err(Errno::EINVAL) if planned.source.starts_with("/proc/self/fd") => source
-            .try_clone()
-            .map_err(Error::sys("copy the descriptor of", source_path()))?,
-        Err(errno @ Errno::EINVAL) => {
-            return Err(Error::caused(
-                ErrorKind::Unsupported,
-                format!(
-                    "clone {}: something mounted there can't be cloned (a namespace file, or an unbindable mount)",
-                    source_path()
-                ),
-                errno,
-            ));
-        }
-        Err(errno) => return Err(Error::sys("clone", planned.source.display())(errno)),
     };
     let target = root.find_or_create(&planned.destination, make)?;
     place(&tree, &target, planned)
 }
 
-/// A mount of a new file system.
-fn new(root: &Root, planned: &MountPlan) -> Result<()> {
+/// Creates the detached mount for a bind.
+pub(crate) fn clone_source(planned: &MountPlan, source: OwnedFd) -> Result<OwnedFd> {
+    let path = planned.source.display();
+    match mount::clone_tree(source.as_fd(), planned.options.bind == Some(Bind::Tree)) {
+        // From `mount_detached`. In another mount namespace than its own, it can be attached but not cloned.
+        Err(Errno::EINVAL) if planned.source.starts_with("/proc/self/fd") => Ok(source),
+        Err(errno @ Errno::EINVAL) => Err(Error::caused(
+            ErrorKind::Unsupported,
+            format!(
+                "clone {path}: something mounted there can't be cloned (a namespace file, or an unbindable mount)"
+            ),
+            errno,
+        )),
+        other => other.map_err(Error::sys("clone", path)),
+    }
+}
+
+/// Mounts a new file system, and returns the mount.
+fn new(root: &Root, planned: &MountPlan) -> Result<OwnedFd> {
     let kernel = matches!(planned.kind.as_str(), "proc" | "sysfs");
+    let existed = planned.kind == "tmpfs" && root.find(&planned.destination).is_ok();
     let target = if kernel {
         // Writes to these must reach the kernel, so no symlinks are allowed (CVE-2019-16884, CVE-2023-27561).
         match root.find_no_symlinks(&planned.destination) {
@@ -262,7 +275,7 @@ fn new(root: &Root, planned: &MountPlan) -> Result<()> {
     } else {
         root.find_or_create(&planned.destination, Create::Directory)?
     };
-    let (tree, lacking) = match filesystem::make(planned, &target) {
+    let (tree, lacking) = match filesystem::make(planned, existed.then_some(&target)) {
         // Another user namespace can't mount a file system of the host's network namespace, but can bind it.
         Err(error) if planned.kind == "sysfs" && error.kind() == ErrorKind::Permission => {
             let host = open_path(Path::new("/sys"))?;
@@ -296,7 +309,7 @@ fn new(root: &Root, planned: &MountPlan) -> Result<()> {
             )));
         }
     }
-    Ok(())
+    Ok(tree)
 }
 
 /// Sets the attributes of a detached mount and attaches it.

@@ -1,6 +1,5 @@
 //! Enters cgroups and namespaces.
 
-use std::io::Write;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use nix::errno::Errno;
@@ -118,26 +117,13 @@ fn clone_here(flags: i32, entry: &Entry) -> Result<(Cloned, bool)> {
 }
 
 /// Moves this process to the cgroups.
-pub(crate) fn join_cgroups(entry: Entry, unified_too: bool) -> Result<()> {
-    let Entry {
-        tasks,
-        unified_procs,
-        ..
-    } = entry;
-    for file in tasks {
-        join(file)?;
+pub(crate) fn join_cgroups(entry: &Entry, unified_too: bool) -> Result<()> {
+    let unified = entry.unified_procs.iter().filter(|_| unified_too);
+    for file in entry.tasks.iter().chain(unified) {
+        // 0 stands for the writing process.
+        nix::unistd::write(file, b"0").map_err(Error::sys("join", "the container's cgroup"))?;
     }
-    match unified_procs {
-        Some(file) if unified_too => join(file),
-        _ => Ok(()),
-    }
-}
-
-fn join(file: OwnedFd) -> Result<()> {
-    // 0 stands for the writing process.
-    std::fs::File::from(file)
-        .write_all(b"0")
-        .map_err(Error::sys("join", "the container's cgroup"))
+    Ok(())
 }
 
 /// Enters existing namespaces, except the PID namespace, which the parent enters for its child.

@@ -2,30 +2,34 @@
 
 use std::ffi::CString;
 use std::os::fd::{AsFd, OwnedFd};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use nix::sys::stat::{Mode, umask};
-use nix::unistd::setsid;
+use nix::unistd::{geteuid, setsid};
 use oci_spec::runtime::{Process, Spec};
 
 use super::enter;
 use super::init::{join_keyring, keyring_name};
 use super::program::{self, ExecContext, PreparedExec};
-use super::spawn::{await_program, write_pid};
+use super::spawn::write_pid;
+use super::start::run_program;
 use super::sync::{Channel, Report};
 use crate::cgroup::{Cgroups, Entry};
 use crate::console;
 use crate::detach;
 use crate::error::{Error, ErrorKind, Result};
+use crate::hooks::HookState;
 use crate::id::ContainerId;
 use crate::mounts::open_path;
 use crate::options::{ExecOptions, Stdio, Terminal};
 use crate::rootfs;
-use crate::runtime::Runtime;
+use crate::runtime::{Runtime, stopped};
 use crate::safefs::{Proc, Root};
+use crate::seccomp::Agent;
 use crate::spec::namespaces::Kind;
-use crate::spec::process::{ProcessPlan, apparmor_profile};
-use crate::state::Init;
+use crate::spec::process::ProcessPlan;
+use crate::spec::{placement, plan};
+use crate::state::{Init, Status};
 use crate::sys::clone::{self, Cloned};
 use crate::sys::{pidfd, process};
 use crate::user_namespace;
@@ -92,7 +96,8 @@ fn run(
 ) -> Result<ExecProcess> {
     let (pid_file, pidfd_socket) = (options.pid_file.take(), options.pidfd_socket.take());
     // A missing container is reported before other errors.
-    runtime.running_init(id)?;
+    let (record, _) = runtime.running_init(id)?;
+    let redirected = matches!(options.terminal, Terminal::Redirected);
     let container = runtime.stored_spec(id)?;
     let StartedProcess {
         pid,
@@ -100,7 +105,19 @@ fn run(
         channel,
         terminal,
     } = spawn(runtime, id, &container, spec, options)?;
-    let executed = channel.map_or(Ok(terminal), |channel| wait_for_exec(&channel, &pidfd));
+    let hand_over = |listener: &OwnedFd| {
+        let agent = plan::linux(&container).seccomp().as_ref().map(Agent::of);
+        let state = HookState::of(&record).as_json(Status::Running);
+        let agent = agent.transpose()?.flatten();
+        agent.map_or(Ok(()), |agent| agent.hand_over(listener, pid, &state))
+    };
+    let executed = channel.map_or(Ok(terminal), |channel| {
+        let terminal = wait_until_created(&channel)?;
+        if let Some(master) = terminal.as_ref().filter(|_| redirected) {
+            console::keep_newlines(master)?;
+        }
+        run_program(&channel, pidfd.as_fd(), hand_over).map(|()| terminal)
+    });
     let terminal = match executed {
         Ok(terminal) => terminal,
         Err(error) => {
@@ -132,13 +149,13 @@ pub(crate) fn spawn(
 ) -> Result<StartedProcess> {
     let (record, init) = runtime.running_init(id)?;
     let cgroups = Cgroups::from_paths(&record.cgroups);
-    if cgroups.is_frozen() {
+    if !options.ignore_paused && cgroups.is_frozen() {
         return Err(Error::new(
             ErrorKind::WrongStatus,
             format!("container {id} is paused; resume it first"),
         ));
     }
-    if let Some(external) = record.external_runtime(&runtime.root().join(id.as_str())) {
+    if let Some(external) = record.external_runtime(&runtime.directory(id)) {
         let process = external.exec(spec, options.stdio, options.reset_inherited)?;
         return Ok(StartedProcess {
             pid: process.pid,
@@ -147,25 +164,23 @@ pub(crate) fn spawn(
             terminal: process.terminal,
         });
     }
-    let filter = container
-        .linux()
-        .as_ref()
-        .and_then(|linux| linux.seccomp().as_ref());
-    let mut plan = ProcessPlan::new(spec, filter)?;
-    if plan.apparmor_profile.is_none() {
-        // Like in runc, it gets the profile of the container's init unless it has its own.
-        plan.apparmor_profile = container.process().as_ref().and_then(apparmor_profile);
-    }
+    let spec = with_defaults_of(container, spec);
+    let plan = ProcessPlan::new(&spec, &plan::linux(container))?;
+    let affinity = spec.exec_cpu_affinity().clone().unwrap_or_default();
+    let affinity = [affinity.initial(), affinity.cpu_affinity_final()];
+    let [initial_cpus, final_cpus] =
+        affinity.map(|list| placement::mask("process.execCPUAffinity", list.as_deref()));
+    let (initial_cpus, final_cpus) = (initial_cpus?, final_cpus?);
     let target =
         pidfd::open(init.pid).map_err(Error::sys("open", format!("process {}", init.pid)))?;
     // The process ID may have been reused before it was opened.
     if !init.alive() {
-        return Err(Error::new(
-            ErrorKind::WrongStatus,
-            format!("container {id} is stopped"),
-        ));
+        return Err(stopped(id));
     }
-    let namespaces = namespaces_to_join(init)?;
+    let mut namespaces = namespaces_to_join(init)?;
+    let root = (!namespaces.contains(&Kind::Mount))
+        .then(|| open_path(Path::new(&format!("/proc/{}/root", init.pid))))
+        .transpose()?;
     if let (true, Stdio::Given(streams)) = (namespaces.contains(&Kind::User), &options.stdio) {
         user_namespace::chown_pipes(init.pid, streams)?;
     }
@@ -175,14 +190,13 @@ pub(crate) fn spawn(
     };
     let console = match &options.terminal {
         Terminal::Socket(path) => Some(console::connect_to(path)?),
-        Terminal::Caller => None,
+        Terminal::Caller | Terminal::Redirected => None,
     };
     let proc = Proc::open()?;
     let (channel, theirs) = Channel::pair()?;
     // The processes of the container can see the child from now on.
     process::undumpable().map_err(Error::sys("protect", "the process"))?;
-    let pid_namespace = namespaces.contains(&Kind::Pid).then(|| target.as_fd());
-    let (cloned, join_unified) = enter::clone_into(0, &entry, pid_namespace)?;
+    let (cloned, join_unified) = fork(&entry, &target, &mut namespaces)?;
     match cloned {
         Cloned::Child => {
             drop(channel);
@@ -193,7 +207,9 @@ pub(crate) fn spawn(
                 join_unified,
                 target,
                 namespaces,
-                rootfs: record.rootfs,
+                root,
+                initial_cpus,
+                final_cpus,
                 proc,
                 streams: match options.stdio {
                     Stdio::Inherit => None,
@@ -214,17 +230,55 @@ pub(crate) fn spawn(
     }
 }
 
-/// Waits until the program is executed. Returns the terminal, if it has one.
-fn wait_for_exec(channel: &Channel, child: &OwnedFd) -> Result<Option<OwnedFd>> {
+/// Completes a process with the settings of the container's init that it does not have itself, as runc does.
+fn with_defaults_of(container: &Spec, spec: &Process) -> Process {
+    let mut spec = spec.clone();
+    let Some(init) = container.process() else {
+        return spec;
+    };
+    if spec
+        .apparmor_profile()
+        .as_ref()
+        .is_none_or(String::is_empty)
+    {
+        spec.set_apparmor_profile(init.apparmor_profile().clone());
+    }
+    if spec.capabilities().is_none() {
+        spec.set_capabilities(init.capabilities().clone());
+    }
+    if spec.rlimits().as_ref().is_none_or(Vec::is_empty) {
+        spec.set_rlimits(init.rlimits().clone());
+    }
+    if spec.exec_cpu_affinity().is_none() {
+        spec.set_exec_cpu_affinity(init.exec_cpu_affinity().clone());
+    }
+    spec.set_oom_score_adj(spec.oom_score_adj().or(init.oom_score_adj()));
+    spec
+}
+
+/// Forks a child in the PID namespace of `init`. An ordinary user may only enter that from the container's user namespace, which is then
+/// removed from the `namespaces` that the child has to join.
+fn fork(entry: &Entry, init: &OwnedFd, namespaces: &mut Vec<Kind>) -> Result<(Cloned, bool)> {
+    if geteuid().is_root() {
+        let pid_namespace = namespaces.contains(&Kind::Pid).then(|| init.as_fd());
+        return enter::clone_into(0, entry, pid_namespace);
+    }
+    let first = namespaces.extract_if(.., |kind| [Kind::User, Kind::Pid].contains(kind));
+    let first: std::io::Result<Vec<_>> = first.map(|kind| Ok((kind, init.try_clone()?))).collect();
+    enter::join_and_clone_into(
+        0,
+        entry,
+        &first.map_err(Error::sys("copy", "a descriptor"))?,
+    )
+}
+
+/// Waits until the process is ready to execute its program. Returns the terminal, if it has one.
+fn wait_until_created(channel: &Channel) -> Result<Option<OwnedFd>> {
     let mut terminal = None;
     loop {
         match channel.next()? {
             Some(Report::Terminal(master)) => terminal = Some(master),
-            Some(Report::Created) => {
-                channel.resume()?;
-                await_program(channel, Some(child.as_fd()))?;
-                return Ok(terminal);
-            }
+            Some(Report::Created) => return Ok(terminal),
             Some(Report::Failed(error)) => return Err(error),
             Some(_) => {
                 return Err(Error::new(
@@ -271,7 +325,11 @@ struct Setup {
     join_unified: bool,
     target: OwnedFd,
     namespaces: Vec<Kind>,
-    rootfs: PathBuf,
+    /// The root of a container without a mount namespace.
+    root: Option<OwnedFd>,
+    /// Masks of the processors before and after joining the cgroups; empty for no change.
+    initial_cpus: Vec<u64>,
+    final_cpus: Vec<u64>,
     proc: Proc,
     streams: Option<[OwnedFd; 3]>,
     console: Option<OwnedFd>,
@@ -300,7 +358,9 @@ fn enter_and_exec(setup: Setup) -> Result<std::convert::Infallible> {
         join_unified,
         target,
         namespaces,
-        rootfs,
+        root,
+        initial_cpus,
+        final_cpus,
         proc,
         streams,
         console,
@@ -320,14 +380,16 @@ fn enter_and_exec(setup: Setup) -> Result<std::convert::Infallible> {
     if let Some(streams) = streams {
         program::place_streams(&streams)?;
     }
-    enter::join_cgroups(entry, join_unified)?;
+    set_affinity(&initial_cpus)?;
+    enter::join_cgroups(&entry, join_unified)?;
+    set_affinity(&final_cpus)?;
     program::write_settings(&plan, &proc)?;
-    program::set_priorities(&plan)?;
+    program::set_attributes(&plan)?;
     if namespaces.contains(&Kind::User) {
         program::raise_hard_limits(&plan, 0);
     }
     // No descriptors of the host may stay open inside.
-    drop(proc);
+    drop((proc, entry));
     let flags = namespaces
         .iter()
         .filter(|kind| **kind != Kind::Pid)
@@ -338,11 +400,10 @@ fn enter_and_exec(setup: Setup) -> Result<std::convert::Infallible> {
     }
     drop(target);
     if namespaces.contains(&Kind::User) {
-        process::set_user(0, 0, &[], true)
-            .map_err(Error::sys("become", "root of the user namespace"))?;
+        process::set_user(0, 0, &[]).map_err(Error::sys("become", "root of the user namespace"))?;
     }
-    if !namespaces.contains(&Kind::Mount) {
-        rootfs::change_root(&rootfs)?;
+    if let Some(root) = root {
+        rootfs::change_root(&root)?;
     }
     setsid().map_err(Error::sys("begin", "a session"))?;
     umask(Mode::empty());
@@ -371,9 +432,15 @@ fn enter_and_exec(setup: Setup) -> Result<std::convert::Infallible> {
         channel: &channel,
         die_with_parent: false,
         preserve_fds,
-        may_set_groups: true,
         directory_pending,
         signals_wait: false,
     };
-    Err(program::exec_program(&plan, &prepared, &context))
+    Err(program::exec_program(&plan, &prepared, &context, || Ok(())))
+}
+
+fn set_affinity(mask: &[u64]) -> Result<()> {
+    if mask.is_empty() {
+        return Ok(());
+    }
+    process::set_affinity(mask).map_err(Error::sys("set", "process.execCPUAffinity"))
 }

@@ -2,22 +2,24 @@
 
 use std::ffi::{CStr, CString};
 use std::os::fd::{AsFd, OwnedFd};
+use std::path::PathBuf;
 
 use nix::errno::Errno;
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::setsid;
 
+use super::enter;
 use super::gate::Listener;
 use super::program::{self, ExecContext, PreparedExec};
 use super::sync::{Channel, Report};
-use super::{enter, spawn};
 use crate::cgroup::Entry;
 use crate::console;
 use crate::error::{Error, ErrorKind, Result};
-use crate::hooks;
+use crate::hooks::{self, HookState, Point};
 use crate::id::ContainerId;
 use crate::mounts::idmap::MappedMounts;
 use crate::mounts::{Context, devices};
+use crate::network;
 use crate::rootfs::{self, Sources};
 use crate::safefs::{Proc, Root};
 use crate::spec::namespaces::Kind;
@@ -42,9 +44,11 @@ pub(crate) struct Setup {
     pub(crate) die_with_parent: bool,
     pub(crate) preserve_fds: u32,
     pub(crate) use_pivot: bool,
+    /// Where the root is mounted if the container has no mount namespace.
+    pub(crate) mount_point: PathBuf,
     pub(crate) keyring: Option<CString>,
     /// The container's state, for hooks that run in the container.
-    pub(crate) state: spawn::HookState,
+    pub(crate) state: HookState,
 }
 
 /// Runs in the new process. Executes the program, or reports the error and exits.
@@ -62,7 +66,8 @@ pub(crate) fn run(setup: Setup, mapped: MappedMounts) -> ! {
     process::exit_now(1)
 }
 
-fn carry_out(setup: Setup, mapped: MappedMounts) -> Result<std::convert::Infallible> {
+fn carry_out(mut setup: Setup, mapped: MappedMounts) -> Result<std::convert::Infallible> {
+    setup.state.pid = nix::unistd::getpid().as_raw();
     let plan = &setup.plan;
     process::die_with_parent(true)
         .map_err(Error::sys("ask for", "a signal at the parent's end"))?;
@@ -75,15 +80,17 @@ fn carry_out(setup: Setup, mapped: MappedMounts) -> Result<std::convert::Infalli
         program::place_streams(streams)?;
     }
     enter_namespaces(&setup)?;
-    let sources = Sources::open(&plan.root, mapped)?;
-    set_up_namespaces(plan)?;
+    let shared_mounts = leave_shared_mounts(&setup)?;
+    let sources = Sources::open(&plan.root, mapped, |path| setup.channel.ask_to_open(path))?;
+    set_up_namespaces(&setup)?;
     umask(Mode::empty());
-    let terminal = set_up_root(&setup, sources)?;
-    program::write_settings(&plan.process, &setup.proc)?;
-    program::set_priorities(&plan.process)?;
-    if let Some(domain) = plan.personality {
-        process::set_personality(domain).map_err(Error::sys("set", "linux.personality"))?;
+    let (root, terminal) = set_up_root(&setup, sources)?;
+    match shared_mounts {
+        Some(namespace) => rootfs::enter_shared(&root, &namespace, &setup.mount_point)?,
+        None => rootfs::enter(&plan.root, &root, setup.use_pivot)?,
     }
+    program::write_settings(&plan.process, &setup.proc)?;
+    program::set_attributes(&plan.process)?;
     if let Some(terminal) = terminal {
         console::take(terminal)?;
     }
@@ -96,7 +103,7 @@ fn carry_out(setup: Setup, mapped: MappedMounts) -> Result<std::convert::Infalli
     let prepared = PreparedExec::new(&plan.process, &path)?;
     // No descriptors of the host may stay open while it waits.
     let Setup {
-        plan,
+        mut plan,
         channel,
         gate,
         entry,
@@ -108,13 +115,18 @@ fn carry_out(setup: Setup, mapped: MappedMounts) -> Result<std::convert::Infalli
         state,
         ..
     } = setup;
-    drop((entry, proc, streams, console));
+    drop((entry, proc, streams, console, root));
+    plan.joined.clear();
     if !die_with_parent {
         process::die_with_parent(false)
             .map_err(Error::sys("withdraw", "a signal at the parent's end"))?;
     }
+    if gate.is_some() {
+        process::exit_on_signals();
+    }
     channel.report(&Report::Created)?;
-    let starter = match &gate {
+    // The gate is closed here, so the container does not count as created any more when `start` returns.
+    let starter = match gate {
         None if channel.wait()? => None,
         None => exit_unstarted(),
         Some(gate) => match gate.wait()? {
@@ -127,18 +139,17 @@ fn carry_out(setup: Setup, mapped: MappedMounts) -> Result<std::convert::Infalli
         channel,
         die_with_parent,
         preserve_fds,
-        may_set_groups: true,
         directory_pending,
         signals_wait: plan.signals_wait(),
     };
-    let error = match hooks::run(
-        "startContainer",
-        plan.hooks.start_container().as_ref(),
-        &state.as_json("created"),
-    ) {
-        Ok(()) => program::exec_program(&plan.process, &prepared, &context),
-        Err(error) => error,
+    let run_hooks = || {
+        hooks::run(
+            Point::StartContainer(&plan.process.env),
+            &plan.hooks,
+            &state,
+        )
     };
+    let error = program::exec_program(&plan.process, &prepared, &context, run_hooks);
     let _ = channel.report(&Report::Failed(error));
     process::exit_now(1)
 }
@@ -153,18 +164,7 @@ fn enter_namespaces(setup: &Setup) -> Result<()> {
     if let Some(name) = &setup.keyring {
         join_keyring(name)?;
     }
-    let entry = Entry {
-        tasks: duplicate(&setup.entry.tasks)?,
-        unified: None,
-        unified_procs: setup
-            .entry
-            .unified_procs
-            .as_ref()
-            .map(OwnedFd::try_clone)
-            .transpose()
-            .map_err(Error::sys("copy", "a descriptor"))?,
-    };
-    enter::join_cgroups(entry, setup.join_unified)?;
+    enter::join_cgroups(&setup.entry, setup.join_unified)?;
     if plan.namespaces.has(Kind::User) {
         setup.channel.report(&Report::Unmapped)?;
         if !setup.channel.wait()? {
@@ -177,10 +177,41 @@ fn enter_namespaces(setup: &Setup) -> Result<()> {
     Ok(())
 }
 
-fn set_up_namespaces(plan: &Plan) -> Result<()> {
+/// Moves a container without a mount namespace to a temporary one, in which its root is built. Returns the one to go back to.
+fn leave_shared_mounts(setup: &Setup) -> Result<Option<OwnedFd>> {
+    if setup.plan.namespaces.has(Kind::Mount) {
+        return Ok(None);
+    }
+    let shared = setup.proc.own_namespace("mnt")?;
+    clone::unshare(libc::CLONE_NEWNS).map_err(Error::sys("make the namespace", "mnt"))?;
+    Ok(Some(shared))
+}
+
+/// The clocks of a time namespace can only be set before its first process enters, so it is not created together with init.
+fn enter_new_time_namespace(offsets: &str, proc: &Proc) -> Result<()> {
+    clone::unshare(libc::CLONE_NEWTIME).map_err(Error::sys("make the namespace", "time"))?;
+    if !offsets.is_empty() {
+        proc.write("self/timens_offsets", offsets.as_bytes())
+            .map_err(Error::sys("set", "linux.timeOffsets"))?;
+    }
+    clone::enter(
+        proc.own_namespace("time_for_children")?.as_fd(),
+        libc::CLONE_NEWTIME,
+    )
+    .map_err(Error::sys("join the namespace", "time"))
+}
+
+fn set_up_namespaces(setup: &Setup) -> Result<()> {
+    let plan = &setup.plan;
+    // First, because a process that has changed its user can't write to its own files in `/proc`.
+    if plan.namespaces.is_new(Kind::Time) {
+        enter_new_time_namespace(&plan.time_offsets, &setup.proc)?;
+    }
+    if plan.namespaces.is_new(Kind::Network) {
+        network::set_loopback_up()?;
+    }
     if plan.namespaces.has(Kind::User) {
-        process::set_user(0, 0, &[], true)
-            .map_err(Error::sys("become", "root of the user namespace"))?;
+        process::set_user(0, 0, &[]).map_err(Error::sys("become", "root of the user namespace"))?;
         process::die_with_parent(true)
             .map_err(Error::sys("ask for", "a signal at the parent's end"))?;
     }
@@ -213,51 +244,20 @@ pub(crate) fn join_keyring(name: &CStr) -> Result<()> {
     }
 }
 
-fn duplicate(descriptors: &[OwnedFd]) -> Result<Vec<OwnedFd>> {
-    descriptors
-        .iter()
-        .map(OwnedFd::try_clone)
-        .collect::<std::io::Result<_>>()
-        .map_err(Error::sys("copy", "a descriptor"))
-}
-
-/// Changes from the host's root to that of the container. Returns the terminal, if it has one.
-fn set_up_root(setup: &Setup, sources: Sources) -> Result<Option<OwnedFd>> {
+/// Builds the root file system and runs the hooks that may change it. Also returns the terminal, if the container has one.
+fn set_up_root(setup: &Setup, sources: Sources) -> Result<(Root, Option<OwnedFd>)> {
     let plan = &setup.plan;
-    let hooks = &plan.hooks;
-    if !plan.namespaces.has(Kind::Mount) {
-        run_runtime_hooks(setup)?;
-        write_sysctl(setup)?;
-        hooks::run(
-            "createContainer",
-            hooks.create_container().as_ref(),
-            &setup.state.as_json("created"),
-        )?;
-        if plan.process.terminal.is_some() {
-            return Err(Error::invalid(
-                "a terminal needs a mount namespace with devpts",
-            ));
-        }
-        rootfs::change_root(&plan.root.path)?;
-        return Ok(None);
-    }
-    let root = rootfs::build(&plan.root, sources, &setup.context)?;
-    let terminal = open_terminal(setup, &root)?;
-    run_runtime_hooks(setup)?;
-    hooks::run(
-        "createContainer",
-        hooks.create_container().as_ref(),
-        &setup.state.as_json("created"),
-    )?;
+    let built = rootfs::build(&plan.root, sources, &setup.context)?;
+    let terminal = open_terminal(setup, &built.root)?;
+    wait_for_parent(setup)?;
+    hooks::run(Point::CreateContainer, &plan.hooks, &setup.state)?;
     write_sysctl(setup)?;
-    rootfs::restrict(&plan.root, &root)?;
-    rootfs::enter(&root, setup.use_pivot)?;
-    Ok(terminal)
+    Ok((rootfs::restrict(&plan.root, built)?, terminal))
 }
 
-fn run_runtime_hooks(setup: &Setup) -> Result<()> {
-    let hooks = &setup.plan.hooks;
-    if hooks::prestart(hooks).is_none() && hooks.create_runtime().is_none() {
+/// Lets the parent move network devices and run its hooks.
+fn wait_for_parent(setup: &Setup) -> Result<()> {
+    if !hooks::any_in_runtime(&setup.plan.hooks) && setup.plan.net_devices.is_empty() {
         return Ok(());
     }
     setup.channel.report(&Report::Prepared)?;

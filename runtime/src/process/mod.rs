@@ -6,4 +6,5 @@ pub(crate) mod gate;
 pub(crate) mod init;
 pub(crate) mod program;
 pub(crate) mod spawn;
+pub(crate) mod start;
 pub(crate) mod sync;

@@ -1,7 +1,7 @@
 //! The last steps of every process in a container: drops privileges and executes the program.
 
 use std::ffi::{CString, OsString};
-use std::io::BufRead;
+use std::io::{BufRead, Read};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::PermissionsExt;
@@ -67,8 +67,15 @@ pub(crate) fn raise_hard_limits(plan: &ProcessPlan, pid: i32) {
     }
 }
 
-/// Sets scheduling and I/O priority, which needs privileges.
-pub(crate) fn set_priorities(plan: &ProcessPlan) -> Result<()> {
+/// Sets scheduling and I/O priority, which needs privileges, and the memory policy and the execution domain.
+pub(crate) fn set_attributes(plan: &ProcessPlan) -> Result<()> {
+    if let Some(policy) = &plan.memory_policy {
+        process::set_memory_policy(policy.mode, &policy.nodes)
+            .map_err(Error::sys("set", "linux.memoryPolicy"))?;
+    }
+    if let Some(domain) = plan.personality {
+        process::set_personality(domain).map_err(Error::sys("set", "linux.personality"))?;
+    }
     if let Some((class, priority)) = plan.io_priority {
         process::set_io_priority(class, priority)
             .map_err(Error::sys("set", "process.ioPriority"))?;
@@ -203,12 +210,17 @@ impl PreparedExec {
 }
 
 fn home_of(uid: u32) -> Option<OsString> {
-    let file = std::fs::File::open("/etc/passwd").ok()?;
+    const LONGEST: u64 = 16 << 20;
+    // The image may have a FIFO there, or a link to a device without an end or to a descriptor of ours.
+    let how = OpenHow::new()
+        .flags(OFlag::O_RDONLY | OFlag::O_NONBLOCK | OFlag::O_NOCTTY | OFlag::O_CLOEXEC)
+        .resolve(ResolveFlag::RESOLVE_NO_MAGICLINKS);
+    let file = std::fs::File::from(openat2(nix::fcntl::AT_FDCWD, "/etc/passwd", how).ok()?);
+    file.metadata().ok().filter(std::fs::Metadata::is_file)?;
     // name:password:uid:gid:comment:home:shell
-    std::io::BufReader::new(file)
+    std::io::BufReader::new(file.take(LONGEST))
         .split(b'\n')
         .map_while(Result::ok)
-        .take(100_000)
         .find_map(|line| {
             let mut fields = line.split(|byte| *byte == b':').skip(2);
             let id: u32 = std::str::from_utf8(fields.next()?).ok()?.parse().ok()?;
@@ -225,21 +237,24 @@ pub(crate) struct ExecContext<'a> {
     pub(crate) die_with_parent: bool,
     /// Descriptors from 3 on that stay open.
     pub(crate) preserve_fds: u32,
-    /// Whether this user namespace allows setting groups.
-    pub(crate) may_set_groups: bool,
     /// Root could not enter the working directory, but its owner may be able to.
     pub(crate) directory_pending: bool,
     /// The program starts with all signals blocked, so that it gets them when it is ready.
     pub(crate) signals_wait: bool,
 }
 
-/// Drops all privileges that the plan does not grant, and executes the program. Returns only on failure.
+/// Drops all privileges that the plan does not grant, and executes the program. Returns only on failure. `before` runs as the container's
+/// user, and can't pass on more capabilities than the program gets.
 pub(crate) fn exec_program(
     plan: &ProcessPlan,
     program: &PreparedExec,
     context: &ExecContext<'_>,
+    before: impl FnOnce() -> Result<()>,
 ) -> Error {
-    match drop_privileges(plan, context) {
+    let prepared = drop_privileges(plan, context)
+        .and_then(|()| before())
+        .and_then(|()| confine(plan, context.channel));
+    match prepared {
         Ok(()) => exec_error(plan, program.execute()),
         Err(error) => error,
     }
@@ -251,7 +266,8 @@ fn drop_privileges(plan: &ProcessPlan, context: &ExecContext<'_>) -> Result<()> 
         process::block_signals().map_err(Error::sys("block", "signals"))?;
     }
     umask(Mode::from_bits_truncate(plan.umask));
-    let first = 3 + context.preserve_fds;
+    // If one of the preserved numbers was not open, a descriptor of ours may have it. All of these are closed on exec anyway.
+    let first = context.preserve_fds.saturating_add(3);
     descriptors::close_on_exec_from(first)
         .map_err(Error::sys("mark", "descriptors to be closed"))?;
     for limit in &plan.rlimits {
@@ -270,15 +286,13 @@ fn drop_privileges(plan: &ProcessPlan, context: &ExecContext<'_>) -> Result<()> 
     }
     plan.capabilities.apply_bounding()?;
     process::keep_capabilities(true).map_err(Error::sys("keep", "capabilities"))?;
-    process::set_user(plan.uid, plan.gid, &plan.groups, context.may_set_groups).map_err(
-        |errno| {
-            let hint = match errno {
-                Errno::EINVAL => ", whose IDs or groups the user namespace does not map",
-                _ => "",
-            };
-            Error::sys("become user", format!("{}:{}{hint}", plan.uid, plan.gid))(errno)
-        },
-    )?;
+    process::set_user(plan.uid, plan.gid, &plan.groups).map_err(|errno| {
+        let hint = match errno {
+            Errno::EINVAL => ", whose IDs or groups the user namespace does not map",
+            _ => "",
+        };
+        Error::sys("become user", format!("{}:{}{hint}", plan.uid, plan.gid))(errno)
+    })?;
     process::keep_capabilities(false).map_err(Error::sys("keep", "capabilities"))?;
     if context.directory_pending {
         enter_directory(&plan.cwd)
@@ -294,26 +308,38 @@ fn drop_privileges(plan: &ProcessPlan, context: &ExecContext<'_>) -> Result<()> 
     if plan.no_new_privileges {
         plan.capabilities.apply()?;
         process::no_new_privileges().map_err(Error::sys("set", "no_new_privs"))?;
-        context.channel.report(&Report::Executing)?;
-        set_filter(plan)
-    } else {
-        // Installing a filter needs no_new_privs or CAP_SYS_ADMIN, which the program must not have.
-        let [_, permitted, inheritable] =
-            process::capabilities().map_err(Error::sys("read", "the capabilities"))?;
-        process::set_capabilities(permitted, permitted, inheritable)
-            .map_err(Error::sys("set", "the capabilities"))?;
-        context.channel.report(&Report::Executing)?;
-        set_filter(plan)?;
-        plan.capabilities.apply()
     }
+    Ok(())
 }
 
-fn set_filter(plan: &ProcessPlan) -> Result<()> {
-    match &plan.seccomp {
-        Some(filter) => process::set_seccomp(&filter.program, filter.flags)
-            .map_err(Error::sys("install", "the seccomp filter")),
-        None => Ok(()),
+/// Installs the seccomp filter, and drops the capabilities that were kept for that.
+fn confine(plan: &ProcessPlan, channel: &Channel) -> Result<()> {
+    channel.report(&Report::Executing)?;
+    if plan.no_new_privileges {
+        return set_filter(plan, channel);
     }
+    // Installing a filter needs no_new_privs or CAP_SYS_ADMIN, which the program must not have.
+    let [_, permitted, inheritable] =
+        process::capabilities().map_err(Error::sys("read", "the capabilities"))?;
+    process::set_capabilities(permitted, permitted, inheritable)
+        .map_err(Error::sys("set", "the capabilities"))?;
+    set_filter(plan, channel)?;
+    plan.capabilities.apply()
+}
+
+fn set_filter(plan: &ProcessPlan, channel: &Channel) -> Result<()> {
+    let Some(filter) = &plan.seccomp else {
+        return Ok(());
+    };
+    let listener = process::set_seccomp(&filter.program, filter.flags)
+        .map_err(Error::sys("install", "the seccomp filter"))?;
+    if let Some(listener) = listener {
+        channel.report(&Report::Listener(listener))?;
+        if !channel.wait()? {
+            process::exit_now(1);
+        }
+    }
+    Ok(())
 }
 
 /// Gives standard streams that are pipes or terminals to the container's user, so that it can open `/dev/stdout`. The null device is opened

@@ -1,8 +1,7 @@
 //! Creates a container and its init. If something fails, everything is removed again.
 
-use std::collections::BTreeMap;
 use std::os::fd::{AsFd, OwnedFd};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::SystemTime;
 
 use oci_spec::runtime::Hooks;
@@ -11,144 +10,26 @@ use super::enter;
 use super::gate;
 use super::init::{self, Setup};
 use super::program;
+use super::start::{Created, Starter, WaitingInit, init_died};
 use super::sync::{Channel, Report};
 use crate::cgroup::{Cgroups, Entry, Scope};
 use crate::console;
 use crate::error::{Error, ErrorKind, Result};
 use crate::external::{self, External};
-use crate::hooks;
+use crate::hooks::{self, HookState, Point};
 use crate::id::ContainerId;
-use crate::mounts::Context;
 use crate::mounts::idmap::MappedMounts;
+use crate::mounts::{self, Context};
 use crate::options::{CgroupDriver, CreateOptions, StartGate, Stdio, Terminal};
 use crate::runtime::Runtime;
-use crate::safefs::Proc;
+use crate::safefs::{Proc, Root};
 use crate::spec::namespaces::Kind;
 use crate::spec::plan::Plan;
 use crate::spec::{self, Bundle};
-use crate::state::{self, Init, OCI_VERSION, Record, StateDir, timestamp};
+use crate::state::{Init, Record, StateDir, timestamp};
 use crate::sys::clone::Cloned;
 use crate::sys::pidfd;
-use crate::user_namespace;
-
-/// A created container, whose init waits for the start.
-#[derive(Debug)]
-pub struct Created {
-    /// The process ID of init, a child of the caller.
-    pub pid: i32,
-    /// Its pidfd, which is readable once it has ended.
-    pub pidfd: OwnedFd,
-    /// The master of its terminal, if it has one that goes to the caller.
-    pub terminal: Option<OwnedFd>,
-    /// What the specification asks for and this host can't provide.
-    pub warnings: Vec<String>,
-    /// `None` after the start, or if any process can start it.
-    starter: Option<Starter>,
-    hooks: Hooks,
-    state: HookState,
-}
-
-/// How the program of a created container is started.
-#[derive(Debug)]
-enum Starter {
-    /// Our init waits on this channel.
-    Init(Channel),
-    /// Another runtime has created the container, and runs its hooks too.
-    External(External),
-}
-
-impl Created {
-    /// Starts the program and runs the poststart hooks. Returns after both have succeeded.
-    ///
-    /// # Errors
-    /// If the program can't be executed or a hook fails, the container has ended. Also fails if it was started before.
-    pub fn start(&mut self) -> Result<()> {
-        let Some(starter) = self.starter.take() else {
-            return Err(Error::new(
-                ErrorKind::WrongStatus,
-                format!("container {} has already been started", self.state.id),
-            ));
-        };
-        let channel = match starter {
-            Starter::Init(channel) => channel,
-            Starter::External(runtime) => return runtime.start(),
-        };
-        channel.resume()?;
-        await_program(&channel, Some(self.pidfd.as_fd()))?;
-        let started = hooks::run(
-            "poststart",
-            self.hooks.poststart().as_ref(),
-            &self.state.as_json("running"),
-        );
-        if started.is_err() {
-            let _ = pidfd::signal(self.pidfd.as_fd(), libc::SIGKILL);
-        }
-        started
-    }
-}
-
-/// Waits until the program is executed.
-pub(crate) fn await_program(
-    channel: &Channel,
-    child: Option<std::os::fd::BorrowedFd<'_>>,
-) -> Result<()> {
-    let mut executing = false;
-    loop {
-        match channel.next()? {
-            Some(Report::Executing) => executing = true,
-            Some(Report::Failed(error)) => return Err(error),
-            Some(_) => {
-                return Err(Error::new(
-                    ErrorKind::Io,
-                    "the container's process is not where it should be",
-                ));
-            }
-            None if executing => return Ok(()),
-            None => return Err(init_died(child)),
-        }
-    }
-}
-
-/// The error if init ends without a report.
-fn init_died(child: Option<std::os::fd::BorrowedFd<'_>>) -> Error {
-    let status = child.and_then(|child| pidfd::reap(child).ok());
-    let how = match status {
-        Some(nix::sys::wait::WaitStatus::Signaled(_, signal, _)) => {
-            format!("it was killed by {signal}")
-        }
-        Some(status) => format!("it exited with {}", pidfd::exit_code(status)),
-        None => "it is gone".to_owned(),
-    };
-    Error::new(
-        ErrorKind::Io,
-        format!("the container's first process ended before its program was executed: {how}"),
-    )
-}
-
-/// The container's state for hooks.
-#[derive(Clone, Debug)]
-pub(crate) struct HookState {
-    pub(crate) id: String,
-    pub(crate) pid: i32,
-    pub(crate) bundle: PathBuf,
-    pub(crate) annotations: BTreeMap<String, String>,
-}
-
-impl HookState {
-    /// The state of the OCI runtime specification.
-    pub(crate) fn as_json(&self, status: &str) -> Vec<u8> {
-        serde_json::json!({
-            "ociVersion": OCI_VERSION,
-            "id": self.id,
-            "status": status,
-            "pid": self.pid,
-            "bundle": self.bundle,
-            "annotations": self.annotations,
-        })
-        .to_string()
-        .into_bytes()
-    }
-}
+use crate::{network, notify, user_namespace};
 
 pub(crate) fn create(
     runtime: &Runtime,
@@ -158,11 +39,20 @@ pub(crate) fn create(
 ) -> Result<Created> {
     let failed = |error: Error| error.within(format!("create container {id}"));
     let bundle = spec::load(bundle).map_err(failed)?;
-    let plan = Plan::new(&bundle).map_err(failed)?;
+    let mut plan = Plan::new(&bundle).map_err(failed)?;
+    for variable in &options.env {
+        plan.process.set_variable(variable).map_err(failed)?;
+    }
     let terminal_wanted = plan.process.terminal.is_some();
     if !terminal_wanted && matches!(options.terminal, Terminal::Socket(_)) {
         return Err(failed(Error::invalid(
             "--console-socket needs process.terminal in config.json",
+        )));
+    }
+    let unattended = options.start_gate == StartGate::Open;
+    if terminal_wanted && unattended && !matches!(options.terminal, Terminal::Socket(_)) {
+        return Err(failed(Error::invalid(
+            "process.terminal in config.json needs --console-socket, because nobody else could use the terminal",
         )));
     }
     let directory = StateDir::create(runtime.root(), id)?;
@@ -171,6 +61,7 @@ pub(crate) fn create(
         cgroups: None,
         init: None,
         external: None,
+        poststop: None,
     };
     let created = make(id, &bundle, plan, options, &mut partial).map_err(failed);
     if created.is_err() {
@@ -185,6 +76,8 @@ struct PartialContainer {
     cgroups: Option<Cgroups>,
     init: Option<OwnedFd>,
     external: Option<External>,
+    /// Set once hooks may have run, whose work the poststop hooks undo.
+    poststop: Option<(Hooks, HookState)>,
 }
 
 impl PartialContainer {
@@ -200,6 +93,9 @@ impl PartialContainer {
         let removed = self
             .cgroups
             .is_none_or(|cgroups| cgroups.kill_all().is_ok() && cgroups.remove().is_ok());
+        if let Some((hooks, state)) = self.poststop.filter(|_| removed) {
+            let _ = hooks::run(Point::Poststop, &hooks, &state);
+        }
         if let Some(directory) = self.directory.filter(|_| removed) {
             let _ = directory.remove();
         }
@@ -252,6 +148,7 @@ fn make(
         cgroups: cgroups.paths(),
         init: None,
         hooks: hooks::any_later(&plan.hooks) && options.external.is_none(),
+        seccomp_agent: plan.process.seccomp_agent().is_some(),
         no_new_keyring: options.no_new_keyring,
         external: options.external.clone(),
     };
@@ -267,6 +164,10 @@ fn make(
         return make_external(runtime, record, &plan, options.stdio, partial);
     }
     directory.write("config.json", &bundle.text)?;
+    if options.notify_socket {
+        notify::prepare(directory.path(), &mut plan)?;
+    }
+    let mount_point = directory.mount_point();
     let gate = match options.start_gate {
         StartGate::Open => Some(gate::open(directory)?),
         StartGate::Held => None,
@@ -278,17 +179,9 @@ fn make(
 
     let console = match &options.terminal {
         Terminal::Socket(path) => Some(console::connect_to(path)?),
-        Terminal::Caller => None,
+        Terminal::Caller | Terminal::Redirected => None,
     };
     let (channel, theirs) = Channel::pair()?;
-    let mut state = HookState {
-        id: id.as_str().to_owned(),
-        pid: 0,
-        bundle: bundle.directory.clone(),
-        annotations: plan.annotations.clone(),
-    };
-    let hooks = plan.hooks.clone();
-    let warnings = plan.process.warnings.clone();
     let proc = Proc::open()?;
     let mapped = MappedMounts::create(plan.root.overlay.as_ref(), &plan.root.mounts)?;
     let (cloned, join_unified) = fork_init(&plan, &entry)?;
@@ -303,6 +196,7 @@ fn make(
                 plan.process.oom_score_adj = None;
             }
             let setup = Setup {
+                state: HookState::of(&record),
                 context: Context {
                     cgroups: record.cgroups,
                     own_cgroup_namespace: plan.namespaces.is_new(Kind::Cgroup),
@@ -315,6 +209,7 @@ fn make(
                 use_pivot: !options.no_pivot,
                 die_with_parent: options.die_with_parent,
                 preserve_fds: options.preserve_fds,
+                mount_point,
                 plan,
                 channel: theirs,
                 gate,
@@ -322,7 +217,6 @@ fn make(
                 join_unified,
                 proc,
                 console,
-                state,
             };
             init::run(setup, mapped)
         }
@@ -335,7 +229,8 @@ fn make(
         .map_err(Error::sys("copy", "a descriptor"))?;
     record.init = Some(Init::of(pid)?);
     partial.directory()?.save(&record)?;
-    state.pid = pid;
+    let state = HookState::of(&record);
+    partial.poststop = Some((plan.hooks.clone(), state.clone()));
 
     let mut terminal = None;
     loop {
@@ -344,29 +239,25 @@ fn make(
                 prepare_user_namespace(pid, &plan, &options.stdio, &proc)?;
                 channel.resume()?;
             }
-            Some(Report::Terminal(master)) => terminal = Some(master),
+            Some(Report::Denied(path)) => channel.resume_with(&open_for(pid, &path)?)?,
+            Some(Report::Terminal(master)) => {
+                if matches!(options.terminal, Terminal::Redirected) {
+                    console::keep_newlines(&master)?;
+                }
+                terminal = Some(master);
+            }
             Some(Report::Prepared) => {
-                hooks::run(
-                    "prestart",
-                    hooks::prestart(&hooks).as_ref(),
-                    &state.as_json("creating"),
-                )?;
-                hooks::run(
-                    "createRuntime",
-                    hooks.create_runtime().as_ref(),
-                    &state.as_json("creating"),
-                )?;
+                network::move_devices(&plan.net_devices, pid)?;
+                hooks::run(Point::Prestart, &plan.hooks, &state)?;
+                hooks::run(Point::CreateRuntime, &plan.hooks, &state)?;
                 channel.resume()?;
             }
             Some(Report::Created) => break,
             Some(Report::Failed(error)) => return Err(add_oom_cause(error, partial)),
-            Some(Report::Executing | Report::Forked(_)) => {
+            Some(Report::Executing | Report::Listener(_) | Report::Forked(_)) => {
                 return Err(Error::new(ErrorKind::Io, "the container started too early"));
             }
-            None => {
-                let error = init_died(partial.init.as_ref().map(AsFd::as_fd));
-                return Err(add_oom_cause(error, partial));
-            }
+            None => return Err(add_oom_cause(init_died(kept.as_fd()), partial)),
         }
     }
     if let Some(path) = &options.pidfd_socket {
@@ -375,21 +266,30 @@ fn make(
     if let Some(path) = &options.pid_file {
         write_pid(path, pid)?;
     }
-    let starter = (options.start_gate == StartGate::Held).then_some(Starter::Init(channel));
+    let waiting = WaitingInit {
+        channel,
+        agent: plan.process.seccomp_agent(),
+        hooks: plan.hooks,
+        state,
+    };
     Ok(Created {
         pid,
         pidfd: kept,
         terminal,
-        warnings,
-        starter,
-        hooks,
-        state,
+        starter: (options.start_gate == StartGate::Held).then(|| Starter::Init(Box::new(waiting))),
     })
+}
+
+/// Opens a path in the mount namespace of init, which has lost the permissions of the host's root in its user namespace.
+fn open_for(init: i32, path: &Path) -> Result<OwnedFd> {
+    let root = Root::new(mounts::open_path(Path::new(&format!("/proc/{init}/root")))?);
+    root.find(path).map_err(Error::sys("open", path.display()))
 }
 
 /// Forks init in its new namespaces, and in a PID namespace that it joins. Returns what [`enter::clone_into`] does.
 fn fork_init(plan: &Plan, entry: &Entry) -> Result<(Cloned, bool)> {
-    let flags = plan.namespaces.new_flags() & !libc::CLONE_NEWCGROUP;
+    // Init creates these two itself.
+    let flags = plan.namespaces.new_flags() & !(libc::CLONE_NEWCGROUP | libc::CLONE_NEWTIME);
     if plan.joins_before_fork() {
         return enter::join_and_clone_into(flags, entry, &plan.joined);
     }
@@ -414,10 +314,7 @@ fn make_external(
         pid: init.pid,
         pidfd: init.pidfd,
         terminal: init.terminal,
-        warnings: Vec::new(),
         starter: Some(Starter::External(runtime)),
-        hooks: Hooks::default(),
-        state: hook_state(&record),
     })
 }
 
@@ -454,61 +351,4 @@ pub(crate) fn write_pid(path: &Path, pid: i32) -> Result<()> {
     std::fs::write(&new, pid.to_string())
         .and_then(|()| std::fs::rename(&new, path))
         .map_err(Error::sys("write pid file", path.display()))
-}
-
-/// Starts a container at its open gate.
-pub(crate) fn start(runtime: &Runtime, id: &ContainerId) -> Result<()> {
-    let directory = StateDir::open(runtime.root(), id)?;
-    let wrong = |status: &str| {
-        Error::new(
-            ErrorKind::WrongStatus,
-            format!("can't start container {id}: it is {status}"),
-        )
-    };
-    let Some(record) = directory.record()? else {
-        return Err(wrong("half-made"));
-    };
-    let alive = record.init.is_some_and(Init::alive);
-    let caller = match gate::connect(directory.file())? {
-        Some(caller) if alive => caller,
-        _ if alive => return Err(wrong("running")),
-        _ => return Err(wrong("stopped")),
-    };
-    let failed = |error: Error| error.within(format!("start container {id}"));
-    caller.resume().map_err(failed)?;
-    await_program(&caller, None).map_err(failed)?;
-    if record.hooks {
-        let state = hook_state(&record);
-        let hooks = stored_hooks(&directory)?;
-        let done = hooks::run(
-            "poststart",
-            hooks.poststart().as_ref(),
-            &state.as_json("running"),
-        );
-        if let (Err(error), Some(init)) = (done, record.init) {
-            if let Ok(pidfd) = pidfd::open(init.pid)
-                && init.alive()
-            {
-                let _ = pidfd::signal(pidfd.as_fd(), libc::SIGKILL);
-            }
-            return Err(failed(error));
-        }
-    }
-    Ok(())
-}
-
-/// The hooks that the container was created with.
-pub(crate) fn stored_hooks(directory: &StateDir) -> Result<Hooks> {
-    let path = directory.path().join("config.json");
-    let text = std::fs::read(&path).map_err(Error::sys("read", path.display()))?;
-    Ok(spec::parse(&text)?.hooks().clone().unwrap_or_default())
-}
-
-pub(crate) fn hook_state(record: &state::Record) -> HookState {
-    HookState {
-        id: record.id.clone(),
-        pid: record.init.map_or(0, |init| init.pid),
-        bundle: record.bundle.clone(),
-        annotations: record.annotations.clone(),
-    }
 }

@@ -1,7 +1,10 @@
 //! The messages between a new process of a container and its parent: packets on a socket pair.
 
+use std::ffi::OsStr;
 use std::io::{IoSlice, IoSliceMut};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
 
 use nix::cmsg_space;
 use nix::errno::Errno;
@@ -23,7 +26,9 @@ pub(crate) enum Report {
     Forked(i32),
     /// It is in a user namespace, and waits for the ID mappings and for what only its parent may set.
     Unmapped,
-    /// Everything is mounted, and it waits for hooks.
+    /// It lacks permission for this path of the host, and waits for a descriptor.
+    Denied(PathBuf),
+    /// Everything is mounted, and it waits for network devices and hooks.
     Prepared,
     /// The master of its terminal.
     Terminal(OwnedFd),
@@ -31,6 +36,8 @@ pub(crate) enum Report {
     Created,
     /// It executes the program now. If the channel is closed, that has succeeded.
     Executing,
+    /// The descriptor for the notifications of its seccomp filter. It waits until the agent has it.
+    Listener(OwnedFd),
     /// It has failed and exits.
     Failed(Error),
 }
@@ -61,7 +68,8 @@ impl Channel {
         let mut packet = vec![report.tag()];
         let mut descriptor = None;
         match report {
-            Report::Terminal(master) => descriptor = Some(master.as_raw_fd()),
+            Report::Terminal(fd) | Report::Listener(fd) => descriptor = Some(fd.as_raw_fd()),
+            Report::Denied(path) => packet.extend(path.as_os_str().as_bytes()),
             Report::Forked(pid) => packet.extend(pid.to_ne_bytes()),
             Report::Failed(error) => {
                 packet.extend(error.kind().as_str().as_bytes());
@@ -86,6 +94,8 @@ impl Channel {
             (b'u', _) => Report::Unmapped,
             (b'p', _) => Report::Prepared,
             (b't', Some(master)) => Report::Terminal(master),
+            (b'l', Some(listener)) => Report::Listener(listener),
+            (b'd', _) => Report::Denied(OsStr::from_bytes(rest).into()),
             (b'c', _) => Report::Created,
             (b'e', _) => Report::Executing,
             (b'f', _) => Report::Failed(parse_failure(rest)),
@@ -102,6 +112,18 @@ impl Channel {
     /// Lets the new process continue.
     pub(crate) fn resume(&self) -> Result<()> {
         self.send(b"g", None)
+    }
+
+    /// Lets the parent open a path in the mount namespace of this process.
+    pub(crate) fn ask_to_open(&self, path: &Path) -> Result<OwnedFd> {
+        self.report(&Report::Denied(path.to_owned()))?;
+        let (_, file) = self.receive(&mut [0; 1])?;
+        file.ok_or_else(|| Error::new(ErrorKind::Io, "the parent has ended"))
+    }
+
+    /// Answers [`Report::Denied`].
+    pub(crate) fn resume_with(&self, file: &OwnedFd) -> Result<()> {
+        self.send(b"g", Some(file.as_raw_fd()))
     }
 
     /// Waits until it may continue; `false` if the other end was closed.
@@ -186,6 +208,8 @@ impl Report {
             Report::Unmapped => b'u',
             Report::Prepared => b'p',
             Report::Terminal(_) => b't',
+            Report::Listener(_) => b'l',
+            Report::Denied(_) => b'd',
             Report::Created => b'c',
             Report::Executing => b'e',
             Report::Failed(_) => b'f',

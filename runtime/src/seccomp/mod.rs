@@ -1,5 +1,6 @@
 //! Compiles seccomp profiles of the OCI specification, without a library.
 
+mod agent;
 mod bpf;
 mod compile;
 mod error;
@@ -9,6 +10,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use agent::Agent;
 use error::SeccompError;
 pub use profile::docker_default;
 
@@ -29,18 +31,20 @@ pub(crate) fn compile(profile: &LinuxSeccomp) -> crate::Result<Vec<sock_filter>>
 
 /// The flags for seccomp(2). The default is SECCOMP_FILTER_FLAG_SPEC_ALLOW, which disables a slow mitigation that modern processors don't
 /// need. TSYNC is ignored, because there is only one thread before the program is executed.
-pub(crate) fn flags(profile: &LinuxSeccomp) -> u32 {
-    let Some(flags) = profile.flags() else {
-        return libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW as u32;
+pub(crate) fn flags(profile: &LinuxSeccomp, notifies: bool) -> u32 {
+    let default = [LinuxSeccompFilterFlag::SeccompFilterFlagSpecAllow];
+    let bit = |flag: &LinuxSeccompFilterFlag| match flag {
+        LinuxSeccompFilterFlag::SeccompFilterFlagLog => libc::SECCOMP_FILTER_FLAG_LOG,
+        LinuxSeccompFilterFlag::SeccompFilterFlagSpecAllow => libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW,
+        LinuxSeccompFilterFlag::SeccompFilterFlagWaitKillableRecv if notifies => 1 << 5,
+        LinuxSeccompFilterFlag::SeccompFilterFlagWaitKillableRecv
+        | LinuxSeccompFilterFlag::SeccompFilterFlagTsync => 0,
     };
-    flags.iter().fold(0, |bits, flag| {
-        bits | match flag {
-            LinuxSeccompFilterFlag::SeccompFilterFlagLog => libc::SECCOMP_FILTER_FLAG_LOG as u32,
-            LinuxSeccompFilterFlag::SeccompFilterFlagSpecAllow => {
-                libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW as u32
-            }
-            LinuxSeccompFilterFlag::SeccompFilterFlagWaitKillableRecv => 1 << 5,
-            LinuxSeccompFilterFlag::SeccompFilterFlagTsync => 0,
-        }
-    })
+    let listener = if notifies {
+        libc::SECCOMP_FILTER_FLAG_NEW_LISTENER
+    } else {
+        0
+    };
+    let flags = profile.flags().as_deref().unwrap_or(&default);
+    flags.iter().fold(listener, |bits, flag| bits | bit(flag)) as u32
 }

@@ -153,9 +153,10 @@ fn the_docker_profile_allows_and_refuses() {
 #[test]
 fn flags_are_read_from_the_profile() {
     let flag = |list: serde_json::Value| {
-        flags(&profile(
-            serde_json::json!({"defaultAction": "SCMP_ACT_ALLOW", "flags": list}),
-        ))
+        flags(
+            &profile(serde_json::json!({"defaultAction": "SCMP_ACT_ALLOW", "flags": list})),
+            false,
+        )
     };
     assert_eq!(
         flag(serde_json::json!([
@@ -165,7 +166,7 @@ fn flags_are_read_from_the_profile() {
         2
     );
     assert_eq!(flag(serde_json::json!([])), 0);
-    assert_eq!(flags(&docker_default(&HashSet::new())), 4);
+    assert_eq!(flags(&docker_default(&HashSet::new()), false), 4);
 }
 
 /// Applies the profile rule by rule.
@@ -376,7 +377,7 @@ fn errors_under(program: &[libc::sock_filter], calls: &[(i64, [u64; 2])]) -> Vec
             if libc::syscall(
                 libc::SYS_seccomp,
                 1,
-                flags(&LinuxSeccomp::default()),
+                flags(&LinuxSeccomp::default(), false),
                 &filter,
             ) != 0
             {

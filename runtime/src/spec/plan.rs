@@ -1,11 +1,12 @@
 //! The plan of a container: everything that init has to do.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
-use nix::mount::MsFlags;
-use oci_spec::runtime::{Hooks, LinuxResources, Spec};
+use oci_spec::runtime::{Hooks, Linux, LinuxResources, Spec};
+use serde_json::Value;
 
 use super::Bundle;
 use super::namespaces::{Kind, Namespaces};
@@ -13,6 +14,7 @@ use super::process::ProcessPlan;
 use super::sysctl::{self, Setting};
 use crate::error::{Error, ErrorKind, Result};
 use crate::mounts::{MountPlan, devices, options};
+use crate::network::{self, NetDevice};
 use crate::rootfs::RootPlan;
 use crate::user_namespace::Mappings;
 
@@ -29,7 +31,9 @@ pub(crate) struct Plan {
     pub(crate) hostname: Option<String>,
     pub(crate) domainname: Option<String>,
     pub(crate) sysctl: Vec<Setting>,
-    pub(crate) personality: Option<u32>,
+    /// The content of `/proc/PID/timens_offsets` for a new time namespace.
+    pub(crate) time_offsets: String,
+    pub(crate) net_devices: Vec<NetDevice>,
     pub(crate) hooks: Hooks,
     /// `linux.cgroupsPath` of the specification.
     pub(crate) cgroups_path: Option<String>,
@@ -47,27 +51,36 @@ impl Plan {
             directory, spec, ..
         } = bundle;
         check_version(spec)?;
-        let linux = spec.linux().clone().unwrap_or_default();
+        let linux = &*linux(spec);
         let namespaces = Namespaces::from_spec(linux.namespaces().as_deref().unwrap_or_default())?;
         let process = spec
             .process()
             .as_ref()
             .ok_or_else(|| Error::invalid("config.json has no process"))?;
-        let process = ProcessPlan::new(process, linux.seccomp().as_ref())?;
-        refuse_unsupported(&linux, &namespaces)?;
-        let mappings = mappings(&linux, &namespaces)?;
+        let process = ProcessPlan::new(process, linux)?;
+        if linux.intel_rdt().is_some() {
+            return Err(Error::new(
+                ErrorKind::Unsupported,
+                "linux.intelRdt is not supported",
+            ));
+        }
+        let mappings = mappings(linux, &namespaces)?;
         let root = root(
             directory,
             spec,
-            &linux,
+            linux,
             &process,
             &namespaces,
             mappings.as_ref(),
         )?;
-        if !namespaces.has(Kind::Mount) && (!root.mounts.is_empty() || root.overlay.is_some()) {
+        if namespaces.has(Kind::User) && !namespaces.has(Kind::Mount) {
             return Err(Error::invalid(
-                "there are mounts but no mount namespace: they would be made on the host; add {\"type\": \"mount\"} to linux.namespaces",
+                "a user namespace needs a mount namespace: add {\"type\": \"mount\"} to linux.namespaces",
             ));
+        }
+        let net_devices = network::plan(linux)?;
+        if !net_devices.is_empty() && !namespaces.has(Kind::Network) {
+            return Err(Error::invalid("linux.netDevices needs a network namespace"));
         }
         for (what, name) in [
             ("hostname", spec.hostname()),
@@ -87,19 +100,15 @@ impl Plan {
             root,
             joined: namespaces.open()?,
             mappings: mappings.filter(|_| namespaces.is_new(Kind::User)),
+            time_offsets: time_offsets(linux, &namespaces)?,
+            net_devices,
             namespaces,
             hostname: spec.hostname().clone().filter(|name| !name.is_empty()),
             domainname: spec.domainname().clone().filter(|name| !name.is_empty()),
             sysctl,
-            personality: linux.personality().as_ref().map(|personality| {
-                match personality.domain() {
-                    oci_spec::runtime::LinuxPersonalityDomain::PerLinux => 0,
-                    oci_spec::runtime::LinuxPersonalityDomain::PerLinux32 => 8,
-                }
-            }),
             hooks: hooks(spec)?,
             cgroups_path: cgroups_path.map(|path| path.display().to_string()),
-            resources: linux.resources().clone(),
+            resources: resources(bundle, linux),
             annotations: spec
                 .annotations()
                 .clone()
@@ -121,34 +130,40 @@ impl Plan {
     }
 }
 
-/// Refuses unsupported fields, so that they are not silently ignored.
-fn refuse_unsupported(linux: &oci_spec::runtime::Linux, namespaces: &Namespaces) -> Result<()> {
-    let unsupported = [
-        (linux.intel_rdt().is_some(), "linux.intelRdt"),
-        (
-            linux
-                .net_devices()
-                .as_ref()
-                .is_some_and(|devices| !devices.is_empty()),
-            "linux.netDevices",
-        ),
-        (linux.memory_policy().is_some(), "linux.memoryPolicy"),
-        (namespaces.has(Kind::Time), "a time namespace"),
-        (
-            linux
-                .time_offsets()
-                .as_ref()
-                .is_some_and(|offsets| !offsets.is_empty()),
-            "linux.timeOffsets",
-        ),
-    ];
-    match unsupported.iter().find(|(asked, _)| *asked) {
-        Some((_, what)) => Err(Error::new(
-            ErrorKind::Unsupported,
-            format!("{what} is not supported"),
-        )),
-        None => Ok(()),
+/// The `linux` section, which may be missing. The default of its type is not empty, but a template.
+pub(crate) fn linux(spec: &Spec) -> Cow<'_, Linux> {
+    let empty = || Cow::Owned(serde_json::from_str("{}").expect("all fields are optional"));
+    spec.linux().as_ref().map_or_else(empty, Cow::Borrowed)
+}
+
+fn resources(bundle: &Bundle, linux: &Linux) -> Option<LinuxResources> {
+    let mut resources = linux.resources().clone()?;
+    // The type does not tell 0 from a missing limit.
+    if resources.pids().is_some_and(|pids| pids.limit() == 0) {
+        let config: Value = serde_json::from_slice(&bundle.text).unwrap_or_default();
+        let json = &config["linux"]["resources"];
+        super::honour_zero_pids(bundle.spec.version(), json, &mut resources);
     }
+    Some(resources)
+}
+
+fn time_offsets(linux: &Linux, namespaces: &Namespaces) -> Result<String> {
+    let mut lines = String::new();
+    for (clock, offset) in linux.time_offsets().iter().flatten() {
+        if !namespaces.is_new(Kind::Time) {
+            return Err(Error::invalid(
+                "linux.timeOffsets needs a new time namespace",
+            ));
+        }
+        if !["monotonic", "boottime"].contains(&clock.as_str()) {
+            return Err(Error::invalid(format!(
+                "linux.timeOffsets: {clock:?} is not a valid clock; use monotonic or boottime"
+            )));
+        }
+        let (seconds, nanoseconds) = (offset.secs().unwrap_or(0), offset.nanosecs().unwrap_or(0));
+        lines.push_str(&format!("{clock} {seconds} {nanoseconds}\n"));
+    }
+    Ok(lines)
 }
 
 fn check_version(spec: &Spec) -> Result<()> {
@@ -164,7 +179,7 @@ fn check_version(spec: &Spec) -> Result<()> {
 fn root(
     bundle: &Path,
     spec: &Spec,
-    linux: &oci_spec::runtime::Linux,
+    linux: &Linux,
     process: &ProcessPlan,
     namespaces: &Namespaces,
     mappings: Option<&Mappings>,
@@ -199,16 +214,20 @@ fn root(
     }
     let paths = |list: &Option<Vec<String>>| list.iter().flatten().map(PathBuf::from).collect();
     let propagation = match linux.rootfs_propagation().as_deref() {
-        None | Some("") => MsFlags::MS_SLAVE | MsFlags::MS_REC,
-        Some(name) => options::propagation(name)
-            .map(|flags| flags | MsFlags::MS_REC)
-            .ok_or_else(|| {
-                Error::invalid(format!("linux.rootfsPropagation {name:?} is not valid"))
-            })?,
+        None | Some("") => None,
+        Some(name) => Some(options::propagation(name).ok_or_else(|| {
+            Error::invalid(format!("linux.rootfsPropagation {name:?} is not valid"))
+        })?),
     };
     let mut devices = devices::plan(linux.devices().as_deref().unwrap_or_default())?;
     // A mount takes the place of a device, as with runc: /dev/urandom on /dev/random is common.
     devices.retain(|device| mounts.iter().all(|mount| mount.destination != device.path));
+    // Nothing may be created in a `/dev` that belongs to the host.
+    let dev = mounts
+        .iter()
+        .rfind(|mount| mount.destination == Path::new("/dev"));
+    let own_dev = dev.is_none_or(|mount| !["bind", "devtmpfs"].contains(&mount.kind.as_str()));
+    devices.retain(|device| own_dev || !device.path.starts_with("/dev"));
     Ok(RootPlan {
         path,
         overlay,
@@ -216,6 +235,7 @@ fn root(
         propagation,
         mounts,
         devices,
+        own_dev,
         bind_devices: namespaces.has(Kind::User),
         masked: paths(linux.masked_paths()),
         read_only_paths: paths(linux.readonly_paths()),
@@ -224,7 +244,7 @@ fn root(
 }
 
 /// The ID mappings of the container. Those of a joined user namespace are optional, and only used for idmapped mounts.
-fn mappings(linux: &oci_spec::runtime::Linux, namespaces: &Namespaces) -> Result<Option<Mappings>> {
+fn mappings(linux: &Linux, namespaces: &Namespaces) -> Result<Option<Mappings>> {
     let mappings = Mappings::new(
         linux.uid_mappings().as_deref().unwrap_or_default(),
         linux.gid_mappings().as_deref().unwrap_or_default(),
@@ -302,10 +322,26 @@ mod tests {
             json!({"vm.swappiness": "1"}),
             Some("vm.swappiness"),
         );
+        check("/linux/namespaces", json!([{"type": "pid"}]), None);
         check(
-            "/linux/namespaces",
-            json!([{"type": "pid"}]),
-            Some("no mount namespace"),
+            "/linux/timeOffsets",
+            json!({"boottime": {"secs": 1}}),
+            Some("time namespace"),
+        );
+        check(
+            "/linux/netDevices",
+            json!({"eth0": {}}),
+            Some("network namespace"),
+        );
+        check(
+            "/linux/netDevices",
+            json!({"eth0": {"name": "a/b"}}),
+            Some("a/b"),
+        );
+        check(
+            "/linux/memoryPolicy",
+            json!({"mode": "MPOL_BIND", "nodes": "x"}),
+            Some("nodes"),
         );
         check(
             "/linux/namespaces",

@@ -4,14 +4,17 @@ use std::ffi::CString;
 use std::path::{Path, PathBuf};
 
 use oci_spec::runtime::{
-    IOPriorityClass, LinuxSchedulerFlag, LinuxSchedulerPolicy, LinuxSeccomp, PosixRlimit, Process,
-    Scheduler,
+    IOPriorityClass, Linux, LinuxNamespaceType, LinuxPersonalityDomain, LinuxSchedulerFlag,
+    LinuxSchedulerPolicy, LinuxSeccomp, PosixRlimit, Process, Scheduler,
 };
 
+use super::lenient;
+use super::placement::MemoryPolicy;
 use crate::capabilities::{self, Sets};
 use crate::error::{Error, ErrorKind, Result};
+use crate::logging;
 use crate::rlimits::{self, Rlimit};
-use crate::seccomp;
+use crate::seccomp::{self, Agent};
 use crate::sys::process::Scheduling;
 
 /// The properties of a process when it executes its program.
@@ -38,8 +41,9 @@ pub(crate) struct ProcessPlan {
     /// Class and priority.
     pub(crate) io_priority: Option<(u32, u32)>,
     pub(crate) scheduling: Option<Scheduling>,
-    /// Warnings about what could not be granted.
-    pub(crate) warnings: Vec<String>,
+    /// The execution domain, PER_*.
+    pub(crate) personality: Option<u32>,
+    pub(crate) memory_policy: Option<MemoryPolicy>,
 }
 
 /// A compiled seccomp program.
@@ -47,11 +51,13 @@ pub(crate) struct ProcessPlan {
 pub(crate) struct Filter {
     pub(crate) program: Vec<libc::sock_filter>,
     pub(crate) flags: u32,
+    /// Gets the notifications, if the program has any.
+    pub(crate) agent: Option<Agent>,
 }
 
 impl ProcessPlan {
-    /// Plans the process of a specification, with the seccomp filter of its container.
-    pub(crate) fn new(spec: &Process, filter: Option<&LinuxSeccomp>) -> Result<ProcessPlan> {
+    /// Plans the process of a specification, in a container with the settings `linux`.
+    pub(crate) fn new(spec: &Process, linux: &Linux) -> Result<ProcessPlan> {
         let args = spec
             .args()
             .iter()
@@ -62,15 +68,6 @@ impl ProcessPlan {
             return Err(Error::invalid(
                 "process.args is empty: no program to execute",
             ));
-        }
-        let mut env = Vec::new();
-        for variable in spec.env().iter().flatten() {
-            if !variable.contains('=') || variable.starts_with('=') {
-                return Err(Error::invalid(format!(
-                    "process.env: {variable:?} is not NAME=VALUE"
-                )));
-            }
-            env.push(terminated("env", variable)?);
         }
         let cwd = spec.cwd().clone();
         if !cwd.is_absolute() {
@@ -88,19 +85,6 @@ impl ProcessPlan {
                 )));
             }
         }
-        let sets = spec
-            .capabilities()
-            .as_ref()
-            .map(Sets::from_spec)
-            .unwrap_or_default();
-        let (capabilities, lacking) = sets.restrict_to(capabilities::own()?);
-        let warnings = match lacking.as_slice() {
-            [] => Vec::new(),
-            lacking => vec![format!(
-                "capabilities not granted, because this host does not have them: {}",
-                lacking.join(", ")
-            )],
-        };
         let no_new_privileges = spec.no_new_privileges().unwrap_or(false);
         if spec
             .oom_score_adj()
@@ -110,15 +94,15 @@ impl ProcessPlan {
                 "process.oomScoreAdj must be between -1000 and 1000",
             ));
         }
-        Ok(ProcessPlan {
+        let mut plan = ProcessPlan {
             args,
-            env,
+            env: Vec::new(),
             cwd,
             uid: user.uid(),
             gid: user.gid(),
             groups,
             umask: user.umask().unwrap_or(0o022) & 0o777,
-            capabilities,
+            capabilities: granted(spec, linux)?,
             no_new_privileges,
             rlimits: limits(spec.rlimits().as_deref().unwrap_or_default())?,
             oom_score_adj: spec.oom_score_adj(),
@@ -127,12 +111,15 @@ impl ProcessPlan {
                 let side = |length: u64| u16::try_from(length).unwrap_or(u16::MAX);
                 (side(size.width()), side(size.height()))
             }),
-            seccomp: filter.map(self::filter).transpose()?,
+            seccomp: linux.seccomp().as_ref().map(filter).transpose()?,
             selinux_label: spec
                 .selinux_label()
                 .clone()
                 .filter(|label| !label.is_empty()),
-            apparmor_profile: apparmor_profile(spec),
+            apparmor_profile: spec
+                .apparmor_profile()
+                .clone()
+                .filter(|profile| !profile.is_empty()),
             io_priority: spec.io_priority().as_ref().map(|io| {
                 let class = match io.class() {
                     IOPriorityClass::IoprioClassRt => 1,
@@ -142,13 +129,54 @@ impl ProcessPlan {
                 (class, u32::try_from(io.priority().clamp(0, 7)).unwrap_or(0))
             }),
             scheduling: spec.scheduler().as_ref().map(scheduling),
-            warnings,
-        })
+            personality: linux.personality().as_ref().map(|personality| {
+                match personality.domain() {
+                    LinuxPersonalityDomain::PerLinux => 0,
+                    LinuxPersonalityDomain::PerLinux32 => 8,
+                }
+            }),
+            memory_policy: linux
+                .memory_policy()
+                .as_ref()
+                .map(MemoryPolicy::new)
+                .transpose()?,
+        };
+        for variable in spec.env().iter().flatten() {
+            plan.set_variable(variable)?;
+        }
+        Ok(plan)
+    }
+
+    /// Adds `NAME=VALUE` to the environment. It replaces an earlier value, because programs disagree on which of two counts.
+    pub(crate) fn set_variable(&mut self, variable: &str) -> Result<()> {
+        let Some(equals) = variable.find('=').filter(|equals| *equals > 0) else {
+            return Err(Error::invalid(format!(
+                "process.env: {variable:?} is not NAME=VALUE"
+            )));
+        };
+        let (name, new) = (
+            &variable.as_bytes()[..=equals],
+            terminated("env", variable)?,
+        );
+        match self
+            .env
+            .iter_mut()
+            .find(|old| old.as_bytes().starts_with(name))
+        {
+            Some(old) => *old = new,
+            None => self.env.push(new),
+        }
+        Ok(())
+    }
+
+    /// The agent for notifications of the seccomp filter.
+    pub(crate) fn seccomp_agent(&self) -> Option<Agent> {
+        self.seccomp.as_ref()?.agent.clone()
     }
 
     /// The value of an environment variable.
     pub(crate) fn variable(&self, name: &str) -> Option<&[u8]> {
-        self.env.iter().rev().find_map(|variable| {
+        self.env.iter().find_map(|variable| {
             variable
                 .as_bytes()
                 .strip_prefix(name.as_bytes())?
@@ -195,10 +223,20 @@ impl ProcessPlan {
     }
 }
 
-/// The AppArmor profile of a process; `None` if its name is empty.
-pub(crate) fn apparmor_profile(spec: &Process) -> Option<String> {
-    let profile = spec.apparmor_profile().clone();
-    profile.filter(|profile| !profile.is_empty())
+/// The capabilities of a process, without those that can't be granted.
+fn granted(spec: &Process, linux: &Linux) -> Result<Sets> {
+    let asked = spec
+        .capabilities()
+        .as_ref()
+        .map(Sets::from_spec)
+        .unwrap_or_default();
+    let mut namespaces = linux.namespaces().iter().flatten();
+    let user_namespace = namespaces.any(|namespace| namespace.typ() == LinuxNamespaceType::User);
+    let (sets, warnings) = asked.grantable(capabilities::available(asked, user_namespace)?);
+    for warning in warnings {
+        logging::warn_quietly(&warning);
+    }
+    Ok(sets)
 }
 
 fn limits(spec: &[PosixRlimit]) -> Result<Vec<Rlimit>> {
@@ -214,15 +252,11 @@ fn limits(spec: &[PosixRlimit]) -> Result<Vec<Rlimit>> {
 }
 
 fn filter(spec: &LinuxSeccomp) -> Result<Filter> {
-    if spec.listener_path().is_some() {
-        return Err(Error::new(
-            ErrorKind::Unsupported,
-            "linux.seccomp.listenerPath is not supported",
-        ));
-    }
+    let agent = Agent::of(spec)?;
     Ok(Filter {
         program: seccomp::compile(spec)?,
-        flags: seccomp::flags(spec),
+        flags: seccomp::flags(spec, agent.is_some()),
+        agent,
     })
 }
 
@@ -291,7 +325,7 @@ pub(crate) fn parse_user(text: &str) -> Result<(u32, Option<u32>)> {
 /// Reads the file of a process, for exec.
 pub(crate) fn read(path: &Path) -> Result<Process> {
     let text = std::fs::read(path).map_err(Error::sys("read", path.display()))?;
-    serde_json::from_slice(&text).map_err(|error| {
+    lenient::process(&text).map_err(|error| {
         Error::caused(
             ErrorKind::InvalidSpec,
             format!("read {}", path.display()),
@@ -309,7 +343,9 @@ mod tests {
         let check = |json: &str, refused: Option<&str>| {
             let plan = serde_json::from_str::<Process>(json)
                 .map_err(|error| error.to_string())
-                .and_then(|spec| ProcessPlan::new(&spec, None).map_err(|error| error.chain()));
+                .and_then(|spec| {
+                    ProcessPlan::new(&spec, &Linux::default()).map_err(|error| error.chain())
+                });
             match refused {
                 None => assert!(plan.is_ok(), "{json}: {plan:?}"),
                 Some(part) => assert!(
@@ -346,7 +382,8 @@ mod tests {
     #[test]
     fn programs_are_searched_in_path() {
         let check = |json: &str, expected: &[&str]| {
-            let plan = ProcessPlan::new(&serde_json::from_str(json).unwrap(), None).unwrap();
+            let plan =
+                ProcessPlan::new(&serde_json::from_str(json).unwrap(), &Linux::default()).unwrap();
             let found: Vec<_> = plan
                 .candidates()
                 .iter()
@@ -355,7 +392,7 @@ mod tests {
             assert_eq!(found, expected, "{json}");
         };
         check(
-            r#"{"args": ["sh"], "env": ["PATH=/a::/b"], "cwd": "/", "user": {}}"#,
+            r#"{"args": ["sh"], "env": ["PATH=/first", "PATH=/a::/b"], "cwd": "/", "user": {}}"#,
             &["/a/sh", "./sh", "/b/sh"],
         );
         check(

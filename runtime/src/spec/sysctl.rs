@@ -33,11 +33,14 @@ pub(crate) fn plan(
 ) -> Result<Vec<Setting>> {
     let mut planned = Vec::new();
     for (name, value) in settings.into_iter().flatten() {
-        let slashed = if name.contains('/') {
-            name.clone()
-        } else {
-            name.replace('.', "/")
+        // As in sysctl.d(5): if the first separator is a dot, a slash stands for a dot in a name.
+        let dotted = name.matches(['.', '/']).next() == Some(".");
+        let swap = |letter| match letter {
+            '.' if dotted => '/',
+            '/' if dotted => '.',
+            other => other,
         };
+        let slashed: String = name.chars().map(swap).collect();
         let parts: Vec<&str> = slashed.split('/').collect();
         if parts.iter().any(|part| ["", ".", ".."].contains(part)) {
             return Err(Error::invalid(format!("sysctl {name} is not a valid name")));
@@ -46,6 +49,7 @@ pub(crate) fn plan(
             ["net", ..] => Kind::Network,
             ["kernel", leaf] if IPC.contains(leaf) => Kind::Ipc,
             ["fs", "mqueue", ..] => Kind::Ipc,
+            ["user", _] => Kind::User,
             ["kernel", "domainname" | "hostname"] => Kind::Uts,
             _ => {
                 return Err(Error::invalid(format!(
@@ -108,6 +112,11 @@ mod tests {
         );
         check(
             "net/ipv4/conf/eth0.5/forwarding",
+            "network",
+            Some("sys/net/ipv4/conf/eth0.5/forwarding"),
+        );
+        check(
+            "net.ipv4.conf.eth0/5.forwarding",
             "network",
             Some("sys/net/ipv4/conf/eth0.5/forwarding"),
         );

@@ -42,6 +42,23 @@ pub(crate) fn template() -> Value {
     })
 }
 
+/// The template for an ordinary user, who becomes root of a user namespace and keeps the host's network.
+pub(crate) fn rootless(uid: u32, gid: u32) -> Value {
+    let mut config = template();
+    let linux = &mut config["linux"];
+    let namespaces = ["pid", "ipc", "uts", "mount", "cgroup", "user"];
+    linux["namespaces"] = json!(namespaces.map(|kind| json!({"type": kind})));
+    linux["uidMappings"] = json!([{"containerID": 0, "hostID": uid, "size": 1}]);
+    linux["gidMappings"] = json!([{"containerID": 0, "hostID": gid, "size": 1}]);
+    linux["resources"] = json!({});
+    let mounts = config["mounts"].as_array_mut().into_iter().flatten();
+    for options in mounts.filter_map(|mount| mount["options"].as_array_mut()) {
+        // The group of terminals is not mapped.
+        options.retain(|option| option != "gid=5");
+    }
+    config
+}
+
 #[cfg(test)]
 mod tests {
     #[test]

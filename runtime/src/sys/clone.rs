@@ -6,6 +6,7 @@ use nix::errno::Errno;
 use nix::unistd::Pid;
 
 use super::pidfd;
+use crate::error::{Error, Result};
 
 /// linux/sched.h; it needs more than 32 bits.
 const CLONE_INTO_CGROUP: u64 = 0x2_0000_0000;
@@ -102,4 +103,15 @@ pub(crate) fn enter(fd: BorrowedFd<'_>, flags: i32) -> Result<(), Errno> {
 pub(crate) fn unshare(flags: i32) -> Result<(), Errno> {
     // SAFETY: no memory is involved.
     Errno::result(unsafe { libc::unshare(flags) }).map(drop)
+}
+
+/// Runs `work` in a thread of its own, which may change its namespaces and credentials without affecting the caller.
+pub(crate) fn in_thread<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().spawn_scoped(scope, work);
+        let thread = thread.map_err(Error::sys("start", "a thread"))?;
+        thread
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
 }

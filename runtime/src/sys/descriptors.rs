@@ -71,10 +71,3 @@ pub(crate) unsafe fn close_all_but(mut kept: Vec<i32>) {
         from = fd.saturating_add(1);
     }
 }
-
-/// Whether the descriptor `number` was inherited: it is open and stays so when a program is executed.
-pub(crate) fn is_inherited(number: i32) -> bool {
-    // SAFETY: F_GETFD of any number only tells whether it is open, and its flags.
-    let flags = unsafe { libc::fcntl(number, libc::F_GETFD) };
-    flags >= 0 && flags & libc::FD_CLOEXEC == 0
-}

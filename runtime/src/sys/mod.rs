@@ -3,6 +3,7 @@
 pub(crate) mod clone;
 pub(crate) mod descriptors;
 pub(crate) mod mount;
+pub(crate) mod netlink;
 pub(crate) mod nsfs;
 pub(crate) mod pidfd;
 pub(crate) mod process;
@@ -14,6 +15,11 @@ pub(crate) use ::sys::user_namespace;
 use std::os::fd::{FromRawFd, OwnedFd};
 
 use nix::errno::Errno;
+
+/// Whether this process is not the host's root: an ordinary user, or root of a user namespace.
+pub(crate) fn is_rootless() -> bool {
+    !nix::unistd::geteuid().is_root() || user_namespace::is_inside()
+}
 
 /// The result of a system call that returns a descriptor.
 fn owned(result: libc::c_long) -> Result<OwnedFd, Errno> {

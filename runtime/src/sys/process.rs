@@ -1,7 +1,7 @@
 //! System calls for credentials, capabilities and other attributes of the current process.
 
 use std::ffi::CStr;
-use std::os::fd::{AsRawFd, BorrowedFd};
+use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 
 use nix::errno::Errno;
 
@@ -132,17 +132,13 @@ pub(crate) fn set_capabilities(
 
 /// Real, effective and saved user and group ids, and the further groups. The system calls, not the C library's functions,
 /// which would ask other threads to follow.
-pub(crate) fn set_user(
-    uid: u32,
-    gid: u32,
-    groups: &[u32],
-    may_set_groups: bool,
-) -> Result<(), Errno> {
-    if may_set_groups {
-        // SAFETY: pointer and length are those of one slice, read only.
-        Errno::result(unsafe {
-            libc::syscall(libc::SYS_setgroups, groups.len(), groups.as_ptr())
-        })?;
+pub(crate) fn set_user(uid: u32, gid: u32, groups: &[u32]) -> Result<(), Errno> {
+    // SAFETY: pointer and length are those of one slice, read only.
+    let result = unsafe { libc::syscall(libc::SYS_setgroups, groups.len(), groups.as_ptr()) };
+    match Errno::result(result) {
+        // The user namespace of an ordinary user without subordinate IDs does not allow the call.
+        Err(Errno::EPERM) if groups.iter().all(|group| *group == gid) => {}
+        other => drop(other?),
     }
     // SAFETY: no memory is involved.
     Errno::result(unsafe { libc::syscall(libc::SYS_setresgid, gid, gid, gid) })?;
@@ -191,8 +187,11 @@ pub(crate) fn raise_hard_limit(pid: i32, resource: u32, hard: u64) -> Result<(),
     .map(drop)
 }
 
-/// Installs a filter program with SECCOMP_FILTER_FLAG_*.
-pub(crate) fn set_seccomp(program: &[libc::sock_filter], flags: u32) -> Result<(), Errno> {
+/// Installs a filter program with SECCOMP_FILTER_FLAG_*. Returns the descriptor for notifications, if the flags ask for one.
+pub(crate) fn set_seccomp(
+    program: &[libc::sock_filter],
+    flags: u32,
+) -> Result<Option<OwnedFd>, Errno> {
     let length = u16::try_from(program.len()).map_err(|_| Errno::E2BIG)?;
     // The kernel reads the program and doesn't write it.
     let program = libc::sock_fprog {
@@ -208,7 +207,10 @@ pub(crate) fn set_seccomp(program: &[libc::sock_filter], flags: u32) -> Result<(
             &raw const program,
         )
     };
-    Errno::result(result).map(drop)
+    match flags & libc::SECCOMP_FILTER_FLAG_NEW_LISTENER as u32 {
+        0 => Errno::result(result).map(|_| None),
+        _ => super::owned(result).map(Some),
+    }
 }
 
 /// Leaves for a session keyring of its own, keyctl(2).
@@ -281,12 +283,15 @@ pub(crate) fn set_scheduling(mut scheduling: Scheduling) -> Result<(), Errno> {
 /// Allows all processors of the cgroup.
 pub(crate) fn allow_all_processors() -> Result<(), Errno> {
     // For more than any machine has: the kernel takes what it needs.
-    let mask = [u8::MAX; 1024];
-    // SAFETY: pointer and length are those of one array, read only.
-    Errno::result(unsafe {
-        libc::syscall(libc::SYS_sched_setaffinity, 0, mask.len(), mask.as_ptr())
-    })
-    .map(drop)
+    set_affinity(&[u64::MAX; 128])
+}
+
+/// Allows the processors whose bits are set.
+pub(crate) fn set_affinity(mask: &[u64]) -> Result<(), Errno> {
+    let bytes = size_of_val(mask);
+    // SAFETY: pointer and length are those of one slice, read only.
+    Errno::result(unsafe { libc::syscall(libc::SYS_sched_setaffinity, 0, bytes, mask.as_ptr()) })
+        .map(drop)
 }
 
 /// Resets the timer slack to the kernel's default.
@@ -295,12 +300,12 @@ pub(crate) fn reset_timer_slack() -> Result<(), Errno> {
     prctl(libc::PR_SET_TIMERSLACK, NANOSECONDS, 0).map(drop)
 }
 
-/// Resets the NUMA policy.
-pub(crate) fn reset_memory_policy() -> Result<(), Errno> {
-    const MPOL_DEFAULT: libc::c_long = 0;
-    let nodes = std::ptr::null::<libc::c_ulong>();
-    // SAFETY: the default policy takes no set of nodes.
-    Errno::result(unsafe { libc::syscall(libc::SYS_set_mempolicy, MPOL_DEFAULT, nodes, 0_usize) })
+/// Sets the NUMA policy: MPOL_* with its flags, for the nodes whose bits are set.
+pub(crate) fn set_memory_policy(mode: u32, nodes: &[u64]) -> Result<(), Errno> {
+    // The kernel reads one bit less than it is told.
+    let bits = nodes.len() * 64 + 1;
+    // SAFETY: the kernel reads no more than the slice has.
+    Errno::result(unsafe { libc::syscall(libc::SYS_set_mempolicy, mode, nodes.as_ptr(), bits) })
         .map(drop)
 }
 
@@ -343,6 +348,18 @@ pub(crate) fn reset_signals() -> Result<(), Errno> {
         unsafe { libc::signal(signal, libc::SIG_DFL) };
     }
     nix::sys::signal::SigSet::empty().thread_set_mask()
+}
+
+/// Exits on the signals that ask a process to end, until a program is executed. The first process of a PID namespace does not get signals
+/// that have no handler.
+pub(crate) fn exit_on_signals() {
+    extern "C" fn exit(signal: libc::c_int) {
+        exit_now(128 + signal)
+    }
+    for signal in [libc::SIGHUP, libc::SIGINT, libc::SIGQUIT, libc::SIGTERM] {
+        // SAFETY: the handler only calls _exit(2), which is allowed there.
+        unsafe { libc::signal(signal, exit as *const () as libc::sighandler_t) };
+    }
 }
 
 /// Ignores SIGPIPE, so that writes to a closed pipe fail with an error.

@@ -21,7 +21,7 @@ use crate::error::{Error, ErrorKind, Result};
 
 const EXE: &str = "/proc/self/exe";
 /// Set for the second execution, so that there is no third.
-const MARK: &str = "_MINIRUN_PROTECTED";
+pub(crate) const MARK: &str = "_MINIRUN_PROTECTED";
 const NAME: &std::ffi::CStr = c"minirun";
 
 /// Executes this program again from a clone of itself that can't be written, unless it already runs from one. For the start
