@@ -352,3 +352,17 @@ fn links_in_dev_cannot_leave_the_root_file_system() {
         untouched(&prey);
     }
 }
+
+/// A masked file is the host's `/dev/null`, whose owner is the container's root.
+#[test]
+fn the_hosts_null_device_cannot_be_changed_through_a_masked_path() {
+    let host = tests::host!();
+    Bundle::new(
+        &host,
+        "c1",
+        "echo x > /proc/uptime && chmod 666 /proc/uptime",
+    )
+    .set("/linux/maskedPaths", json!(["/proc/uptime"]))
+    .run()
+    .refused(1, &["chmod", "read-only"]);
+}

@@ -204,6 +204,9 @@ fn bind_host(root: &Root, device: &Device) -> Result<()> {
 pub(crate) fn link(root: &Root) -> Result<()> {
     let dev = directory(root, Path::new("/dev"))?;
     for (name, target) in LINKS {
+        if name == "core" && !Path::new(target).exists() {
+            continue;
+        }
         match symlinkat(target, &dev, name) {
             Ok(()) | Err(Errno::EEXIST | Errno::EROFS) => {}
             Err(errno) => return Err(Error::sys("link", format!("/dev/{name}"))(errno)),

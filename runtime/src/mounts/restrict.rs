@@ -21,7 +21,13 @@ pub(crate) fn mask(root: &Root, paths: &[PathBuf]) -> Result<()> {
         let is_directory =
             safefs::is_directory(&target).map_err(Error::sys("stat", path.display()))?;
         let cover = sources.next(is_directory).map_err(failed)?;
-        mount::attach(cover.as_fd(), target.as_fd()).map_err(Error::sys("mask", path.display()))?;
+        // Otherwise, root of the container could change the mode of the host's null device. Writes to a device still work.
+        let change = Change {
+            set: attr::RDONLY | attr::NOSUID | attr::NOEXEC,
+            ..Change::default()
+        };
+        mount::attach_changed(cover.as_fd(), target.as_fd(), change)
+            .map_err(Error::sys("mask", path.display()))?;
     }
     Ok(())
 }

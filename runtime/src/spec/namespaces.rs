@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 
 use oci_spec::runtime::{LinuxNamespace, LinuxNamespaceType};
@@ -120,7 +121,12 @@ impl Namespaces {
         for (kind, path) in &self.0 {
             let Some(path) = path else { continue };
             let what = || format!("{} namespace {}", kind.name(), path.display());
-            let file = File::open(path).map_err(Error::sys("open", what()))?;
+            // Non-blocking, because the path may lead to a FIFO.
+            let file = File::options()
+                .read(true)
+                .custom_flags(libc::O_NONBLOCK | libc::O_NOCTTY)
+                .open(path)
+                .map_err(Error::sys("open", what()))?;
             if nsfs::kind(&file) != Ok(kind.flag()) {
                 return Err(Error::invalid(format!(
                     "{} is not a {} namespace",
