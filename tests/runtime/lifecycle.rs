@@ -123,6 +123,9 @@ fn containers_are_listed_and_write_a_pid_file() {
     minirun(&host, ["ps", "--format", "json", "c1"])
         .ok()
         .has(pid.trim());
+    minirun(&host, ["ps", "c1", "--format", "json"])
+        .ok()
+        .prints(&format!("[{pid}]"));
     bundle.verb_with("delete", &["--force"], &[]).ok();
     bundle.verb_with("delete", &["--force"], &[]).ok();
 }
