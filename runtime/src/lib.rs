@@ -8,6 +8,8 @@
 pub mod cgroup;
 pub mod command;
 pub mod detach;
+#[cfg(any(test, feature = "fuzz"))]
+pub mod fuzz;
 pub mod log;
 pub mod monitor;
 pub mod seccomp;
