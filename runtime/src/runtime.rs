@@ -215,15 +215,15 @@ impl Runtime {
         let cgroups = Cgroups::from_paths(&record.cgroups);
         if let Some(init) = init {
             kill(init).map_err(failed)?;
-        }
-        cgroups.kill_all().map_err(failed)?;
-        if let Some(init) = init {
+            // A frozen process only ends when it is thawed.
+            cgroups.kill_all().map_err(failed)?;
             await_end(init).map_err(failed)?;
         }
         if let Some(runtime) = record.external_runtime(directory.path()) {
+            cgroups.kill_all().map_err(failed)?;
             runtime.delete();
         }
-        cgroups.remove().map_err(failed)?;
+        cgroups.destroy().map_err(failed)?;
         if record.hooks {
             // The container is deleted even if its hooks fail.
             let _ = spec::stored(directory.path()).and_then(|config| {

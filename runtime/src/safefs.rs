@@ -68,7 +68,8 @@ impl Root {
         let found = match self.find(path) {
             Err(Errno::ENOENT) => {
                 let names = names(path)?;
-                self.create(names, kind)
+                self.create_last(path, kind)
+                    .or_else(|_| self.create(names, kind))
                     .map_err(Error::sys("make in the root file system", path.display()))?
             }
             other => other.map_err(Error::sys("open in the root file system", path.display()))?,
@@ -85,6 +86,12 @@ impl Root {
             ))),
             _ => Ok(found),
         }
+    }
+
+    /// The usual case, with fewer system calls: only the last component is missing, and it is not a symlink.
+    fn create_last(&self, path: &Path, kind: Create) -> Result<OwnedFd, Errno> {
+        let (parent, name) = path.parent().zip(path.file_name()).ok_or(Errno::ENOENT)?;
+        enter_or_create(&self.find(&Path::new("/").join(parent))?, name, kind)
     }
 
     /// Resolves a path like the kernel, one component after the other, and creates what is missing. Each step uses the descriptor of the last one

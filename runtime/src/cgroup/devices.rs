@@ -1,5 +1,7 @@
 //! Device rules: which device files a container may create and open. Also writes them to cgroup v1.
 
+use std::fs::File;
+use std::io::Write;
 use std::path::Path;
 
 use oci_spec::runtime::{LinuxDeviceCgroup, LinuxDeviceType};
@@ -223,15 +225,20 @@ pub(super) fn v1_lines(rules: &[Rule]) -> Result<Vec<(&'static str, String)>> {
 
 /// Writes the rules to a v1 directory.
 pub(super) fn apply_v1(rules: &[Rule], directory: &Path) -> Result<()> {
-    for (name, line) in v1_lines(rules)? {
-        let file = directory.join(name);
-        files::write(&file, &line).map_err(|source| CgroupError::Refused {
-            file: file.clone(),
-            value: line.clone(),
-            hint: "the parent cgroup allows less: a container can't have more than its parent"
-                .to_owned(),
-            source,
-        })?;
+    for lines in v1_lines(rules)?.chunk_by(|one, next| one.0 == next.0) {
+        let path = directory.join(lines[0].0);
+        let mut file = File::from(files::open_for_writing(&path)?);
+        for (_, line) in lines {
+            file.write_all(line.as_bytes())
+                .map_err(|source| CgroupError::Refused {
+                    file: path.clone(),
+                    value: line.clone(),
+                    hint:
+                        "the parent cgroup allows less: a container can't have more than its parent"
+                            .to_owned(),
+                    source,
+                })?;
+        }
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Reads, writes and removes the files of a hierarchy.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
+use std::io::{self, Read, Write as _};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -156,6 +156,13 @@ pub(super) fn check_memory_fits(group: &Path, limit: u64) -> Result<()> {
     })
 }
 
+/// Reads a file that the kernel generates. Its size is not known, and `fs::read_to_string` would ask for it and begin with 32 bytes.
+pub(super) fn read(path: &Path) -> io::Result<String> {
+    let mut text = String::with_capacity(4096);
+    File::open(path)?.take(u64::MAX).read_to_string(&mut text)?;
+    Ok(text)
+}
+
 /// Writes the value with one write(2), and does not create the file.
 pub(super) fn write(path: &Path, value: &str) -> io::Result<()> {
     OpenOptions::new()
@@ -194,7 +201,7 @@ pub(super) fn tree(directory: &Path) -> Vec<PathBuf> {
 
 /// The value of a key in a file with lines `key number`.
 pub(super) fn read_key(path: &Path, key: &str) -> Option<u64> {
-    value_of(&fs::read_to_string(path).ok()?, key)
+    value_of(&read(path).ok()?, key)
 }
 
 pub(super) fn value_of(text: &str, key: &str) -> Option<u64> {
@@ -209,7 +216,7 @@ pub(super) fn value_of(text: &str, key: &str) -> Option<u64> {
 
 /// The number in a file; `None` for "max" or if the file is missing.
 pub(super) fn number(path: &Path) -> Option<u64> {
-    fs::read_to_string(path).ok()?.trim().parse().ok()
+    read(path).ok()?.trim().parse().ok()
 }
 
 /// Removes a directory recursively, and waits for processes that are ending.
@@ -246,7 +253,7 @@ pub(super) fn remove(directory: &Path) -> Result<()> {
 
 /// The process IDs in a file, one per line.
 pub(super) fn pids(path: &Path) -> Result<Vec<i32>> {
-    match File::open(path).and_then(io::read_to_string) {
+    match read(path) {
         Ok(text) => Ok(text.lines().filter_map(|line| line.parse().ok()).collect()),
         // The directory was removed after it was listed.
         Err(error) if matches!(error.raw_os_error(), Some(libc::ENOENT | libc::ENODEV)) => {

@@ -129,6 +129,10 @@ impl Group {
     fn make_directories(&self) -> Result<()> {
         let cpuset =
             self.version == Version::V1 && self.controllers().contains(&Controller::Cpuset);
+        // Usually the parents exist, and most v1 hierarchies need nothing else.
+        if self.version == Version::V1 && !cpuset && fs::create_dir(&self.path).is_ok() {
+            return Ok(());
+        }
         let mut directory = self.mount.clone();
         for part in self
             .path
@@ -159,7 +163,7 @@ impl Group {
 fn copy_cpuset_from(parent: &Path, directory: &Path) -> Result<()> {
     for name in ["cpuset.cpus", "cpuset.mems"] {
         let file = directory.join(name);
-        let read = |path: PathBuf| fs::read_to_string(&path).map_err(CgroupError::io("read", path));
+        let read = |path: PathBuf| files::read(&path).map_err(CgroupError::io("read", path));
         if read(file.clone())?.trim().is_empty() {
             let value = read(parent.join(name))?;
             fs::write(&file, value.trim()).map_err(CgroupError::io("write", &file))?;
@@ -170,7 +174,7 @@ fn copy_cpuset_from(parent: &Path, directory: &Path) -> Result<()> {
 
 /// Enables all controllers of a v2 directory for its subdirectories. If one can't be enabled, only limits that need it fail later.
 fn enable_controllers(directory: &Path) -> Result<()> {
-    let words = |name: &str| fs::read_to_string(directory.join(name)).unwrap_or_default();
+    let words = |name: &str| files::read(&directory.join(name)).unwrap_or_default();
     let (available, enabled) = (words("cgroup.controllers"), words("cgroup.subtree_control"));
     let enabled: Vec<&str> = enabled.split_whitespace().collect();
     let missing: Vec<String> = available

@@ -232,6 +232,21 @@ impl Cgroups {
         Ok(first?)
     }
 
+    /// Kills all processes, and removes the directories.
+    ///
+    /// # Errors
+    /// If processes are left.
+    pub(crate) fn destroy(&self) -> Result<()> {
+        // Usually they are empty. The one that lists the processes goes first: if it is gone, there are none.
+        if self
+            .listing()
+            .is_none_or(|group| fs::remove_dir(&group.path).is_err())
+        {
+            self.kill_all()?;
+        }
+        self.remove()
+    }
+
     /// What the container uses.
     pub(crate) fn stats(&self) -> Result<Stats> {
         if self.is_empty() {
@@ -317,7 +332,7 @@ impl Layout {
 
     fn of_this_machine() -> Result<Layout, CgroupError> {
         let path = Path::new("/proc/self/mountinfo");
-        let text = fs::read_to_string(path).map_err(CgroupError::io("read", path))?;
+        let text = files::read(path).map_err(CgroupError::io("read", path))?;
         Ok(Layout::parse(&text, layout::controllers_at))
     }
 }

@@ -1,7 +1,6 @@
 //! Lists, freezes, thaws and kills all processes of a container.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -9,6 +8,7 @@ use std::time::{Duration, Instant};
 use super::Cgroups;
 use super::error::{CgroupError, Result};
 use super::files;
+use super::group::Group;
 use super::layout::{Controller, Version};
 
 /// How long processes may take to stop or to end. In uninterruptible sleep, this depends on a device.
@@ -20,7 +20,8 @@ impl Cgroups {
         Ok(self.processes()?.into_iter().collect())
     }
 
-    fn processes(&self) -> Result<BTreeSet<i32>> {
+    /// The cgroup in which the processes are looked up.
+    pub(super) fn listing(&self) -> Option<&Group> {
         // Any hierarchy will do. v1 is first, because `exec` always joins those.
         let order = [
             Controller::Freezer,
@@ -32,7 +33,11 @@ impl Cgroups {
             .into_iter()
             .find_map(|one| self.find(one))
             .or_else(|| self.unified());
-        let Some(group) = group.or_else(|| self.groups.first()) else {
+        group.or_else(|| self.groups.first())
+    }
+
+    fn processes(&self) -> Result<BTreeSet<i32>> {
+        let Some(group) = self.listing() else {
             return Ok(BTreeSet::new());
         };
         let mut pids = BTreeSet::new();
@@ -107,7 +112,7 @@ impl Cgroups {
     pub(crate) fn is_frozen(&self) -> bool {
         match self.find_any(Controller::Freezer) {
             Some(group) if group.version == Version::V1 => {
-                fs::read_to_string(group.path.join("freezer.state"))
+                files::read(&group.path.join("freezer.state"))
                     .is_ok_and(|state| state.trim() != "THAWED")
             }
             Some(group) => files::number(&group.path.join("cgroup.freeze")) == Some(1),
@@ -124,7 +129,7 @@ impl Cgroups {
         {
             // Both files also tell about the cgroups above.
             let frozen = |directory: &Path| match group.version {
-                Version::V1 => fs::read_to_string(directory.join("freezer.state"))
+                Version::V1 => files::read(&directory.join("freezer.state"))
                     .ok()
                     .map(|state| state.trim() != "THAWED"),
                 Version::V2 => files::read_key(&directory.join("cgroup.events"), "frozen")
@@ -165,7 +170,7 @@ impl Cgroups {
                     // Written each time, because a concurrent fork can prevent it.
                     files::write(&file, "FROZEN")
                         .map_err(CgroupError::io("write FROZEN to", &file))?;
-                    fs::read_to_string(&file).is_ok_and(|state| state.trim() == "FROZEN")
+                    files::read(&file).is_ok_and(|state| state.trim() == "FROZEN")
                 }
                 Version::V2 => {
                     let file = group.path.join("cgroup.freeze");

@@ -42,8 +42,9 @@ pub(super) fn mount(root: &Root, planned: &MountPlan, context: &Context) -> Resu
             };
             let tree = filesystem::make(&tmpfs, None)?;
             place(&tree, &target, &tmpfs)?;
+            let tree = Root::new(tree);
             for (directory, links, path) in hierarchies(&v1, unified.map(PathBuf::as_path)) {
-                bind(root, planned, &directory, path)?;
+                bind(&tree, planned, &directory, path)?;
                 for link in links {
                     let at = safefs::path_of(&tree).join(&link);
                     symlink(&directory, at).map_err(Error::sys("link", link))?;
@@ -109,8 +110,8 @@ fn cgroup2(planned: &MountPlan, path: &Path, context: &Context) -> Result<OwnedF
     clone(path)
 }
 
-fn bind(root: &Root, planned: &MountPlan, name: &str, path: &Path) -> Result<()> {
-    let target = root.find_or_create(&planned.destination.join(name), Create::Directory)?;
+fn bind(tmpfs: &Root, planned: &MountPlan, name: &str, path: &Path) -> Result<()> {
+    let target = tmpfs.find_or_create(Path::new(name), Create::Directory)?;
     let tree = clone(path)?;
     mount::attach_changed(tree.as_fd(), target.as_fd(), planned.options.own)
         .map_err(Error::sys("attach", path.display()))

@@ -90,9 +90,7 @@ impl PartialContainer {
         if let Some(runtime) = &self.external {
             runtime.delete();
         }
-        let removed = self
-            .cgroups
-            .is_none_or(|cgroups| cgroups.kill_all().is_ok() && cgroups.remove().is_ok());
+        let removed = self.cgroups.is_none_or(|cgroups| cgroups.destroy().is_ok());
         if let Some((hooks, state)) = self.poststop.filter(|_| removed) {
             let _ = hooks::run(Point::Poststop, &hooks, &state);
         }

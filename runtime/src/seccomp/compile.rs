@@ -8,7 +8,7 @@ use oci_spec::runtime::{Arch, LinuxSeccomp, LinuxSeccompAction, LinuxSyscall};
 use super::SeccompError;
 use super::bpf::{self, IF_AT_LEAST, IF_EQUAL};
 use super::rule::{CallAction, Condition};
-use super::table::{self, Column};
+use super::table::{Call, Column};
 
 /// AUDIT_ARCH_* of `linux/audit.h`.
 pub(super) const AUDIT_X86_64: u32 = 0xc000_003e;
@@ -27,12 +27,13 @@ pub(super) fn compile_for(
     profile: &LinuxSeccomp,
 ) -> Result<Vec<sock_filter>, SeccompError> {
     let columns = columns(native, profile);
+    let rules = rules(profile)?;
     let mut program = vec![bpf::load(bpf::ARCHITECTURE)];
     let mut otherwise = vec![bpf::action(UNKNOWN_ARCHITECTURE)];
     // The native architecture is compared first.
     for (audit, columns) in groups(&columns).into_iter().rev() {
         let mut judge = vec![bpf::load(bpf::NUMBER)];
-        let ranges = ranges(profile, audit, &columns)?;
+        let ranges = ranges(profile, &rules, audit, &columns)?;
         judge.extend(tree(&ranges));
         otherwise = bpf::branch(IF_EQUAL, audit, judge, otherwise);
     }
@@ -134,6 +135,7 @@ fn groups(columns: &[Column]) -> Vec<(u32, Vec<Column>)> {
 /// The action for each range of numbers, given by its first number, in ascending order from 0.
 fn ranges(
     profile: &LinuxSeccomp,
+    rules: &[Rule],
     audit: u32,
     columns: &[Column],
 ) -> Result<Vec<(u32, CallAction)>, SeccompError> {
@@ -154,8 +156,8 @@ fn ranges(
         if base != 0 {
             marks.insert(base, CallAction::Always(default));
         }
-        let calls = calls(profile, *column, default)?;
-        if let Some(last) = last_number(profile, *column) {
+        let calls = calls(rules, *column, default);
+        if let Some(last) = last_number(rules, *column) {
             marks
                 .entry(base + last + 1)
                 .or_insert(CallAction::Always(newer));
@@ -190,48 +192,58 @@ fn unknown(profile: &LinuxSeccomp, default: u32) -> u32 {
     }
 }
 
+/// A rule of a profile, with its names looked up once for all architectures.
+struct Rule {
+    calls: Vec<Call>,
+    cases: Vec<Vec<Condition>>,
+    action: u32,
+}
+
+impl Rule {
+    fn numbers(&self, column: Column) -> impl Iterator<Item = u32> {
+        self.calls
+            .iter()
+            .filter_map(move |call| call.number(column))
+    }
+}
+
+fn rules(profile: &LinuxSeccomp) -> Result<Vec<Rule>, SeccompError> {
+    let rule = |rule: &LinuxSyscall| {
+        let first = rule.names().first().map_or("no call", String::as_str);
+        Ok(Rule {
+            calls: rule
+                .names()
+                .iter()
+                .filter_map(|name| Call::named(name))
+                .collect(),
+            action: action(rule.action(), rule.errno_ret(), first)?,
+            cases: cases(rule, first)?,
+        })
+    };
+    profile.syscalls().iter().flatten().map(rule).collect()
+}
+
 /// The highest number that the profile names, even if its action is the default.
-fn last_number(profile: &LinuxSeccomp, column: Column) -> Option<u32> {
-    let names = profile
-        .syscalls()
-        .iter()
-        .flatten()
-        .flat_map(LinuxSyscall::names);
+fn last_number(rules: &[Rule], column: Column) -> Option<u32> {
+    let numbers = rules.iter().flat_map(|rule| rule.numbers(column));
     // Calls that are private to an architecture have much higher numbers.
-    names
-        .filter_map(|name| table::number(name, column))
-        .filter(|number| *number < 0xf0000)
-        .max()
+    numbers.filter(|number| *number < 0xf0000).max()
 }
 
 /// The actions of the profile's rules by number.
-fn calls(
-    profile: &LinuxSeccomp,
-    column: Column,
-    default: u32,
-) -> Result<BTreeMap<u32, CallAction>, SeccompError> {
+fn calls(rules: &[Rule], column: Column, default: u32) -> BTreeMap<u32, CallAction> {
     let mut calls: BTreeMap<u32, CallAction> = BTreeMap::new();
-    for rule in profile.syscalls().iter().flatten() {
-        let first = rule.names().first().map_or("no call", String::as_str);
-        let action = action(rule.action(), rule.errno_ret(), first)?;
-        let cases = cases(rule, first)?;
-        if action == default {
-            continue;
-        }
-        for number in rule
-            .names()
-            .iter()
-            .filter_map(|name| table::number(name, column))
-        {
+    for rule in rules.iter().filter(|rule| rule.action != default) {
+        for number in rule.numbers(column) {
             let call_action = calls
                 .entry(number)
                 .or_insert(CallAction::Cases(Vec::new(), default));
-            for case in &cases {
-                call_action.add(case.clone(), action);
+            for case in &rule.cases {
+                call_action.add(case.clone(), rule.action);
             }
         }
     }
-    Ok(calls)
+    calls
 }
 
 /// The conditions of a rule. All must be true, but those for the same argument are alternatives, as in other runtimes.

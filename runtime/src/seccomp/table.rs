@@ -15,10 +15,27 @@ pub(super) enum Column {
     Arm = 4,
 }
 
+/// A system call, with its numbers on all architectures.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Call(&'static [i32; 5]);
+
+impl Call {
+    /// `None` if no architecture has it.
+    pub(super) fn named(name: &str) -> Option<Call> {
+        let row = TABLE.binary_search_by_key(&name, |row| row.0).ok()?;
+        Some(Call(&TABLE[row].1))
+    }
+
+    /// `None` if this architecture does not have it.
+    pub(super) fn number(self, column: Column) -> Option<u32> {
+        u32::try_from(self.0[column as usize]).ok()
+    }
+}
+
 /// The number of a system call; `None` if the architecture does not have it.
+#[cfg(test)]
 pub(super) fn number(name: &str, column: Column) -> Option<u32> {
-    let row = TABLE.binary_search_by_key(&name, |row| row.0).ok()?;
-    u32::try_from(TABLE[row].1[column as usize]).ok()
+    Call::named(name)?.number(column)
 }
 
 /// Sorted by name; -1 where an architecture has no such call.
