@@ -4,7 +4,8 @@
 //! bench [ROW]...      rows: none bridge memory runtime lifecycle compose cp idle logs api build push pull (all without arguments)
 //! ```
 //!
-//! `MINI_DOCKER` is the directory that `tests/setup/docker` prints. `MINI_BENCH_QUICK=1` shortens the rows from `lifecycle` on.
+//! `MINI_DOCKER` is the directory that `tests/setup/docker` prints, and `MINI_CRUN` what `tests/setup/crun` prints. `MINI_BENCH_QUICK=1`
+//! shortens the rows from `runtime` on.
 //!
 //! Ours and the peer take turns, round after round, with a pause before each start: back-to-back starts hide what a first start
 //! costs. A row says `ok` when it is within its bar. Everything runs on a host of its own, as in the tests.
@@ -15,6 +16,7 @@ mod docker;
 mod images;
 mod measure;
 mod rows;
+mod runtimes;
 mod table;
 
 use std::process::ExitCode;
@@ -28,7 +30,7 @@ const ALL: [(&str, Measure); 13] = [
     ("none", rows::none),
     ("bridge", rows::bridge),
     ("memory", rows::memory),
-    ("runtime", rows::runtime),
+    ("runtime", runtimes::all),
     ("lifecycle", containers::lifecycle),
     ("compose", containers::compose),
     ("cp", containers::copy),

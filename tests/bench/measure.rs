@@ -5,7 +5,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// Before each start the machine is left alone for so long.
-const PAUSE: Duration = Duration::from_millis(150);
+pub(crate) const PAUSE: Duration = Duration::from_millis(150);
 
 /// Something to be timed: `prepare` is not counted, `command` is from its start to its end.
 pub(crate) struct Candidate<'a> {

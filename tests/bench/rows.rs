@@ -2,11 +2,9 @@
 
 use std::path::PathBuf;
 
-use tests::bundle::Bundle;
+use tests::Host;
 use tests::command::run;
 use tests::host::binary;
-use tests::namespaces::Namespaces;
-use tests::{Host, Running};
 
 use crate::docker::Docker;
 use crate::measure::{Candidate, in_turns, median, proportional_memory};
@@ -139,63 +137,6 @@ pub(crate) fn memory(bench: &Bench<'_>) -> Vec<Row> {
         unit: "MB",
         bar: Bar::Below(0.5),
     }]
-}
-
-/// The runtimes alone, on one bundle.
-pub(crate) fn runtime(bench: &Bench<'_>) -> Vec<Row> {
-    let host = bench.host;
-    let bundle =
-        Bundle::new(host, "bench", "").set("/process/args", serde_json::json!(["/bin/true"]));
-    bundle.write();
-    let directory = bundle.directory().display().to_string();
-    // crun refuses a hybrid of cgroup v1 and v2: it gets namespaces of its own with only v1.
-    let namespaces = Namespaces::new();
-    namespaces.enter(|| {
-        let _ = std::process::Command::new("umount")
-            .arg("/sys/fs/cgroup/unified")
-            .stderr(std::process::Stdio::null())
-            .status();
-    });
-    let call = |program: PathBuf, crun: bool| {
-        let mut command = if crun {
-            let mut command = std::process::Command::new(&program);
-            namespaces.start_inside(&mut command);
-            command
-        } else {
-            host.command(&program)
-        };
-        let root = host.path(format!(
-            "runtime-{}",
-            program.file_name().unwrap_or_default().to_string_lossy()
-        ));
-        command
-            .arg("--root")
-            .arg(root)
-            .args(["run", "--bundle", &directory, "bench"]);
-        command
-    };
-    let works = |command: std::process::Command| Running::start(command).wait().code == 0;
-    let mut rows = Vec::new();
-    for peer in ["runc", "crun"] {
-        let is_crun = peer == "crun";
-        if !works(call(peer.into(), is_crun)) {
-            eprintln!("bench: {peer} does not run here, its row is left out");
-            continue;
-        }
-        let ours = Candidate::new(|| call(binary("minirun"), false));
-        let theirs = Candidate::new(|| call(peer.into(), is_crun));
-        let times = in_turns(ROUNDS, &[ours, theirs]);
-        rows.push(Row {
-            work: "one bundle, run /bin/true (minirun)".to_owned(),
-            rounds: ROUNDS,
-            peer_name: peer,
-            ours: times[0] * 1e3,
-            peer: times[1] * 1e3,
-            unit: "ms",
-            bar: Bar::None,
-        });
-    }
-    rows
 }
 
 /// The parent of a process.
