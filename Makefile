@@ -33,7 +33,7 @@ SUDO := $(if $(ROOT),,sudo)
 # The profile that `make deb` packages: release, or debug, which builds much faster.
 PROFILE        ?= release
 
-.PHONY: help build dev deb demo shell test test-vm lab-test lab-files lab-tools clients bench bench-cluster bench-network chaos soak fuzz lint images install uninstall clean build-packages
+.PHONY: help build dev deb demo shell test test-vm test-callers lab-test lab-files lab-tools clients bench bench-cluster bench-network chaos soak fuzz lint images install uninstall clean build-packages
 
 help:
 	@echo 'make build      the programs, optimised: $(RELEASE_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
@@ -42,6 +42,7 @@ help:
 	@echo 'make test       runs lint, unit tests and end-to-end tests (most of these need root, and are skipped without)'
 	@echo "make test-vm    tests a cluster of three virtual machines with Debian 12's kernel and systemd (part of make test)"
 	@echo 'make lab-test   the same, with power cuts, reboots, pulled cables, and the tests of single hosts on that kernel'
+	@echo 'make test-callers  runs podman, buildah, Docker and containerd with minirun and with runc, and compares (CALLERS=podman)'
 	@echo 'make lab-files  builds what the machines of vagrant/ need: the package and the images of the demo'
 	@echo "make clients    lets real clients of Docker's API do a job each: Compose, Traefik, Testcontainers and others (JOBS='compose traefik')"
 	@echo 'make bench      measures time and memory, and compares with Docker, Swarm, containerd, runc, crun and etcd'
@@ -117,6 +118,10 @@ test-vm lab-test:
 	@programs=$$($(CARGO) test --workspace --test host --test runtime --no-run 2>&1 | sed -n 's/.*Executable .*(\(.*\))$$/\1/p') && \
 	    $(SUDO) env MINI_BIN_DIR=$(VM_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_TEST_PROGRAMS="$$programs" tests/vm/run $(VM_EXTENT)
 
+test-callers: dev
+	@tests/setup/packages 'the tests with other engines' $(TEST_PACKAGES)
+	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' tests/callers/run $(CALLERS)
+
 lab-files: deb
 	@tests/setup/packages 'the images of the demo' $(TEST_PACKAGES)
 	@mkdir -p vagrant/files/images
@@ -141,6 +146,7 @@ bench: build
 	@install -D -C $(TARGET_DIR)/release/probe $(RELEASE_BIN)/probe
 	@status=0; \
 	$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_BENCH_QUICK=$(MINI_BENCH_QUICK) \
+	    MINI_CRUN="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/crun)" \
 	    MINI_DOCKER="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/docker)" $(TARGET_DIR)/release/bench $(ROWS) || status=1; \
 	$(if $(ROWS),,$(MAKE) --no-print-directory bench-cluster || status=1; $(MAKE) --no-print-directory bench-network || status=1;) exit $$status
 
