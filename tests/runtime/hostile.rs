@@ -107,6 +107,10 @@ fn mount_targets_cannot_leave_the_root_file_system() {
     let bundle = Bundle::new(&host, "d", "true").mount(json!({"destination": format!("../../../../../..{prey}/x"), "type": "tmpfs", "source": "tmpfs"}));
     bundle.run();
     untouched(&prey);
+    let bundle =
+        Bundle::new(&host, "e", "true").mount(json!({"destination": "/top", "type": "tmpfs"}));
+    symlink("/", bundle.rootfs().join("top")).expect("a link");
+    bundle.run().refused(1, &["/top", "root directory"]);
 }
 
 /// 2021-30465: a directory of a shared volume is replaced by a link while a container is created.

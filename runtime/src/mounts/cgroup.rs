@@ -6,7 +6,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use super::options::{self, Options};
-use super::{Context, MountPlan, filesystem, open_path, place};
+use super::{Context, MountPlan, filesystem, mount_point, open_path, place};
 use crate::error::{Error, Result};
 use crate::safefs::{self, Create, Root};
 use crate::sys::mount::{self, Change, attr};
@@ -16,7 +16,7 @@ const UNIFIED: &str = "unified";
 
 /// Mounts the cgroups: v2 directly, v1 as a tmpfs with a directory for each hierarchy.
 pub(super) fn mount(root: &Root, planned: &MountPlan, context: &Context) -> Result<()> {
-    let target = root.find_or_create(&planned.destination, Create::Directory)?;
+    let target = mount_point(root, planned, Create::Directory)?;
     let v1: BTreeMap<&str, &Path> = context
         .cgroups
         .iter()

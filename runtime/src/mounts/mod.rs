@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::fcntl::OFlag;
+use nix::sys::stat::fstat;
 use nix::sys::statfs::{PROC_SUPER_MAGIC, SYSFS_MAGIC};
 
 use crate::error::{Error, ErrorKind, Result};
@@ -232,8 +233,21 @@ fn bind(root: &Root, planned: &MountPlan, source: Source) -> Result<()> {
         true => Create::Directory,
         false => Create::File,
     };
-    let target = root.find_or_create(&planned.destination, make)?;
+    let target = mount_point(root, planned, make)?;
     place(&tree, &target, planned)
+}
+
+/// Finds or creates the destination of a mount. It must not be a link to the root: `exec` would enter that mount instead of the root.
+fn mount_point(root: &Root, planned: &MountPlan, kind: Create) -> Result<OwnedFd> {
+    let target = root.find_or_create(&planned.destination, kind)?;
+    let identity = |fd| fstat(fd).map(|status| (status.st_dev, status.st_ino));
+    if identity(target.as_fd()) == identity(root.as_fd()) {
+        return Err(Error::invalid(format!(
+            "{} leads to the root directory of the container",
+            planned.destination.display()
+        )));
+    }
+    Ok(target)
 }
 
 /// Creates the detached mount for a bind.
@@ -273,7 +287,7 @@ fn new(root: &Root, planned: &MountPlan) -> Result<OwnedFd> {
             ))?,
         }
     } else {
-        root.find_or_create(&planned.destination, Create::Directory)?
+        mount_point(root, planned, Create::Directory)?
     };
     let (tree, lacking) = match filesystem::make(planned, existed.then_some(&target)) {
         // Another user namespace can't mount a file system of the host's network namespace, but can bind it.
