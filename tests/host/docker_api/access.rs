@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixStream;
 
 use tests::Running;
+use tests::accounts::Accounts;
 use tests::docker_socket::{DockerSocket, client};
 use tests::host::binary;
 use tests::wait::eventually;
@@ -126,4 +127,32 @@ fn the_server_of_minid_ends_with_it() {
     root.ok().prints(&host.data_root().display().to_string());
     minid.kill9();
     eventually("the socket is removed", || (!path.exists()).then_some(()));
+}
+
+#[test]
+fn an_ordinary_user_serves_their_own_containers() {
+    let mut host = tests::host!();
+    let busybox = host.busybox();
+    let accounts = Accounts::create(&host);
+    let user = accounts.user("ann");
+    let server = user.spawn("docker-socket");
+    // The original may be in root's home directory.
+    fs::copy(client("docker"), host.path("docker")).unwrap();
+    let docker = |line: &str| {
+        let docker = host.path("docker").display().to_string();
+        user.sh(&format!(
+            "{docker} -H unix:///run/user/{}/docker.sock {line}",
+            user.id
+        ))
+    };
+    eventually("the socket listens", || {
+        (docker("version").code == 0).then_some(())
+    });
+    docker("images -q").ok().prints("");
+    docker(&format!("run --name mine --network none {busybox} id -u"))
+        .ok()
+        .prints("0");
+    user.minictl("rm mine").ok();
+    server.signal(libc::SIGTERM);
+    server.wait().ok();
 }
