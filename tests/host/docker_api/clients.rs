@@ -63,3 +63,48 @@ fn the_docker_command_runs_containers() {
     }
     socket.docker("rm -f web").ok();
 }
+
+#[test]
+fn compose_gates_recreates_and_survives_a_new_server() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let write = |version: u32| {
+        let file = format!(
+            "\
+name: shop
+services:
+  db:
+    image: {image}
+    command: sh -c 'echo stock >/tmp/index.html; exec httpd -f -h /tmp'
+    healthcheck: {{ test: fetch 127.0.0.1 80 /, interval: 200ms, retries: 300 }}
+    stop_signal: SIGKILL
+  web:
+    image: {image}
+    command: sh -c 'fetch db 80 / >>/data/seen; echo ready; exec sleep 600'
+    environment: {{ VERSION: {version} }}
+    volumes: [/data]
+    depends_on: {{ db: {{ condition: service_healthy }} }}
+    stop_signal: SIGKILL
+"
+        );
+        host.write_file("compose.yaml", file);
+    };
+    write(1);
+    let socket = DockerSocket::start(&host);
+    socket.compose("up -d --wait").ok();
+    host.wait_for_log("shop-web-1", "ready");
+    let db = host.inspect("shop-db-1", "/State/Pid");
+
+    drop(socket);
+    let socket = DockerSocket::start(&host);
+    write(2);
+    socket.compose("up -d --wait").ok();
+    host.wait_for_log("shop-web-1", "ready");
+    assert_eq!(host.inspect("shop-db-1", "/State/Pid"), db);
+    // The new container has the anonymous volume of the old one.
+    let seen = socket.compose("exec -T web sh -c 'echo $VERSION $(grep -c stock /data/seen)'");
+    seen.ok().prints("2 2");
+    socket.compose("down -v").ok();
+    // Compose has named that volume for the new container, so it stays.
+    host.minictl("volume prune -f").ok();
+}
