@@ -103,6 +103,15 @@ impl Engine {
         Ok(client)
     }
 
+    /// Connects to a running container in order to send it this size of its terminal, and records the event.
+    pub fn attach_to_resize(&self, name: &str, rows: u16, columns: u16) -> Result<AttachClient> {
+        let record = self.running(name, "resize")?;
+        let client = AttachClient::connect(&self.layout.attach_socket(&record.id))?;
+        let event = Event::container("resize", &record).with("height", rows);
+        self.record_event(event.with("width", columns));
+        Ok(client)
+    }
+
     /// Sends the stop signal, waits and sends SIGKILL. `timeout` in seconds; negative waits for ever, `None` is the
     /// container's own. Nothing to do for one that doesn't run.
     pub fn stop(&self, name: &str, timeout: Option<i64>) -> Result<()> {

@@ -239,7 +239,8 @@ fn register(streams: AttachClient) -> io::Result<UnixDatagram> {
 
 pub(super) async fn resize(call: Call) -> Result<Response> {
     let (rows, columns) = call.query.terminal_size()?;
-    let streams = call.blocking(|engine, name| Ok(engine.attach(name)?));
+    let streams =
+        call.blocking(move |engine, name| Ok(engine.attach_to_resize(name, rows, columns)?));
     let socket = register(streams.await?)?;
     let ([a, b], [c, d]) = (rows.to_le_bytes(), columns.to_le_bytes());
     socket.send(&[RESIZE, a, b, c, d]).await?;
