@@ -151,7 +151,7 @@ bench: build
 	$(if $(ROWS),,$(MAKE) --no-print-directory bench-cluster || status=1; $(MAKE) --no-print-directory bench-network || status=1;) exit $$status
 
 # The second part of `bench`: the managers beside etcd, services beside Docker Swarm, and 1,000 nodes without containers
-# (MINI_HOLLOW_AGENTS=10000). CLUSTER_ROWS='writes failover memory restart create swarm gates scheduler hollow'
+# (MINI_HOLLOW_AGENTS=10000). CLUSTER_ROWS='writes failover memory restart create swarm gates scheduler images hollow'
 bench-cluster: build
 	@missing=; for peer in etcd:etcd-server dockerd:docker.io; do \
 	    PATH=$$PATH:/usr/sbin:/sbin command -v $${peer%:*} >/dev/null || missing="$$missing $${peer#*:}"; \

@@ -175,11 +175,13 @@ fn pin_in_cluster(
     context: &Context,
 ) -> Result<bool, Failure> {
     let name = reference.in_cluster();
-    let found = cluster_images::look_up(&Client::of(context)?, &name, Vec::new())?;
-    let Ok(digest) = found.id.parse() else {
+    let found = cluster_images::list(&Client::of(context)?, &name.to_string())?.pop();
+    let found = found.and_then(|view| view.image).unwrap_or_default();
+    let Ok(digest) = found.image_id().parse() else {
         return Ok(false);
     };
-    let platforms = vec![engine::Platform::new(&found.os, &found.architecture, None)];
+    let Platform { os, architecture } = &found.platform;
+    let platforms = vec![engine::Platform::new(os, architecture, None)];
     pin(spec, &name.to_string(), &RemoteImage { digest, platforms });
     Ok(true)
 }

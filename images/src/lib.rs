@@ -43,7 +43,7 @@ pub use layer::{Change, ChangeKind, LayerOptions};
 pub use local::LayerDraft;
 pub use login::{check_credentials, log_in, log_out, registry_of};
 pub use manifest_list::{ListEntry, ListPlatform, ManifestList, RemoteManifest, remote_manifest};
-pub use options::{CredentialSource, Policy, PullOptions};
+pub use options::{CredentialSource, Peers, Policy, PullOptions};
 pub use platform::{Platform, PlatformError};
 pub use progress::{LayerState, NoProgress, Progress, PullEvent, PushEvent, UploadState};
 pub use pull::{RemoteDescriptor, RemoteImage, credentials, describe, look_up, pull};

@@ -1,10 +1,15 @@
 //! Options of a pull, which include how registries are reached.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
+
 use crate::auth::Credentials;
+use crate::digest::Digest;
 use crate::layer::Limits;
 use crate::platform::Platform;
 
@@ -33,6 +38,8 @@ pub struct PullOptions {
     pub stall_timeout: Duration,
     /// Limits for the content of a layer.
     pub limits: Limits,
+    /// Other hosts that are asked for each layer before the registry.
+    pub peers: Option<Arc<dyn Peers>>,
 }
 
 impl PullOptions {
@@ -62,8 +69,18 @@ impl Default for PullOptions {
             connect_timeout: Duration::from_secs(10),
             stall_timeout: Duration::from_secs(30),
             limits: Limits::default(),
+            peers: None,
         }
     }
+}
+
+/// Other hosts that pull the same image. Manifests and configurations always come from the registry.
+pub trait Peers: Debug + Send + Sync {
+    /// Tries to write the blob of a layer to the store. Whatever is missing afterwards is downloaded from the registry.
+    fn fetch<'a>(&'a self, digest: &'a Digest, size: u64) -> BoxFuture<'a, ()>;
+
+    /// Announces that the store has the blob now.
+    fn announce<'a>(&'a self, digest: &'a Digest) -> BoxFuture<'a, ()>;
 }
 
 /// When a pull asks the registry.

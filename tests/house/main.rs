@@ -61,7 +61,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "minid",
         &[
-            "api", "engine", "gossip", "identity", "model", "server", "store", "worker",
+            "api", "engine", "gossip", "identity", "model", "server", "spec", "store", "worker",
         ],
     ),
     (

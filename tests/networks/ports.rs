@@ -9,6 +9,8 @@ use tests::cluster_with_client::ClusterWithClient;
 const PORTS: &[(&str, bool)] = &[
     // Managers: TLS, which refuses strangers.
     ("tcp/2377", false),
+    // Layers for other nodes: TLS, and the leader must allow each download.
+    ("tcp/7949", false),
     // Gossip.
     ("tcp/7946", false),
     ("udp/7946", false),

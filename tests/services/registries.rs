@@ -1,10 +1,10 @@
-//! Private images, and images without a registry.
+//! Private images, images without a registry, and layers that nodes take from each other.
 
 use tests::Cluster;
 use tests::image::{Compression, Image, Layer, busybox_layer};
 use tests::registry::{PASSWORD, USER};
 
-use crate::kit::{cluster, spread, tasks};
+use crate::kit::{cluster, create, spread, tasks};
 
 #[test]
 fn registry_credentials_are_sent_only_if_asked() {
@@ -54,7 +54,7 @@ fn an_image_that_was_pushed_to_the_cluster_needs_no_registry() {
     };
     // Nothing listens at this address, so the name can only be found in the cluster.
     let name = "127.0.0.1:1/web:1";
-    let create = |version: &str| {
+    let build = |version: &str| {
         let directory = cluster.host().path(format!("version-{version}"));
         let layer = Layer::new().file("version", 0o644, version);
         let image = Image::new()
@@ -79,52 +79,66 @@ fn an_image_that_was_pushed_to_the_cluster_needs_no_registry() {
         .on("node1", format!("{service} cluster.local/web:1 sleep 1000"))
         .refused(1, &["minictl push --cluster"]);
 
-    let first = create("one");
-    cluster
-        .on("node2", format!("push --cluster {name}"))
-        .ok()
-        .has("Sent 2 of 2 layers")
-        .has(&format!("cluster.local/web:1@{first}"));
+    let first = build("one");
+    cluster.eventually("every manager takes the image", || {
+        let pushed = cluster.on("node2", format!("push --cluster {name}")).ok();
+        let stored = format!("Stored on node1, node2, node3\ncluster.local/web:1@{first}\n");
+        (pushed.stdout == stored).then_some(())
+    });
     cluster.on("node4", "images -q").ok().prints("");
     cluster
         .on("node1", format!("{service} {name} sleep 1000"))
         .ok();
     assert_eq!(version_on("node4"), "one");
 
-    // A manager misses the next version, and the others have pruned what they could.
-    create("two");
+    // A manager misses the next version, and catches up.
+    let second = build("two");
     cluster.lab("kill", ["node3"]).ok();
     let pushed = cluster.eventually("a majority takes the image", || {
         Some(cluster.on("node2", format!("push --cluster {name}")))
             .filter(|pushed| pushed.code == 0)
     });
-    assert!(
-        pushed.stdout.contains("Sent 1 of 2 layers") && pushed.stderr.contains("node3"),
-        "{pushed}"
-    );
+    assert!(pushed.stderr.contains("node3"), "{pushed}");
     cluster.lab("start", ["node3"]).ok();
-    for node in ["node3", "node4"] {
-        cluster.wait_until_ready("node1", node);
-    }
-    for node in ["node1", "node2"] {
+    let listing = [
+        "images",
+        "--cluster",
+        "--format",
+        "{{.Tag}} on {{.Managers}}",
+    ];
+    cluster.eventually("node3 has both versions", || {
+        let mut rows = cluster.on("node3", listing).lines();
+        rows.sort();
+        (rows == ["1 on node1, node2, node3", "<none> on node1, node2, node3"]).then_some(())
+    });
+
+    // The others have pruned what they could, and the manager that it was pushed to is lost.
+    for node in ["node1", "node3"] {
         cluster
             .on(node, "image prune -afv")
             .ok()
             .has("it was pushed to the cluster");
     }
+    cluster.lab("kill", ["node2"]).ok();
+    cluster.eventually("node2 is down", || {
+        (cluster.node_field("node1", "node2", "Status") == "Down").then_some(())
+    });
     cluster
         .on("node3", "service update -q --image cluster.local/web:1 web")
         .ok();
     assert_eq!(version_on("node4"), "two");
     cluster.on("node1", "service rollback -q web").ok();
     assert_eq!(version_on("node4"), "one");
+    cluster
+        .on("node1", "rmi --cluster web:1")
+        .refused(1, &["service web runs it"]);
 
     // From a folder of sources to a worker, in one command.
     cluster.on("node1", "service rm web").ok();
     let host = cluster.host();
     host.write_file(
         "site/Dockerfile",
-        "FROM cluster.local/web:1\nCOPY version /version\n",
+        format!("FROM cluster.local/web:1@{second}\nCOPY version /version\n"),
     );
     let file = host.write_file(
         "site/compose.yaml",
@@ -137,7 +151,7 @@ fn an_image_that_was_pushed_to_the_cluster_needs_no_registry() {
                placement: {constraints: [node.hostname==node4]}
                update_config: {monitor: 100ms}",
     );
-    let stack = |verb: &str| cluster.on("node2", format!("stack {verb} -c {}", file.display()));
+    let stack = |verb: &str| cluster.on("node1", format!("stack {verb} -c {}", file.display()));
     for version in ["three", "four"] {
         host.write_file("site/version", version);
         stack("plan").code(2);
@@ -145,4 +159,110 @@ fn an_image_that_was_pushed_to_the_cluster_needs_no_registry() {
         assert_eq!(version_on("node4"), version);
     }
     stack("up -q").ok().has("nothing to change");
+
+    // A removed image goes from every node, also from one that was down.
+    cluster.on("node1", "rmi --cluster web:1").ok().has(&second);
+    cluster.lab("start", ["node2"]).ok();
+    for node in ["node1", "node2", "node3", "node4"] {
+        cluster.eventually(&format!("{node} has removed the image"), || {
+            let left = cluster.on(node, "images -q cluster.local/web").ok();
+            left.stdout.is_empty().then_some(())
+        });
+    }
+}
+
+#[test]
+fn nodes_take_layers_from_each_other_and_replace_a_sender_that_is_killed() {
+    let Some(cluster) = Cluster::start_with_options(1, 3, "node2", "--image-bandwidth 256k") else {
+        return;
+    };
+    let storage = cluster.host().path("registry");
+    let registries = ["node1", "node2", "node3", "node4"]
+        .map(|node| cluster.registry_on(node, &storage, 5001, None));
+    let registry = &registries[0];
+    // It takes node2 two minutes to send one of these large layers to two nodes.
+    let publish = |name: &str| {
+        let large = Layer::new().file(name, 0o644, vec![0; 16 << 20]);
+        let image = Image::new()
+            .layer(busybox_layer(), Compression::Gzip)
+            .layer(large, Compression::Plain);
+        (registry.push(name, "1", &image), image.layer_digests())
+    };
+    let run = |name: &str, flags: &str, image: &str| {
+        create(&cluster, name, flags, &["--init", image, "sleep", "1000"]).ok();
+    };
+    let expect_downloads = |layer: &str, count: usize| {
+        cluster.eventually(&format!("the registry has sent {layer}"), || {
+            (registry.downloads(layer) >= count).then_some(())
+        });
+        assert_eq!(registry.downloads(layer), count, "{}", cluster.log("node3"));
+    };
+
+    // Three nodes start a service at once, and a node without a task gets nothing.
+    let (shared, layers) = publish("shared");
+    run(
+        "shared",
+        "--mode global --constraint node.hostname!=node2",
+        &shared,
+    );
+    for layer in &layers {
+        expect_downloads(layer, 1);
+    }
+    cluster.on("node2", "images -q").ok().prints("");
+
+    // All copies of a layer are damaged, so the next node has to turn to the registry.
+    let hex = layers[1].trim_start_matches("sha256:");
+    let damage = format!("echo x | dd conv=notrunc of=$MINI_DATA_ROOT/images/blobs/sha256/{hex}");
+    for node in ["node1", "node3", "node4"] {
+        cluster.sh(node, &damage).ok();
+    }
+    run("late", "--constraint node.hostname==node2", &shared);
+    expect_downloads(&layers[0], 1);
+    expect_downloads(&layers[1], 2);
+
+    // node2 is the only node with an image of the registry, and the only one beside its origin with an image of the cluster.
+    let (pulled, layers) = publish("pulled");
+    let (source, pushed_layers) = publish("pushed");
+    let script = format!("minictl pull -q {source} && minictl push --cluster {source}");
+    cluster.sh("node1", &script).ok();
+    let services = [
+        ("pulled", pulled.as_str(), &layers[1]),
+        ("pushed", "cluster.local/pushed:1", &pushed_layers[1]),
+    ];
+    for (name, image, _) in services {
+        run(
+            &format!("{name}-first"),
+            "--constraint node.hostname==node2",
+            image,
+        );
+    }
+    for (name, image, layer) in services {
+        run(
+            name,
+            "--detach --mode global --constraint node.role==worker",
+            image,
+        );
+        let hex = layer.trim_start_matches("sha256:");
+        let has_part = format!("test -s $MINI_DATA_ROOT/images/ingest/{hex}/data");
+        for node in ["node3", "node4"] {
+            cluster.eventually(&format!("{node} has a part of {name}"), || {
+                (cluster.sh(node, &has_part).code == 0).then_some(())
+            });
+        }
+    }
+    expect_downloads(&layers[1], 1);
+    cluster.lab("kill", ["node2"]).ok();
+    for (name, ..) in services {
+        cluster.eventually(&format!("{name} runs on node3 and node4"), || {
+            let tasks = tasks(&cluster, name);
+            let runs_on = |node| tasks.iter().any(|task| task.node == node && task.runs());
+            (runs_on("node3") && runs_on("node4")).then_some(())
+        });
+        let failed = tasks(&cluster, name)
+            .into_iter()
+            .find(|task| task.state.starts_with("Rejected"));
+        assert!(failed.is_none(), "{failed:?}");
+    }
+    // One of the two has got the rest from the registry, and has passed it on.
+    expect_downloads(&layers[1], 2);
 }

@@ -1,6 +1,7 @@
 //! A cluster for one test: a lab of `minictl lab` on the test's [`Host`], with a real daemon on each of its hosts.
 
-use std::fs;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 use std::time::Duration;
 
@@ -41,8 +42,28 @@ impl Cluster {
         Cluster::up(count, 0, &["--no-cluster"])
     }
 
+    /// Like [`Cluster::start`], with further options for the daemon of one node.
+    pub fn start_with_options(
+        managers: usize,
+        workers: usize,
+        node: &str,
+        options: &str,
+    ) -> Option<Cluster> {
+        let (host, minid) = (Host::start()?, program("minid"));
+        let script = format!(
+            "#!/bin/sh\ncase \"$*\" in *' --name {node}') set -- \"$@\" {options} ;; esac\nexec '{minid}' \"$@\"\n"
+        );
+        let path = host.write_file("minid", script);
+        fs::set_permissions(&path, Permissions::from_mode(0o755)).expect("a script that runs");
+        let path = path.display().to_string();
+        Some(Cluster::up_on(host, managers, workers, &["--minid", &path]))
+    }
+
     fn up(managers: usize, workers: usize, more: &[&str]) -> Option<Cluster> {
-        let mut host = Host::start()?;
+        Some(Cluster::up_on(Host::start()?, managers, workers, more))
+    }
+
+    fn up_on(mut host: Host, managers: usize, workers: usize, more: &[&str]) -> Cluster {
         let name = host.cgroup_parent().trim_start_matches("/mini-").to_owned();
         host.set_env("MINI_LAB_ROOT", host.path("labs").display().to_string());
         let cluster = Cluster {
@@ -54,7 +75,7 @@ impl Cluster {
         let mut words = vec!["--managers", &managers, "--workers", &workers];
         words.extend(more);
         cluster.lab("up", words).ok();
-        Some(cluster)
+        cluster
     }
 
     /// The host that the lab is on.

@@ -17,6 +17,9 @@ pub const PASSWORD: &str = "correct horse";
 /// bcrypt of [`PASSWORD`], as htpasswd writes it.
 const HASH: &str = "$2b$05$abcdefghijklmnopqrstuuHNbAKRhpaujgo33bRWs.NLUTJO3lOy2";
 
+/// The file in the storage that has a line for each request.
+const ACCESS_LOG: &str = "access.log";
+
 /// A running docker-registry. Dropping it stops it.
 #[derive(Debug)]
 pub struct Registry {
@@ -65,9 +68,12 @@ impl Registry {
                 .env("REGISTRY_AUTH_HTPASSWD_REALM", "tests")
                 .env("REGISTRY_AUTH_HTPASSWD_PATH", file);
         }
+        let mut log = fs::File::options();
+        let log = log.create(true).append(true).open(storage.join(ACCESS_LOG));
         command
+            .env("REGISTRY_LOG_ACCESSLOG_DISABLED", "false")
             .stdin(Stdio::null())
-            .stdout(Stdio::null())
+            .stdout(log.expect("the registry's log"))
             .stderr(Stdio::null());
         let server = command
             .spawn()
@@ -140,6 +146,15 @@ impl Registry {
             &top,
         );
         format!("{}/{name}:{tag}", self.address)
+    }
+
+    /// How often a blob was downloaded from the registries that share this storage. A download is counted when it has ended.
+    pub fn downloads(&self, digest: &str) -> usize {
+        let log = fs::read_to_string(self.storage.join(ACCESS_LOG)).expect("the registry's log");
+        let requests = log.lines().filter(|line| line.contains("\"GET "));
+        requests
+            .filter(|line| line.contains(&format!("/blobs/{digest} ")))
+            .count()
     }
 
     /// Removes a tag.

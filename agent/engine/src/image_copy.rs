@@ -1,12 +1,18 @@
-//! Copies an image from one host to another, as an archive without the layers that the receiver has.
+//! Images that are pushed to a cluster: the archive that takes one to a manager, and the copies that nodes keep.
 
+use std::collections::BTreeMap;
 use std::io::{Read, Write};
 
-use images::{Image, Reference};
+use images::{Digest, Image, Reference};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::image::parse;
+
+/// Whether this is the name under which a node keeps an image of its cluster: `cluster.local/web:2@ID`.
+pub(crate) fn is_cluster_copy(name: &Reference) -> bool {
+    name.is_in_cluster() && name.tag().is_some() && name.digest().is_some()
+}
 
 impl Engine {
     /// The chain IDs of the layers that this host does not need to be sent.
@@ -15,29 +21,19 @@ impl Engine {
         Ok(ids.iter().map(ToString::to_string).collect())
     }
 
-    /// The image with a name such as `cluster.local/web:2`, and when it got the name, in seconds since the epoch. If the name has a digest,
-    /// that is the image's ID, and the tag may have moved on.
-    pub fn cluster_image(&self, name: &str) -> Result<Option<(Image, u64)>> {
-        let (store, reference) = (self.store()?, parse(name)?);
-        let image = match reference.digest() {
-            _ if !reference.is_in_cluster() => None,
-            Some(id) => store.find_by_id(&id.hex())?,
-            None => store.find(&reference)?,
-        };
-        let stored = store.tagged_at(&reference)?.unwrap_or(0);
-        Ok(image.map(|image| (image, stored)))
+    /// The images that this host keeps for its cluster: their names with IDs, and the digests of their manifests.
+    pub fn cluster_images(&self) -> Result<BTreeMap<String, String>> {
+        let names = self.images()?.into_iter().flat_map(|image| image.digests);
+        Ok(names
+            .filter(|(name, _)| is_cluster_copy(name))
+            .map(|(name, manifest)| (name.to_string(), manifest.to_string()))
+            .collect())
     }
 
-    /// Writes an archive of an image with the name `name`, for a host that has `known` of its [`Engine::layers`].
-    pub fn send_image(
-        &self,
-        image: Image,
-        name: Option<Reference>,
-        known: &[String],
-        output: impl Write,
-    ) -> Result<()> {
+    /// Writes an archive of an image without a name, for a host that has `known` of its [`Engine::layers`].
+    pub fn send_image(&self, image: Image, known: &[String], output: impl Write) -> Result<()> {
         let image = Image {
-            reference: name,
+            reference: None,
             ..image
         };
         let known: Vec<_> = known
@@ -52,18 +48,17 @@ impl Engine {
         )?)
     }
 
-    /// Loads what [`Engine::send_image`] has written, and gives the image the name `name`. If that has a digest, it must be the image's ID.
-    pub fn receive_image(&self, input: impl Read + Send, name: Option<&Reference>) -> Result<()> {
+    /// Loads what [`Engine::send_image`] has written. Returns the image's ID and the digest of its manifest.
+    pub fn receive_image(&self, input: impl Read + Send) -> Result<(Digest, Digest)> {
         let mut received = None;
-        self.load_images(input, None, &mut |loaded| received = Some(loaded.id))?;
-        let (Some(name), Some(id)) = (name, received) else {
-            return Ok(());
-        };
-        if name.digest().is_some_and(|expected| *expected != id) {
-            return Err(Error::Invalid(format!(
-                "expected image {name}, but received {id}"
-            )));
-        }
-        Ok(self.store()?.tag(&self.image(&id.to_string())?, name)?)
+        self.load_images(input, None, &mut |loaded| {
+            received = Some((loaded.id, loaded.manifest));
+        })?;
+        received.ok_or_else(|| Error::Invalid("the archive contains no image".to_owned()))
+    }
+
+    /// Unpacks an image whose blobs this host has, and gives it a name.
+    pub fn image_from_blobs(&self, manifest: &Digest, name: &str) -> Result<Image> {
+        Ok(self.store()?.image_from_blobs(manifest, &parse(name)?)?)
     }
 }

@@ -8,6 +8,7 @@ use images::{Damage, Digest, GcKind, GcOptions, GcOutcome, Image, KeepImage, Ver
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::events::{Event, EventKind};
+use crate::image_copy::is_cluster_copy;
 
 /// How long an interrupted download is kept for a later pull to resume it.
 const STALE_DOWNLOAD: Duration = Duration::from_secs(24 * 3600);
@@ -27,11 +28,9 @@ pub struct ImagePrune<'a> {
 
 impl ImagePrune<'_> {
     fn reason_to_keep(&self, image: &Image) -> Option<String> {
-        // Nodes get it from this host. Their own copies have a digest in their names.
+        // Other nodes get it from this host. The daemon removes it when the cluster no longer needs it here.
         match &image.reference {
-            Some(name) if name.is_in_cluster() && name.digest().is_none() => {
-                Some("it was pushed to the cluster".to_owned())
-            }
+            Some(name) if is_cluster_copy(name) => Some("it was pushed to the cluster".to_owned()),
             _ => self.keep.and_then(|keep| keep(image)),
         }
     }

@@ -102,12 +102,13 @@ pub use image::matches_reference;
 pub use image_history::HistoryEntry;
 pub use image_upkeep::{ImagePrune, ImagePruneReport};
 pub use images::layer::expand_xz_or_bzip2;
+pub use images::store::{BlobStatus, Ingest, StoreError};
 pub use images::{
-    Change, ChangeKind, CredentialLocation, CredentialSource, Credentials, Damage, DiskUsage,
-    GcKind, Image, ImageSummary, LayerState, ListEntry, Loaded, ManifestList, Platform, Progress,
-    PullEvent, PullOptions, PushEvent, Pushed, Reference, Remedy, RemoteImage, Removed, Repository,
-    StoredObject, UploadState, credentials, log_in, log_out, look_up, registry_of, remote_manifest,
-    search,
+    Change, ChangeKind, CredentialLocation, CredentialSource, Credentials, Damage, Digest,
+    DiskUsage, GcKind, Image, ImageSummary, LayerState, ListEntry, Loaded, ManifestList, Peers,
+    Platform, Progress, PullEvent, PullOptions, PushEvent, Pushed, Reference, Remedy, RemoteImage,
+    Removed, Repository, StoredObject, UploadState, credentials, log_in, log_out, look_up,
+    registry_of, remote_manifest, search,
 };
 pub use in_root::resolve as resolve_in_root;
 pub use logs::{LogCursor, LogEntry, LogProgress, LogStream};

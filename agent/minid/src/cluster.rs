@@ -10,7 +10,7 @@ use crate::daemon::{Daemon, Phase};
 use crate::member::Member;
 use crate::options::Options;
 use crate::repair::{self, FIRST_PAUSE, LONGEST_PAUSE};
-use crate::{gossip_task, host_state, session, work};
+use crate::{gossip_task, host_state, images, session, work};
 
 /// How long to wait for the managers to see a new node as ready.
 const READY: Duration = Duration::from_secs(3);
@@ -79,6 +79,7 @@ impl Daemon {
             self.start_manager(&member).await?;
         }
         member.spawn(session::run(self.clone(), member.clone()));
+        images::start(&member, self.options().image_bandwidth);
         member.spawn(repair::watch_manager(self.clone(), member.clone()));
         member.spawn(gossip_task::run(member.clone(), gossip::PORT));
         member.spawn(host_state::keep_manager_address(

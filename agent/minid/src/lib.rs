@@ -11,6 +11,7 @@ mod files;
 mod gossip_task;
 mod host;
 mod host_state;
+mod images;
 mod join;
 mod manager;
 mod member;

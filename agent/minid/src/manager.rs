@@ -8,6 +8,7 @@ use server::{Listening, Manager, ManagerSetup, timings};
 
 use crate::daemon::Daemon;
 use crate::description::{describe, hostname};
+use crate::images;
 use crate::member::Member;
 
 impl Daemon {
@@ -43,6 +44,7 @@ impl Daemon {
             data_key: member.data_key().clone(),
             timings: timings(&spec),
             snapshot_every: self.options().snapshot_every,
+            host_services: images::upload_service(member),
         };
         let manager = Manager::start(setup, listening)
             .await

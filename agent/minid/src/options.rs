@@ -2,18 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use clap::{CommandFactory, Parser};
 use serde::Deserialize;
+use spec::size::ByteSize;
 use worker::Tunnel;
 
 const DATA_ROOT: &str = "/var/lib/mini";
 const RUN_ROOT: &str = "/run/mini";
 const CGROUP_PARENT: &str = "mini";
 const CONFIG: &str = "/etc/mini/minid.toml";
+const IMAGE_BANDWIDTH: &str = "100m";
+/// With less, other nodes would take this one for stalled.
+const MIN_IMAGE_BANDWIDTH: u64 = 64 << 10;
 
 /// Join this host to a cluster and run its tasks
 #[derive(Debug, Parser)]
@@ -85,6 +90,9 @@ struct Settings {
     /// Listen for other nodes on this port when this node is a manager [default: 2377]
     #[arg(long, value_name = "PORT")]
     cluster_port: Option<u16>,
+    /// Send at most this many bytes of images per second to other nodes, such as 20m; 0 for no limit [default: 100m]
+    #[arg(long, value_name = "SIZE")]
+    image_bandwidth: Option<String>,
     /// Take a snapshot after this many entries of the managers' log [default: 10000]
     #[arg(long, value_name = "N")]
     snapshot_every: Option<u64>,
@@ -131,6 +139,8 @@ pub(crate) struct Options {
     pub(crate) docker_view: Option<String>,
     pub(crate) node: NodeSettings,
     pub(crate) cluster_port: u16,
+    /// Bytes per second; `None` for no limit.
+    pub(crate) image_bandwidth: Option<NonZeroU64>,
     pub(crate) snapshot_every: Option<u64>,
     pub(crate) metrics_address: Option<SocketAddr>,
     pub(crate) log: String,
@@ -317,6 +327,7 @@ fn complete(flags: Settings, file: Settings) -> Result<Options, String> {
             .cluster_port
             .or(file.cluster_port)
             .unwrap_or(api::CLUSTER_PORT),
+        image_bandwidth: image_bandwidth(flags.image_bandwidth.or(file.image_bandwidth))?,
         snapshot_every,
         metrics_address: flags.metrics_address.or(file.metrics_address),
         log: flags
@@ -324,6 +335,16 @@ fn complete(flags: Settings, file: Settings) -> Result<Options, String> {
             .or(file.log)
             .unwrap_or_else(|| "info,openraft=error".to_owned()),
     })
+}
+
+fn image_bandwidth(given: Option<String>) -> Result<Option<NonZeroU64>, String> {
+    match given.as_deref().unwrap_or(IMAGE_BANDWIDTH).parse() {
+        Ok(ByteSize(1..MIN_IMAGE_BANDWIDTH)) => {
+            Err("--image-bandwidth must be at least 64k, or 0 for no limit".to_owned())
+        }
+        Ok(ByteSize(bytes)) => Ok(NonZeroU64::new(bytes)),
+        Err(error) => Err(format!("--image-bandwidth: {error}")),
+    }
 }
 
 /// Finds one of our programs. Falls back to its bare name, which fails when it is needed.

@@ -205,7 +205,7 @@ async fn run_one(
             connection.renew(member);
             dispatcher = DispatcherClient::new(connection.channel.clone());
             if !session_id.is_empty() {
-                streams.open(member, &dispatcher, &session_id);
+                streams.open(member, &connection.channel, &session_id);
             }
         }
         tokio::select! {
@@ -223,7 +223,7 @@ async fn run_one(
                     }
                     if is_new {
                         session_id.clone_from(&message.session_id);
-                        streams.open(member, &dispatcher, &session_id);
+                        streams.open(member, &connection.channel, &session_id);
                     }
                     let keys = gossip::Keys::from_bytes(&message.gossip_key, &message.next_gossip_key);
                     member.set_gossip_keys(keys);

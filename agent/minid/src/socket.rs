@@ -69,7 +69,8 @@ impl Service<Request<Body>> for ManagerOrHost {
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let ManagerOrHost { daemon, routes } = self.clone();
         Box::pin(async move {
-            if !request.uri().path().starts_with("/mini.v1.Control/") {
+            let service = request.uri().path().split('/').nth(1);
+            if !matches!(service, Some("mini.v1.Control" | "mini.v1.ImageUpload")) {
                 return routes.oneshot(request).await;
             }
             Ok(match daemon.manager() {

@@ -12,6 +12,7 @@ use tonic::{Code, Status};
 use worker::{EngineExecutor, Executor, NodeInfo, UnavailableExecutor, Worker};
 
 use crate::description::hostname;
+use crate::images;
 use crate::member::Member;
 use crate::options::Options;
 
@@ -105,14 +106,11 @@ pub(crate) struct WorkerStreams(JoinSet<Status>);
 
 impl WorkerStreams {
     /// Opens the streams. Closes the previous ones.
-    pub(crate) fn open(
-        &mut self,
-        member: &Member,
-        dispatcher: &DispatcherClient<Channel>,
-        session_id: &str,
-    ) {
+    pub(crate) fn open(&mut self, member: &Member, managers: &Channel, session_id: &str) {
         self.0.abort_all();
-        let (worker, dispatcher) = (member.worker().clone(), dispatcher.clone());
+        images::connect(member, managers);
+        let worker = member.worker().clone();
+        let dispatcher = DispatcherClient::new(managers.clone());
         let session_id = session_id.to_owned();
         self.0
             .spawn(async move { worker.serve(dispatcher, &session_id).await });

@@ -309,23 +309,12 @@ impl Actor {
                     }
                 };
                 entry.touched = true;
-                let state = self.state.clone();
                 self.jobs.spawn(async move {
                     let done = match (action, &container) {
                         (Action::Start, Some(container)) => {
                             executor.start(&assigned, container).await
                         }
-                        _ => {
-                            let container = &assigned.revision.task.container;
-                            match state
-                                .images()
-                                .fetch(executor.image_store(), container)
-                                .await
-                            {
-                                Ok(()) => executor.prepare(&assigned).await,
-                                Err(failure) => Err(failure),
-                            }
-                        }
+                        _ => executor.prepare(&assigned).await,
                     };
                     Event::Done(id, action, done.map(Some))
                 });

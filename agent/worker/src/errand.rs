@@ -1,4 +1,4 @@
-//! One-off requests from a manager: read a log, run a process in a container, dial the Docker Engine API, or store or send an image.
+//! One-off requests from a manager: read a log, run a process in a container, or dial the Docker Engine API.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
+use crate::docker_socket;
 use crate::executor::{Executor, LogLine, LogOptions, Logs};
 use crate::failure::Failure;
 use crate::worker::Worker;
-use crate::{cluster_images, docker_socket};
 
 /// Limits per message: lines, and (roughly) bytes.
 const LINES: usize = 256;
@@ -88,14 +88,6 @@ impl Errands {
                     let socket = executor.docker_socket();
                     let run = |input, output| docker_socket::relay(socket, input, output);
                     call_back(dispatcher, &errand, run).await;
-                    errand
-                })
-            }
-            Some(What::Image(request)) => {
-                let errand = id.clone();
-                self.jobs.spawn(async move {
-                    cluster_images::serve(dispatcher, executor.image_store(), &errand, request)
-                        .await;
                     errand
                 })
             }

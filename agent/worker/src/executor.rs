@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use api::v1::{ExecInput, ExecOutput, ExecSpec, Problem};
 use bytes::Bytes;
-use engine::Engine;
 use model::TaskAddress;
 use tokio::sync::mpsc;
 use tokio::sync::oneshot;
 
 use crate::assigned_task::AssignedTask;
+use crate::distribution::Distribution;
 use crate::fabric::DesiredNetworkState;
 use crate::failure::Failure;
 use crate::step::Observed;
@@ -61,8 +61,8 @@ pub trait Executor: Send + Sync + 'static {
         None
     }
 
-    /// The engine that has this node's images, if there is one. Images of the cluster go to and from it over the worker's session.
-    fn image_store(&self) -> Option<Arc<Engine>> {
+    /// Exchanges this node's images with other nodes; `None` if it has no image store.
+    fn distribution(&self) -> Option<Arc<Distribution>> {
         None
     }
 

@@ -3,7 +3,7 @@
 //!
 //! [`step`](mod@step) is a pure function that decides what a task does next. [`Worker`] tracks the tasks of this node, has an
 //! [`Executor`] carry out each step, and queues reports. [`Worker::serve`] talks to a manager. [`EngineExecutor`] is the
-//! executor that runs containers.
+//! executor that runs containers. Its [`Distribution`] exchanges images with other nodes.
 //!
 //! A worker decides nothing about which tasks there are. It never ends a container because a session, a manager or the daemon was
 //! lost: only because the managers said so, or because the container says that it is unhealthy. Secrets are in memory, here and in
@@ -12,7 +12,7 @@
 mod actor;
 mod assigned_task;
 mod assignments;
-mod cluster_images;
+mod distribution;
 mod docker_socket;
 mod drain;
 mod entry;
@@ -40,6 +40,7 @@ mod worker_tests;
 
 pub use crate::fabric::DesiredNetworkState;
 pub use assigned_task::AssignedTask;
+pub use distribution::{Dial, Distribution};
 pub use executor::{
     Container, Executor, LogLine, LogOptions, Logs, NetworkReport, Pulled, Reading,
 };

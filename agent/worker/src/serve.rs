@@ -31,7 +31,6 @@ impl Worker {
             Err(status) => return status,
         };
         let _connected = self.state().connect();
-        self.state().images().connect(dispatcher.clone());
         let mut errands = Errands::new(self.clone(), dispatcher.clone());
         let reporting = self.report(dispatcher, session_id);
         tokio::pin!(reporting);

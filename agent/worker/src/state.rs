@@ -10,7 +10,6 @@ use model::TaskStatus;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
-use crate::cluster_images::ImageFetcher;
 use crate::outbox::Outbox;
 
 /// The shared state of a worker.
@@ -26,7 +25,6 @@ pub(crate) struct WorkerState {
     /// Task usage that was not reported yet.
     measured: Mutex<Vec<TaskUsage>>,
     network: NetworkStatus,
-    images: ImageFetcher,
 }
 
 /// How far the network of this node is programmed.
@@ -58,7 +56,6 @@ impl Default for WorkerState {
             containers: Mutex::default(),
             measured: Mutex::default(),
             network: NetworkStatus::default(),
-            images: ImageFetcher::default(),
         }
     }
 }
@@ -67,11 +64,6 @@ impl WorkerState {
     /// Returns when there may be something to report.
     pub(crate) fn changed(&self) -> impl Future<Output = ()> {
         self.changed.notified()
-    }
-
-    /// Fetches images that were pushed to the cluster.
-    pub(crate) fn images(&self) -> &ImageFetcher {
-        &self.images
     }
 
     /// Statuses that are to be reported.

@@ -10,6 +10,7 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 use crate::actor::Actor;
+use crate::distribution::Distribution;
 use crate::event::Event;
 use crate::executor::{Executor, Pulled};
 use crate::state::WorkerState;
@@ -132,6 +133,11 @@ impl Worker {
     /// managers say.
     pub fn avoid(&self, silent: BTreeSet<String>) {
         self.send(Event::Suspected(silent));
+    }
+
+    /// Exchanges this node's images with other nodes; `None` if it has no image store.
+    pub fn distribution(&self) -> Option<Arc<Distribution>> {
+        self.0.executor.distribution()
     }
 
     pub(crate) fn executor(&self) -> &Arc<dyn Executor> {

@@ -51,16 +51,6 @@ impl Dispatcher for Service {
     type SessionStream = Sent<SessionMessage>;
     type AssignmentsStream = ReceiverStream<Result<AssignmentsMessage, Status>>;
     type SendExecStream = Sent<ExecInput>;
-    type FetchImageStream = Sent<ImageChunk>;
-    type ServeImageStream = Sent<ImageChunk>;
-
-    async fn fetch_image(&self, _: Request<ImageRequest>) -> Answer<Sent<ImageChunk>> {
-        Err(Status::unimplemented("not asked for here"))
-    }
-
-    async fn serve_image(&self, _: Request<Streaming<NodeImage>>) -> Answer<Sent<ImageChunk>> {
-        Err(Status::unimplemented("not asked for here"))
-    }
 
     async fn session(&self, _: Request<SessionRequest>) -> Answer<Self::SessionStream> {
         Err(Status::unimplemented("not asked for here"))

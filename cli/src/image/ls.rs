@@ -1,9 +1,11 @@
-//! `minictl images`: lists the images in the store.
+//! `minictl images`: lists the images in the store, or those of the cluster.
 
+use api::v1::ImageView;
 use engine::{ImageSummary, matches_reference};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use crate::cluster_images;
 use crate::container::view::moment;
 use crate::context::Context;
 use crate::failure::{Outcome, print};
@@ -11,6 +13,7 @@ use crate::output::filter;
 use crate::output::format::{Columns, listing};
 use crate::output::size::decimal;
 use crate::output::{age, short_id};
+use crate::remote::Client;
 
 /// List images
 #[derive(Debug, clap::Args)]
@@ -19,6 +22,9 @@ pub(crate) struct Args {
     /// Do nothing; accepted for compatibility with Docker
     #[arg(short, long)]
     all: bool,
+    /// List the images that were pushed to the cluster
+    #[arg(long, conflicts_with = "digests")]
+    cluster: bool,
     /// Print only IDs
     #[arg(short, long)]
     quiet: bool,
@@ -59,15 +65,42 @@ const WITH_DIGESTS: Columns = Columns {
     shown: &["Repository", "Tag", "Digest", "ID", "CreatedSince", "Size"],
 };
 
+const OF_CLUSTER: Columns = Columns {
+    all: &[
+        ("Repository", "REPOSITORY"),
+        ("Tag", "TAG"),
+        ("ID", "IMAGE ID"),
+        ("Pushed", "PUSHED"),
+        ("Size", "COMPRESSED SIZE"),
+        ("Managers", "MANAGERS"),
+        ("Services", "SERVICES"),
+    ],
+    shown: &[
+        "Repository",
+        "Tag",
+        "ID",
+        "Pushed",
+        "Size",
+        "Managers",
+        "Services",
+    ],
+};
+
 /// Prints a row for each name of each image.
 pub(crate) fn list(args: Args, context: &Context) -> Outcome {
     let filters = filter::parse_all(&args.filters, &["dangling", "reference"])?;
-    let images = context.engine()?.images()?;
     let now = Timestamp::now();
-    let mut rows: Vec<Value> = images
-        .iter()
-        .flat_map(|image| rows(image, args.no_trunc, now))
-        .collect();
+    let mut rows: Vec<Value> = if args.cluster {
+        let images = cluster_images::list(&Client::of(context)?, "")?.into_iter();
+        images
+            .map(|image| cluster_row(image, args.no_trunc, now))
+            .collect()
+    } else {
+        let images = context.engine()?.images()?.into_iter();
+        images
+            .flat_map(|image| rows(&image, args.no_trunc, now))
+            .collect()
+    };
     rows.retain(|row| {
         let name = |field: &str| row[field].as_str().unwrap_or_default();
         let matches = |pattern: &str| matches_reference(name("Repository"), name("Tag"), pattern);
@@ -84,7 +117,9 @@ pub(crate) fn list(args: Args, context: &Context) -> Outcome {
         print(&ids.iter().map(|id| format!("{id}\n")).collect::<String>())?;
         return Ok(0);
     }
-    let columns = if args.digests {
+    let columns = if args.cluster {
+        &OF_CLUSTER
+    } else if args.digests {
         &WITH_DIGESTS
     } else {
         &COLUMNS
@@ -119,6 +154,22 @@ fn rows(image: &ImageSummary, full: bool, now: Timestamp) -> Vec<Value> {
         .iter()
         .map(|(reference, digest)| row(split(&reference.to_string()), digest.to_string()))
         .collect()
+}
+
+/// An image whose name was removed or pushed again has no tag.
+fn cluster_row(view: ImageView, full: bool, now: Timestamp) -> Value {
+    let image = view.image.unwrap_or_default();
+    let (repository, tag) = split(image.name());
+    let pushed = Timestamp::from_millisecond(image.meta.created_ms).unwrap_or(now);
+    json!({
+        "Repository": repository,
+        "Tag": if image.superseded_ms == 0 { tag.as_str() } else { NONE },
+        "ID": short_id(image.image_id(), full),
+        "Pushed": age::ago(pushed, now),
+        "Size": decimal(image.blobs.iter().map(|blob| blob.size).sum()),
+        "Managers": view.managers.join(", "),
+        "Services": view.services.join(", "),
+    })
 }
 
 /// A reference as people see it, in repository and tag.

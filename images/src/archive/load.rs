@@ -37,6 +37,8 @@ pub struct Loaded {
     pub reference: Option<Reference>,
     /// Its ID.
     pub id: Digest,
+    /// The digest of its manifest.
+    pub manifest: Digest,
     /// The ID of another image that had the name before.
     pub replaced: Option<Digest>,
 }
@@ -138,6 +140,7 @@ impl Loader<'_> {
             report(Loaded {
                 reference,
                 id: id.clone(),
+                manifest: manifest.clone(),
                 replaced,
             });
         }

@@ -43,6 +43,21 @@ impl<'scope, 'env> LayerDownloads<'scope, 'env> {
             progress.state(LayerState::Exists);
             return Ok(None);
         }
+        let Some(peers) = &self.options.peers else {
+            return self.download_and_unpack(blob, progress).await.map(Some);
+        };
+        peers.fetch(&blob.digest, blob.size).await;
+        let layer = self.download_and_unpack(blob, progress).await?;
+        peers.announce(&blob.digest).await;
+        Ok(Some(layer))
+    }
+
+    /// Downloads what the store lacks of a blob, and unpacks it.
+    async fn download_and_unpack(
+        &self,
+        blob: &'env Blob,
+        progress: &'env LayerProgress<'env>,
+    ) -> Result<StagedLayer> {
         let mut waiting = false;
         let mut restarted = false;
         loop {
@@ -60,7 +75,7 @@ impl<'scope, 'env> LayerDownloads<'scope, 'env> {
                         .await?
                         .map_err(|error| self.layer_error(blob, error))?;
                     progress.state(LayerState::Done);
-                    return Ok(Some(ready));
+                    return Ok(ready);
                 }
                 BlobStatus::Busy => {
                     if !waiting {
@@ -73,7 +88,7 @@ impl<'scope, 'env> LayerDownloads<'scope, 'env> {
                     match self.download(blob, ingest, !restarted, progress).await? {
                         Some(ready) => {
                             progress.state(LayerState::Done);
-                            return Ok(Some(ready));
+                            return Ok(ready);
                         }
                         None => {
                             restarted = true;

@@ -104,16 +104,6 @@ impl Store {
             .collect())
     }
 
-    /// When a name was given to its image, in seconds since the epoch; `None` if there is no such name.
-    ///
-    /// # Errors
-    /// I/O errors.
-    pub fn tagged_at(&self, reference: &Reference) -> StoreResult<Option<u64>> {
-        Ok(self
-            .ref_record(&reference.canonical())?
-            .map(|record| record.tagged))
-    }
-
     /// The names of all images, the oldest name first, each with the digests of the layers that its manifest lists.
     pub(crate) fn layers_by_name(&self) -> StoreResult<Vec<(Reference, Vec<String>)>> {
         let mut records = self.ref_records()?;

@@ -24,6 +24,7 @@ mod build_cache;
 mod commit;
 mod content;
 mod error;
+mod from_blobs;
 mod images;
 mod ingest;
 mod leases;

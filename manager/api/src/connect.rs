@@ -1,4 +1,4 @@
-//! Connections to a daemon over its unix socket, and to managers over TLS.
+//! Connections to a daemon over its unix socket, and to other nodes over TLS.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -16,6 +16,8 @@ pub mod v1 {
 
 /// The port of the cluster's listener, as in Docker Swarm.
 pub const CLUSTER_PORT: u16 = 2377;
+/// The port on which every node sends layers to other nodes.
+pub const IMAGE_PORT: u16 = 7949;
 /// A node's socket of the Docker Engine API, to which managers connect their clients: the name of a link in its run root.
 pub const DOCKER_SOCKET: &str = "docker.sock";
 /// The maximum size of a request, in bytes.

@@ -81,6 +81,7 @@ fn proto_files_and_model_say_the_same() {
     check::<model::Deployment>(&pool, "Deployment");
     check::<model::Secret>(&pool, "Secret");
     check::<model::Network>(&pool, "Network");
+    check::<model::ClusterImage>(&pool, "ClusterImage");
     let known = |kind: &str, number: i32| match kind {
         "NodeRole" => model::NodeRole::is_valid(number),
         "Availability" => model::Availability::is_valid(number),

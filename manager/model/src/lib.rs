@@ -10,6 +10,7 @@ pub mod container;
 pub mod endpoint;
 pub mod gate;
 pub mod http;
+pub mod image;
 mod meta;
 pub mod network;
 pub mod node;
@@ -32,6 +33,7 @@ pub use endpoint::{
 };
 pub use gate::{GateWait, Latch};
 pub use http::HttpRules;
+pub use image::{ClusterImage, ImageBlob};
 pub use meta::Meta;
 pub use network::{Network, NetworkSpec, Slice};
 pub use node::{
@@ -56,5 +58,5 @@ pub use task::{HEALTH_CHECK_FAILED, Health, Task, TaskAddress, TaskState, TaskSt
 /// 1: nodes, configs. 2: services, stacks, tasks, networks, secrets. 3: networks across nodes, published ports on every node, draining. 4:
 /// encrypted networks. 5: settings that depend on hosts: ports on one address, volume options, ranges that hosts use; results of
 /// deployments. 6: approval of nodes; the longest validity of certificates; replacing the gossip key when a node is removed. 7: CPU
-/// shares, options of a tmpfs.
+/// shares, options of a tmpfs; images of the cluster; nodes download layers from each other.
 pub const FEATURE_LEVEL: u32 = 7;

@@ -11,6 +11,7 @@
 //! - [`allocator`]: ranges of networks, virtual addresses, published ports, node numbers. [`endpoints`]: where the tasks of services are
 //!   reached.
 //! - [`stack`]: deployments and removals of stacks. [`autoscale`]: changes of the number of replicas.
+//! - [`images`]: which nodes keep an image that was pushed to the cluster, and who downloads a layer from whom.
 //!
 //! Invariant: planning twice changes nothing. After a plan is committed, the next one is empty or makes further progress.
 
@@ -22,6 +23,7 @@ pub mod constraint;
 mod drain;
 pub mod endpoints;
 pub mod gate;
+pub mod images;
 pub mod plan;
 pub mod reaper;
 pub mod restart;

@@ -5,14 +5,13 @@
 //! ends, the caller gets an error.
 
 pub(crate) mod exec;
-pub(crate) mod images;
 pub(crate) mod logs;
 mod merge;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use api::v1::{Errand, ExecInput, ExecOutput, ImageChunk, NodeLogLine, errand, node_image};
+use api::v1::{Errand, ExecInput, ExecOutput, NodeLogLine, errand};
 use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
 
@@ -43,11 +42,6 @@ pub(crate) enum CallerChannels {
         output: mpsc::Sender<Result<ExecOutput, Status>>,
         /// Dropped when the node has said all.
         ends_with: oneshot::Sender<()>,
-    },
-    /// The channels for an archive that the node is to store, and for what it sends.
-    Image {
-        input: mpsc::Receiver<ImageChunk>,
-        output: mpsc::Sender<node_image::Content>,
     },
 }
 

@@ -21,6 +21,8 @@ mod errands;
 mod failure;
 mod forward;
 mod gate;
+mod image_port;
+mod image_tracker;
 mod leader;
 mod listener;
 mod manager;
@@ -35,6 +37,7 @@ mod tls;
 mod transport;
 mod unauthenticated;
 
+pub use image_port::serve_nodes;
 pub use listener::Listening;
 pub use manager::{Manager, ManagerError, ManagerSetup, manager_addresses, timings};
 pub use metrics::{Metric, MetricKind, metrics_text};

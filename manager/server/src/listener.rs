@@ -1,4 +1,4 @@
-//! The cluster's port: TLS connections with authenticated peers.
+//! The ports of the cluster: TLS connections with authenticated peers.
 
 use std::io;
 use std::net::SocketAddr;
@@ -54,6 +54,53 @@ impl Listening {
         self.0.local_addr()
     }
 
+    /// Waits for a connection, and for room among those whose peer is unknown.
+    async fn accept(
+        &self,
+        unknown: &UnauthenticatedConnections,
+    ) -> (TcpStream, SocketAddr, Permit) {
+        loop {
+            let accepted = self.0.accept().await.and_then(|(stream, address)| {
+                let same = stream.as_fd().try_clone_to_owned()?;
+                Ok((stream, same, address))
+            });
+            match accepted {
+                Ok((stream, same, address)) => {
+                    return (stream, address, unknown.admit(address.ip(), same).await);
+                }
+                Err(error) => {
+                    // Probably out of file descriptors, which other connections may free.
+                    tracing::warn!(%error, "accept a connection");
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+            }
+        }
+    }
+
+    /// Returns the connections of nodes after their handshake, and closes all others. Ends when the receiver is dropped.
+    pub(crate) fn connections_of_nodes(self, tls: Tls) -> mpsc::Receiver<io::Result<Incoming>> {
+        let (queue, connections) = mpsc::channel(64);
+        tokio::spawn(async move {
+            let unknown = UnauthenticatedConnections::default();
+            let nodes = WorkerConnections::default();
+            loop {
+                let (stream, address, permit) = tokio::select! {
+                    accepted = self.accept(&unknown) => accepted,
+                    () = queue.closed() => return,
+                };
+                let (tls, nodes, queue) = (tls.clone(), nodes.clone(), queue.clone());
+                tokio::spawn(async move {
+                    let mut incoming = shake_hands(stream, address, &tls).await?;
+                    drop(permit);
+                    let peer = incoming.connection.peer.as_ref()?;
+                    incoming._counted = Some(nodes.admit(peer.node_id.clone())?);
+                    queue.send(Ok(incoming)).await.ok()
+                });
+            }
+        });
+        connections
+    }
+
     /// Returns connections after their handshake. Ends when the receivers are dropped.
     pub(crate) fn connections(self, tls: Tls, replica: Replica) -> Connections {
         let (to_strangers, strangers) = mpsc::channel(64);
@@ -65,24 +112,10 @@ impl Listening {
             let unknown = UnauthenticatedConnections::default();
             let workers = WorkerConnections::default();
             loop {
-                let accepted = tokio::select! {
-                    accepted = self.0.accept() => accepted,
+                let (stream, address, permit) = tokio::select! {
+                    accepted = self.accept(&unknown) => accepted,
                     () = to_nodes.closed() => return,
                 };
-                let accepted = accepted.and_then(|(stream, address)| {
-                    let same = stream.as_fd().try_clone_to_owned()?;
-                    Ok((stream, same, address))
-                });
-                let (stream, same, address) = match accepted {
-                    Ok(accepted) => accepted,
-                    Err(error) => {
-                        // Probably out of file descriptors, which other connections may free.
-                        tracing::warn!(%error, "accept a connection");
-                        tokio::time::sleep(Duration::from_millis(100)).await;
-                        continue;
-                    }
-                };
-                let permit = unknown.admit(address.ip(), same).await;
                 let (tls, replica) = (tls.clone(), replica.clone());
                 let (to_strangers, to_nodes) = (to_strangers.clone(), to_nodes.clone());
                 let (to_managers, to_raft) = (to_managers.clone(), to_raft.clone());

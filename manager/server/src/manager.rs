@@ -14,6 +14,7 @@ use model::ClusterSpec;
 use store::Change;
 use tokio::sync::watch;
 use tonic::Status;
+use tonic::service::Routes;
 use wal::{RealDisk, WalError};
 
 pub(crate) use changes::{APPROVAL_LEVEL, SERVICES_LEVEL};
@@ -24,6 +25,7 @@ use crate::counters::Counters;
 use crate::dispatcher::DispatcherState;
 use crate::errands::Errands;
 use crate::failure;
+use crate::image_tracker::ImageTracker;
 use crate::proposer::Proposer;
 use crate::raft_runtime::RaftRuntime;
 use crate::replica::{Machine, Replica};
@@ -57,6 +59,8 @@ pub struct ManagerSetup {
     pub timings: Timings,
     /// Log entries between two snapshots; `None` for the default.
     pub snapshot_every: Option<u64>,
+    /// Services of its host that it serves beside its own, with the same access checks.
+    pub host_services: Routes,
 }
 
 /// A manager that cannot start.
@@ -96,6 +100,8 @@ struct Inner {
     sessions: Mutex<Sessions>,
     dispatcher: DispatcherState,
     errands: Errands,
+    images: ImageTracker,
+    host_services: Routes,
     counters: Counters,
     /// The term in which this manager is ready to serve as the leader.
     ready_term: watch::Sender<u64>,
@@ -138,6 +144,8 @@ impl Manager {
             sessions: Mutex::default(),
             dispatcher: DispatcherState::default(),
             errands: Errands::default(),
+            images: ImageTracker::default(),
+            host_services: setup.host_services,
             counters: Counters::default(),
             ready_term: watch::Sender::new(0),
             background: Mutex::default(),
@@ -280,6 +288,14 @@ impl Manager {
 
     pub(crate) fn errands(&self) -> &Errands {
         &self.0.errands
+    }
+
+    pub(crate) fn images(&self) -> &ImageTracker {
+        &self.0.images
+    }
+
+    pub(crate) fn host_services(&self) -> Routes {
+        self.0.host_services.clone()
     }
 
     pub(crate) fn counters(&self) -> &Counters {

@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
-use model::{Cluster, Config, Deployment, Network, Node, Revision, Secret, Service, Stack, Task};
+use model::{
+    Cluster, ClusterImage, Config, Deployment, Network, Node, Revision, Secret, Service, Stack,
+    Task,
+};
 
 /// An object of any kind.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Object {
     /// Which.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub kind: Option<Kind>,
 }
 
@@ -45,6 +48,9 @@ pub enum Kind {
     /// A network.
     #[prost(message, tag = "10")]
     Network(Network),
+    /// An image that was pushed to the cluster.
+    #[prost(message, tag = "11")]
+    ClusterImage(ClusterImage),
 }
 
 /// A change of an object.
@@ -144,4 +150,4 @@ macro_rules! kinds {
 }
 
 // Large objects are boxed, because every change is as large as the largest variant.
-kinds!(Cluster, Task, Config, Stack, Secret, Network; boxed Node, Service, Revision, Deployment);
+kinds!(Cluster, Task, Config, Stack, Secret, Network, ClusterImage; boxed Node, Service, Revision, Deployment);

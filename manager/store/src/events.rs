@@ -3,7 +3,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use model::{Cluster, Config, Deployment, Network, Node, Revision, Secret, Service, Stack, Task};
+use model::{
+    Cluster, ClusterImage, Config, Deployment, Network, Node, Revision, Secret, Service, Stack,
+    Task,
+};
 
 /// The kind of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +53,8 @@ pub enum EventObject {
     Secret(Arc<Secret>),
     /// A network.
     Network(Arc<Network>),
+    /// An image that was pushed to the cluster.
+    ClusterImage(Arc<ClusterImage>),
 }
 
 macro_rules! event_objects {
@@ -65,7 +70,17 @@ macro_rules! event_objects {
 }
 
 event_objects!(
-    Cluster, Node, Task, Config, Service, Revision, Stack, Deployment, Secret, Network
+    Cluster,
+    Node,
+    Task,
+    Config,
+    Service,
+    Revision,
+    Stack,
+    Deployment,
+    Secret,
+    Network,
+    ClusterImage
 );
 
 /// The requested events are not kept any more. List the objects, and watch from the version of the list.

@@ -1,7 +1,8 @@
 //! The trait for objects in tables.
 
 use model::{
-    Cluster, Config, Deployment, Meta, Network, Node, Revision, Secret, Service, Stack, Task,
+    Cluster, ClusterImage, Config, Deployment, Meta, Network, Node, Revision, Secret, Service,
+    Stack, Task,
 };
 
 /// The index by owner: the service of tasks and revisions, the stack of services and other objects.
@@ -138,3 +139,4 @@ stored!(
         (!self.stack_id.is_empty()).then_some(self.stack_id.as_str())
     }
 );
+stored!(ClusterImage, 11, "image");

@@ -90,7 +90,8 @@ impl State {
             .chain(objects(&self.stacks))
             .chain(objects(&self.deployments))
             .chain(objects(&self.secrets))
-            .chain(objects(&self.networks));
+            .chain(objects(&self.networks))
+            .chain(objects(&self.images));
         let answers = self.requests.clone();
         let requests = self.request_order.into_iter().filter_map(move |id| {
             let reply = answers.get(&id)?.clone();
@@ -157,6 +158,7 @@ impl State {
             Kind::Deployment(deployment) => drop(self.deployments.put(*deployment)),
             Kind::Secret(secret) => drop(self.secrets.put(secret)),
             Kind::Network(network) => drop(self.networks.put(network)),
+            Kind::ClusterImage(image) => drop(self.images.put(image)),
         }
     }
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, Vector};
 use model::{
-    Cluster, Config, Deployment, FEATURE_LEVEL, Network, Node, Revision, Secret, Service, Stack,
-    Task,
+    Cluster, ClusterImage, Config, Deployment, FEATURE_LEVEL, Network, Node, Revision, Secret,
+    Service, Stack, Task,
 };
 
 use crate::change::{Action, Change, Kind, Object, Removal};
@@ -32,6 +32,7 @@ pub struct State {
     pub(crate) deployments: Table<Deployment>,
     pub(crate) secrets: Table<Secret>,
     pub(crate) networks: Table<Network>,
+    pub(crate) images: Table<ClusterImage>,
     pub(crate) requests: OrdMap<Arc<str>, TransactionReply>,
     pub(crate) request_order: Vector<Arc<str>>,
 }
@@ -132,6 +133,11 @@ impl State {
     /// The secrets.
     pub fn secrets(&self) -> &Table<Secret> {
         &self.secrets
+    }
+
+    /// The images that were pushed to the cluster.
+    pub fn images(&self) -> &Table<ClusterImage> {
+        &self.images
     }
 
     /// The networks.
@@ -260,6 +266,7 @@ impl State {
                 create(&mut self.deployments, *deployment, version, at_ms)
             }
             Kind::Secret(secret) => create(&mut self.secrets, secret, version, at_ms),
+            Kind::ClusterImage(image) => create(&mut self.images, image, version, at_ms),
             Kind::Network(network) => create(&mut self.networks, network, version, at_ms),
         }
     }
@@ -277,6 +284,7 @@ impl State {
                 update(&mut self.deployments, *deployment, version, at_ms)
             }
             Kind::Secret(secret) => update(&mut self.secrets, secret, version, at_ms),
+            Kind::ClusterImage(image) => update(&mut self.images, image, version, at_ms),
             Kind::Network(network) => update(&mut self.networks, network, version, at_ms),
         }
     }
@@ -293,6 +301,7 @@ impl State {
             Stack::TABLE => Some(remove(&mut self.stacks, removal)),
             Deployment::TABLE => Some(remove(&mut self.deployments, removal)),
             Secret::TABLE => Some(remove(&mut self.secrets, removal)),
+            ClusterImage::TABLE => Some(remove(&mut self.images, removal)),
             Network::TABLE => Some(remove(&mut self.networks, removal)),
             _ => None,
         }

@@ -128,6 +128,17 @@ impl Lab {
         api::connect::unix(&self.home(node).join("run/minid.sock"))
     }
 
+    /// Runs a shell script on a node, and returns its output.
+    pub(crate) fn sh(&self, node: &str, script: &str) -> String {
+        let words = ["lab", "exec", "--name", &self.name, node, "--", "sh", "-ec"];
+        let mut command = self.minictl(&words);
+        let done = command.arg(script).stdout(Stdio::piped()).output();
+        let done = done.expect("the command starts");
+        let errors = String::from_utf8_lossy(&done.stderr);
+        assert!(done.status.success(), "{script}: {errors}");
+        String::from_utf8_lossy(&done.stdout).into_owned()
+    }
+
     fn pull(&self, node: &str) {
         let registry = registry_line();
         let script = format!(

@@ -3,7 +3,7 @@
 //! run, on the same disk, in turns.
 //!
 //! ```text
-//! cluster-bench [ROW]...      rows: writes failover memory restart create swarm gates scheduler hollow (all without arguments)
+//! cluster-bench [ROW]...      rows: writes failover memory restart create swarm gates scheduler images hollow (all without arguments)
 //! ```
 //!
 //! Groups are of three on loopback, with TLS between clients and members and between members, and put what they acknowledge on the
@@ -18,6 +18,7 @@ mod failover;
 mod gates;
 mod group;
 mod hollow;
+mod images;
 mod lab;
 mod log;
 mod measure;
@@ -39,7 +40,7 @@ const DISK: &str = "/var/tmp";
 /// The managers beside etcd.
 const GROUP_ROWS: [&str; 4] = ["writes", "failover", "memory", "restart"];
 /// Services beside Docker Swarm.
-const SERVICE_ROWS: [&str; 5] = ["create", "swarm", "gates", "scheduler", "hollow"];
+const SERVICE_ROWS: [&str; 6] = ["create", "swarm", "gates", "scheduler", "images", "hollow"];
 
 fn main() -> ExitCode {
     let wanted: Vec<String> = std::env::args().skip(1).collect();
@@ -100,6 +101,7 @@ async fn measure(wanted: &[String]) -> [Table; 2] {
             "swarm" => services.extend(swarm::rows(&directory).await),
             "gates" => services.extend(gates::rows(&directory).await),
             "scheduler" => services.extend(scheduler::rows()),
+            "images" => services.extend(images::rows(&directory)),
             _ => services.extend(hollow::rows(&directory).await),
         }
     }

@@ -43,14 +43,13 @@ async fn in_cluster(state: &State, reference: &Reference) -> Result<Value> {
     let managers = Managers::of(state).await?;
     let request = ImageRequest {
         name: reference.to_string(),
-        ..ImageRequest::default()
     };
-    let image = ask!(managers, get_image, request).await?;
-    if image.id.is_empty() {
+    let mut found = ask!(managers, list_images, request).await?;
+    let Some(image) = found.images.pop().and_then(|view| view.image) else {
         return Err(ApiError::no_such("image", &reference.to_string()));
-    }
+    };
     Ok(json!({
-        "Descriptor": { "digest": image.id },
-        "Platforms": [{ "architecture": image.architecture, "os": image.os }],
+        "Descriptor": { "digest": image.image_id() },
+        "Platforms": [{ "architecture": image.platform.architecture, "os": image.platform.os }],
     }))
 }

@@ -14,6 +14,8 @@ use crate::transport::{INNER_PORT, TUNNEL_PORT, Transport};
 pub(super) const OURS: &str = "mini: ";
 /// Where nodes ask each other whether they are there.
 const GOSSIP_PORT: u16 = 7946;
+/// Where nodes download layers from each other.
+const IMAGE_PORT: u16 = 7949;
 
 /// Packets that a chain lets pass.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,10 +63,12 @@ pub(super) fn wanted(hook: Hook, family: Family, needs: &Needs) -> Vec<Opening> 
             }
             if needs.transport && by_ipv4 {
                 const GOSSIP: &str = "mini: gossip of the nodes";
+                const IMAGES: &str = "mini: images, for other nodes";
                 const NETWORKS: &str = "mini: networks of the cluster";
                 wanted.extend([
                     port(GOSSIP, Link::Any, Protocol::Udp, GOSSIP_PORT),
                     port(GOSSIP, Link::Any, Protocol::Tcp, GOSSIP_PORT),
+                    port(IMAGES, Link::Any, Protocol::Tcp, IMAGE_PORT),
                     // Our own table drops frames of ours that don't come from a node.
                     port(NETWORKS, Link::Any, Protocol::Udp, Transport::Plain.port()),
                     port(NETWORKS, Link::Any, Protocol::Udp, TUNNEL_PORT),

@@ -36,6 +36,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 
 use crate::assigned_task::AssignedTask;
+use crate::distribution::Distribution;
 use crate::executor::{Container, Executor, LogOptions, Logs, NetworkReport, Pulled, Reading};
 use crate::fabric::DesiredNetworkState;
 use crate::failure::Failure;
@@ -119,11 +120,11 @@ impl EngineExecutor {
             network_changes: NetworkChanges::default(),
             tasks: Mutex::default(),
             stopping: Mutex::default(),
+            pulls: Pulls::new(engine.clone()),
             engine,
             node: NodeInfoSource(Box::new(node)),
             files: MemoryFiles::at(secrets),
             networks: Networks::default(),
-            pulls: Pulls::default(),
             replacements: Replacements::default(),
             turns: Semaphore::new(AT_ONCE),
         })))
@@ -315,8 +316,8 @@ impl Executor for EngineExecutor {
         self.blocking("looking for containers", Inner::find).await
     }
 
-    fn image_store(&self) -> Option<Arc<Engine>> {
-        Some(self.0.engine.clone())
+    fn distribution(&self) -> Option<Arc<Distribution>> {
+        Some(self.0.pulls.distribution().clone())
     }
 
     fn docker_socket(&self) -> Option<PathBuf> {
@@ -329,9 +330,8 @@ impl Executor for EngineExecutor {
 
     async fn prepare(&self, assigned: &AssignedTask) -> Result<Container, Failure> {
         let container = &assigned.revision.task.container;
-        let engine = self.0.engine.clone();
         let policy = container.pull_policy().map_err(engine::Error::from)?;
-        self.0.pulls.pull(engine, container, policy).await?;
+        self.0.pulls.pull(container, policy).await?;
         let own = assigned.clone();
         let make = move |inner: &Inner| {
             let made = inner.make(&own)?;

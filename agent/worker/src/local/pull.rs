@@ -1,4 +1,4 @@
-//! Pulls images with a service's registry credentials. Pulls of one image run in turn, so later ones find it present.
+//! Gets the images of tasks, from other nodes or with a service's registry credentials. Pulls of one image run in turn, so later ones find it present.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
@@ -11,6 +11,7 @@ use model::{ContainerSpec, RegistryAuth};
 use spec::mode::PullPolicy;
 use tokio::sync::{Mutex, Semaphore};
 
+use crate::distribution::Distribution;
 use crate::executor::Pulled;
 use crate::failure::Failure;
 
@@ -20,22 +21,28 @@ const AT_ONCE: usize = 3;
 /// The pulls of this node.
 #[derive(Debug)]
 pub(super) struct Pulls {
+    engine: Arc<Engine>,
+    distribution: Arc<Distribution>,
     turns: Semaphore,
     images: Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
     counted: std::sync::Mutex<Pulled>,
 }
 
-impl Default for Pulls {
-    fn default() -> Self {
+impl Pulls {
+    pub(super) fn new(engine: Arc<Engine>) -> Self {
         Pulls {
+            distribution: Arc::new(Distribution::new(engine.clone())),
+            engine,
             turns: Semaphore::new(AT_ONCE),
             images: Mutex::default(),
             counted: std::sync::Mutex::default(),
         }
     }
-}
 
-impl Pulls {
+    pub(super) fn distribution(&self) -> &Arc<Distribution> {
+        &self.distribution
+    }
+
     /// Those that were carried out so far.
     pub(super) fn counted(&self) -> Pulled {
         *self.counted.lock().unwrap_or_else(PoisonError::into_inner)
@@ -53,7 +60,6 @@ impl Pulls {
     /// Ensures that a container's image is here.
     pub(super) async fn pull(
         &self,
-        engine: Arc<Engine>,
         container: &ContainerSpec,
         policy: PullPolicy,
     ) -> Result<(), Failure> {
@@ -66,7 +72,7 @@ impl Pulls {
             .or_default()
             .clone();
         let alone = one.lock().await;
-        let pulled = self.pull_alone(engine, container, policy).await;
+        let pulled = self.pull_alone(container, policy).await;
         drop(alone);
         let mut images = self.images.lock().await;
         // Our reference and the map's.
@@ -78,21 +84,20 @@ impl Pulls {
 
     async fn pull_alone(
         &self,
-        engine: Arc<Engine>,
         container: &ContainerSpec,
         policy: PullPolicy,
     ) -> Result<(), Failure> {
         let interrupted = || Failure::Interrupted("pulling an image");
-        // No registry has an image of the cluster; the worker has fetched it before.
-        let is_in_cluster = container
-            .image
-            .parse()
-            .is_ok_and(|name: Reference| name.is_in_cluster());
-        let policy = if is_in_cluster {
-            PullPolicy::Never
-        } else {
-            policy
-        };
+        let engine = self.engine.clone();
+        if let Ok(name) = container.image.parse::<Reference>()
+            && name.is_in_cluster()
+            && policy != PullPolicy::Never
+        {
+            return self
+                .distribution
+                .fetch_for_task(&container.image, name)
+                .await;
+        }
         if policy != PullPolicy::Always {
             let (engine, image) = (engine.clone(), container.image.clone());
             let found = tokio::task::spawn_blocking(move || engine.image(&image).map(drop))
@@ -111,8 +116,10 @@ impl Pulls {
             .transpose()?;
         let _turn = self.turns.acquire().await.map_err(|_| interrupted())?;
         let image = container.image.clone();
+        let peers = self.distribution.peers(&image);
         let pull = move || {
             let mut options = engine.pull_options(None)?;
+            options.peers = Some(peers);
             if let Some(credentials) = credentials {
                 options.credentials = CredentialSource::Given(credentials);
             }

@@ -11,8 +11,8 @@ use super::rollback;
 use super::rules::{Rules, update_config};
 use super::slot::replace;
 use super::slots::{SlotTasks, failure, has_ended, is_runnable, serves, slot_name};
-use crate::drain;
 use crate::rollout::{self, Gate, RolloutContext, RolloutStep, SLOW_MS, SlotProgress, Stage};
+use crate::{drain, images};
 
 /// A slot after it was kept.
 #[derive(Clone, Copy)]
@@ -61,8 +61,13 @@ pub(super) fn continue_rollout<'a>(
         slots.push(SlotProgress { stage, note });
     }
     let now_ms = draft.now_ms;
-    let gate = match rollout.state() {
-        RolloutState::RollingBack => Gate::Open,
+    let missing_image = match rollout.last_batch_ms {
+        0 => images::awaited(draft.view, &draft.service),
+        _ => None,
+    };
+    let gate = match (rollout.state(), &missing_image) {
+        (RolloutState::RollingBack, _) => Gate::Open,
+        (_, Some(what)) if gate == Gate::Open => Gate::Closed(what),
         _ => gate,
     };
     let decide = |rollout: &Rollout, canary| {

@@ -103,7 +103,8 @@ fn wake(manager: &Manager, event: &Event) {
         | EventObject::Service(_)
         | EventObject::Revision(_)
         | EventObject::Stack(_)
-        | EventObject::Deployment(_) => {}
+        | EventObject::Deployment(_)
+        | EventObject::ClusterImage(_) => {}
     }
 }
 

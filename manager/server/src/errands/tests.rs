@@ -22,7 +22,6 @@ fn heard(streams: &SessionStreams) -> Vec<&'static str> {
             Some(errand::What::Logs(_)) => "logs",
             Some(errand::What::Exec(_)) => "exec",
             Some(errand::What::Docker(_)) => "docker",
-            Some(errand::What::Image(_)) => "image",
             Some(errand::What::Cancel(_)) => "cancel",
             None => "nothing",
         })

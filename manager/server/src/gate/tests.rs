@@ -16,6 +16,8 @@ const SEND_LOGS: &str = "/mini.v1.Dispatcher/SendLogs";
 const SEND_EXEC: &str = "/mini.v1.Dispatcher/SendExec";
 const DEPLOY: &str = "/mini.v1.Control/DeployStack";
 const EXEC: &str = "/mini.v1.Control/Exec";
+const DOWNLOAD: &str = "/mini.v1.Images/Download";
+const UPLOAD: &str = "/mini.v1.ImageUpload/Upload";
 const ISSUE: &str = "/mini.v1.Authority/Issue";
 const HOST: &str = "/mini.v1.Host/Leave";
 
@@ -136,6 +138,12 @@ fn each_role_may_call_what_is_its_own() {
         (Some(("w", Worker)), [UPDATE], "in"),
         (Some(("w", Worker)), [SEND_LOGS], "in"),
         (Some(("w", Worker)), [SEND_EXEC], "in"),
+        (Some(("w", Worker)), [DOWNLOAD], "in"),
+        (None, [DOWNLOAD], "out"),
+        (Some(("gone", Worker)), [DOWNLOAD], "out"),
+        (Some(("m", Manager)), [UPLOAD], "in"),
+        (Some(("w", Worker)), [UPLOAD], "out"),
+        (None, [UPLOAD], "out"),
         (None, [ASSIGNMENTS], "out"),
         (None, [UPDATE], "out"),
         (Some(("gone", Worker)), [ASSIGNMENTS], "out"),

@@ -2,6 +2,7 @@
 //! longer leads. Proposals carry the term, so that late ones are void.
 
 mod gossip;
+mod images;
 mod membership;
 mod nodes;
 mod orchestrate;
@@ -37,6 +38,7 @@ pub(crate) async fn lead(manager: Manager) {
                 works.spawn(dispatcher::notify_streams(manager.clone()));
                 works.spawn(dispatcher::write(manager.clone(), now.term));
                 works.spawn(orchestrate::orchestrate(manager.clone(), now.term));
+                works.spawn(images::keep(manager.clone()));
                 let mut silence = silence::SilentManagers::default();
                 let mut key_rotation = gossip::KeyRotation::default();
                 manager.ready_term().send_replace(now.term);
@@ -123,6 +125,7 @@ fn forget(manager: &Manager) {
     manager.peers().forget_moves();
     manager.dispatcher().reports().clear();
     manager.dispatcher().usages().clear();
+    manager.images().inventories().clear();
 }
 
 /// Runs all periodic checks. What fails is retried next time.

@@ -8,8 +8,8 @@ use tokio_stream::Stream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::request::request_id;
-use super::{cluster, configs, networks, nodes, secrets, services, stacks, tasks, watch};
-use crate::errands::{exec, images, logs};
+use super::{cluster, configs, images, networks, nodes, secrets, services, stacks, tasks, watch};
+use crate::errands::{exec, logs};
 use crate::manager::Manager;
 
 pub(crate) struct Control(pub(crate) Manager);
@@ -208,14 +208,15 @@ impl Service for Control {
         Ok(Response::new(Box::pin(stream)))
     }
 
-    async fn get_image(&self, request: Request<ImageRequest>) -> Answer<ImageView> {
-        images::get(&self.0, request.into_inner())
+    async fn list_images(&self, request: Request<ImageRequest>) -> Answer<ListImagesReply> {
+        images::list(&self.0, &request.get_ref().name)
             .await
             .map(Response::new)
     }
 
-    async fn push_image(&self, request: Request<Streaming<ImageChunk>>) -> Answer<PushImageReply> {
-        images::push(&self.0, request.into_inner())
+    async fn remove_image(&self, request: Request<ImageRequest>) -> Answer<RemoveImageReply> {
+        let id = request_id(&request)?;
+        images::remove(&self.0, &id, &request.get_ref().name)
             .await
             .map(Response::new)
     }

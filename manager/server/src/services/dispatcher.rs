@@ -7,9 +7,9 @@ use api::refusal::{self, Reason};
 use api::v1::dispatcher_server::Dispatcher as Service;
 use api::v1::{
     AssignmentsMessage, AssignmentsRequest, DepartReply, DepartRequest, ExecInput, ExecOutput,
-    GoodbyeReply, GoodbyeRequest, HeartbeatReply, HeartbeatRequest, ImageChunk, ImageRequest,
-    NodeExec, NodeImage, NodeLogs, NodeProblems, SendLogsReply, SessionMessage, SessionRequest,
-    UpdateTasksReply, UpdateTasksRequest,
+    GoodbyeReply, GoodbyeRequest, HeartbeatReply, HeartbeatRequest, NodeExec, NodeLogs,
+    NodeProblems, SendLogsReply, SessionMessage, SessionRequest, UpdateTasksReply,
+    UpdateTasksRequest,
 };
 use model::{Node, NodeState};
 use orchestrator::allocator;
@@ -24,7 +24,7 @@ use super::description::{self, Reservation, UniqueValue};
 use super::nodes;
 use super::request::caller;
 use crate::dispatcher::{Report, check_report, send_assignments, send_session};
-use crate::errands::{CallerChannels, Errands, LogMessage, images};
+use crate::errands::{CallerChannels, Errands, LogMessage};
 use crate::gate::Caller;
 use crate::manager::Manager;
 
@@ -42,8 +42,6 @@ impl Service for Dispatcher {
     type SessionStream = Pin<Box<dyn Stream<Item = Result<SessionMessage, Status>> + Send>>;
     type AssignmentsStream = ReceiverStream<Result<AssignmentsMessage, Status>>;
     type SendExecStream = Pin<Box<dyn Stream<Item = Result<ExecInput, Status>> + Send>>;
-    type FetchImageStream = ReceiverStream<Result<ImageChunk, Status>>;
-    type ServeImageStream = Pin<Box<dyn Stream<Item = Result<ImageChunk, Status>> + Send>>;
 
     async fn session(
         &self,
@@ -264,24 +262,6 @@ impl Service for Dispatcher {
         });
         let input = ReceiverStream::new(input).map(Ok);
         Ok(Response::new(Box::pin(input)))
-    }
-
-    async fn fetch_image(
-        &self,
-        request: Request<ImageRequest>,
-    ) -> Result<Response<Self::FetchImageStream>, Status> {
-        let node_id = caller(&request)?.node_id()?.to_owned();
-        let archive = images::fetch(&self.0, &node_id, request.into_inner()).await?;
-        Ok(Response::new(archive))
-    }
-
-    async fn serve_image(
-        &self,
-        request: Request<Streaming<NodeImage>>,
-    ) -> Result<Response<Self::ServeImageStream>, Status> {
-        let node_id = caller(&request)?.node_id()?.to_owned();
-        let archive = images::connect(self.0.errands(), &node_id, request.into_inner()).await?;
-        Ok(Response::new(Box::pin(archive.map(Ok))))
     }
 }
 

@@ -9,6 +9,8 @@ mod dispatcher;
 pub(crate) mod find;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
+mod image_distribution;
+mod images;
 mod membership;
 mod networks;
 pub(crate) mod nodes;
@@ -31,6 +33,7 @@ use api::MAX_MESSAGE_BYTES;
 use api::v1::authority_server::AuthorityServer;
 use api::v1::control_server::ControlServer;
 use api::v1::dispatcher_server::DispatcherServer;
+use api::v1::images_server::ImagesServer;
 use api::v1::membership_server::MembershipServer;
 use api::v1::raft_server::RaftServer;
 use tonic::service::Routes;
@@ -51,7 +54,12 @@ pub(crate) fn routes(manager: &Manager) -> Routes {
     // tonic reserves memory for the length that a message announces, before the message has arrived.
     let authority = AuthorityServer::new(authority::Authority(manager.clone()))
         .max_decoding_message_size(MAX_UNAUTHENTICATED_BYTES);
-    Routes::new(raft)
+    let images = ImagesServer::new(image_distribution::Images(manager.clone()))
+        .max_decoding_message_size(image_distribution::MAX_REQUEST_BYTES);
+    manager
+        .host_services()
+        .add_service(raft)
+        .add_service(images)
         .add_service(control)
         .add_service(authority)
         .add_service(MembershipServer::new(membership::Membership(

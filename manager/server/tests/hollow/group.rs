@@ -73,6 +73,7 @@ impl Group {
                 data_key: DataKey::generate(),
                 timings: timings(&ClusterSpec::standard()),
                 snapshot_every: None,
+                host_services: tonic::service::Routes::default(),
             };
             let manager = Manager::start(setup, listening).await.expect("a manager");
             match founder {

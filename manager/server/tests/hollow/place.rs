@@ -67,6 +67,7 @@ impl Place {
             data_key: DataKey::generate(),
             timings: timings(&ClusterSpec::standard()),
             snapshot_every: None,
+            host_services: tonic::service::Routes::default(),
         };
         let manager = Manager::start(setup, listening).await.expect("a manager");
         manager.found(objects).await.expect("a cluster");

@@ -118,7 +118,8 @@ impl Topology {
                 | EventObject::Config(_)
                 | EventObject::Revision(_)
                 | EventObject::Stack(_)
-                | EventObject::Deployment(_) => {}
+                | EventObject::Deployment(_)
+                | EventObject::ClusterImage(_) => {}
             }
         }
         dirty

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use model::{Cluster, Network, Node, Service, ServiceMode, Task, TaskState};
+use model::{Cluster, Network, Node, Rollout, Service, ServiceMode, Task, TaskState};
 use orchestrator::allocator;
 use prost::Message;
 use store::{Event, EventKind, EventObject, View};
@@ -79,6 +79,14 @@ impl Dirty {
                 if self.cluster != digest_cluster(cluster) {
                     *self = Dirty::everything(view);
                 }
+            }
+            EventObject::ClusterImage(_) => {
+                // A rollout may be waiting for nodes to have it.
+                let is_moving = |rollout: &Rollout| rollout.state().moves();
+                let services = view.services().iter();
+                let moving = services.filter(|service| service.rollout.iter().any(is_moving));
+                self.services
+                    .extend(moving.map(|service| service.id.clone()));
             }
             EventObject::Config(_)
             | EventObject::Revision(_)

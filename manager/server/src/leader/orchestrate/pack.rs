@@ -119,6 +119,7 @@ fn based(mut change: Change, view: &View) -> Change {
             Kind::Deployment(deployment) => base(view.deployments(), deployment),
             Kind::Secret(secret) => base(view.secrets(), secret),
             Kind::Network(network) => base(view.networks(), network),
+            Kind::ClusterImage(image) => base(view.images(), image),
         },
         Some(Action::Remove(removal)) => {
             removal.version = known_version(view, removal).unwrap_or(removal.version);
@@ -168,6 +169,7 @@ fn name(change: &Change) -> Option<(u32, String)> {
         Kind::Deployment(deployment) => of(&**deployment),
         Kind::Secret(secret) => of(secret),
         Kind::Network(network) => of(network),
+        Kind::ClusterImage(image) => of(image),
     })
 }
 

@@ -1,0 +1,118 @@
+//! The state that the parts of the distribution share.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use api::v1::DownloadSource;
+use api::v1::images_client::ImagesClient;
+use engine::{Digest, Engine};
+use tokio::sync::{Notify, watch};
+use tonic::Status;
+use tonic::transport::Channel;
+
+use crate::failure::Failure;
+
+/// Opens a channel to the image port of another node.
+pub type Dial = Arc<dyn Fn(&DownloadSource) -> Result<Channel, Status> + Send + Sync>;
+
+/// Downloads layers from other nodes, sends them layers, and keeps this node's copies of the cluster's images.
+pub struct Distribution {
+    engine: Arc<Engine>,
+    /// That of the latest session.
+    pub(super) link: watch::Sender<Option<Link>>,
+    offers: Mutex<Vec<Weak<Offer>>>,
+    /// Held while an image of the cluster is fetched, so that tasks and rollouts that need the same image don't unpack it twice.
+    pub(super) fetching: tokio::sync::Mutex<()>,
+    /// Counts the tasks and pushes that have needed an image. An order to remove images is void if it has grown since they were listed.
+    pub(super) uses: tokio::sync::Mutex<u64>,
+    /// Notified when this node has another image of the cluster.
+    pub(super) changed: Notify,
+}
+
+/// The connections to the leader and to other nodes.
+#[derive(Clone)]
+pub(super) struct Link {
+    pub(super) leader: ImagesClient<Channel>,
+    pub(super) dial: Dial,
+}
+
+/// The blobs of an image that is not complete on this node yet. Other nodes may download them for as long as this exists.
+#[derive(Debug)]
+pub(super) struct Offer {
+    pub(super) image: String,
+    digests: Mutex<BTreeSet<Digest>>,
+}
+
+impl Offer {
+    pub(super) fn add(&self, digest: &Digest) {
+        lock(&self.digests).insert(digest.clone());
+    }
+}
+
+impl Distribution {
+    pub(crate) fn new(engine: Arc<Engine>) -> Self {
+        Distribution {
+            engine,
+            link: watch::Sender::new(None),
+            offers: Mutex::default(),
+            fetching: tokio::sync::Mutex::default(),
+            uses: tokio::sync::Mutex::default(),
+            changed: Notify::new(),
+        }
+    }
+
+    /// Uses the channel of a new session from now on.
+    pub fn connect(&self, managers: Channel, dial: Dial) {
+        let leader = ImagesClient::new(managers);
+        self.link.send_replace(Some(Link { leader, dial }));
+    }
+
+    pub(super) fn link(&self) -> Result<Link, Status> {
+        let link = self.link.borrow().clone();
+        link.ok_or_else(|| Status::unavailable("this node has not reached a manager yet"))
+    }
+
+    /// Begins an offer without blobs.
+    pub(super) fn offer(&self, image: &str) -> Arc<Offer> {
+        let offer = Arc::new(Offer {
+            image: image.to_owned(),
+            digests: Mutex::default(),
+        });
+        let mut offers = lock(&self.offers);
+        offers.retain(|offer| offer.strong_count() > 0);
+        offers.push(Arc::downgrade(&offer));
+        offer
+    }
+
+    pub(super) fn is_offered(&self, image: &str, digest: &Digest) -> bool {
+        let offers = lock(&self.offers);
+        let mut offers = offers.iter().filter_map(Weak::upgrade);
+        offers.any(|offer| offer.image == image && lock(&offer.digests).contains(digest))
+    }
+
+    /// Works with the image store, in a thread that may block.
+    pub(super) async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Engine) -> engine::Result<T> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let engine = self.engine.clone();
+        let done = tokio::task::spawn_blocking(move || work(&engine)).await;
+        Ok(done.map_err(|_| Failure::Interrupted("the transfer of an image"))??)
+    }
+}
+
+impl fmt::Debug for Distribution {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Distribution").finish_non_exhaustive()
+    }
+}
+
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The reply to a caller when this node's store has failed.
+pub(super) fn store_failed(failure: Failure) -> Status {
+    Status::failed_precondition(failure.to_string())
+}

@@ -1,0 +1,96 @@
+//! Receives an image that is pushed to this manager's host, and adds it to the cluster.
+
+use std::sync::Arc;
+
+use api::v1::image_upload_server::{ImageUpload, ImageUploadServer};
+use api::v1::{Layers, UploadReply, UploadRequest};
+use engine::{Digest, Engine, Reference};
+use model::{ClusterImage, ImageBlob, Platform};
+use tonic::service::Routes;
+use tonic::{Request, Response, Status, Streaming};
+
+use super::state::{Distribution, store_failed};
+
+impl Distribution {
+    /// The service behind `minictl push --cluster`. The manager that serves it checks who calls.
+    pub fn upload_service(self: Arc<Self>) -> Routes {
+        Routes::new(ImageUploadServer::new(Uploads(self)))
+    }
+
+    /// Loads an archive. Returns the image's ID and the digest of its manifest.
+    async fn load(
+        &self,
+        mut archive: Streaming<UploadRequest>,
+    ) -> Result<(Digest, Digest), Status> {
+        let (sender, reader) = api::chunks::reader();
+        let receiving = async move {
+            while let Some(part) = archive.message().await? {
+                if sender.send(part.data).await.is_err() {
+                    break;
+                }
+            }
+            Ok::<_, Status>(())
+        };
+        let loading = self.blocking(move |engine| engine.receive_image(reader));
+        let (received, loaded) = tokio::join!(receiving, loading);
+        received?;
+        loaded.map_err(store_failed)
+    }
+}
+
+struct Uploads(Arc<Distribution>);
+
+#[tonic::async_trait]
+impl ImageUpload for Uploads {
+    async fn find_layers(&self, request: Request<Layers>) -> Result<Response<Layers>, Status> {
+        let stored = self.0.blocking(Engine::layers).await;
+        let stored = stored.map_err(store_failed)?;
+        let mut layers = request.into_inner();
+        layers.chain_ids.retain(|layer| stored.contains(layer));
+        Ok(Response::new(layers))
+    }
+
+    async fn upload(
+        &self,
+        request: Request<Streaming<UploadRequest>>,
+    ) -> Result<Response<UploadReply>, Status> {
+        let mut archive = request.into_inner();
+        let name = archive.message().await?.unwrap_or_default().name;
+        let parsed = name.parse::<Reference>().ok();
+        let Some(name) = parsed.filter(|name| name.is_in_cluster() && name.digest().is_none())
+        else {
+            return Err(Status::invalid_argument(format!(
+                "`{name}` is not a valid name for an image of the cluster: use cluster.local/NAME:TAG"
+            )));
+        };
+        let (id, manifest) = self.0.load(archive).await?;
+        // If the image were reported before the leader knows it, this node would be told to remove it.
+        let mut uses = self.0.uses.lock().await;
+        *uses += 1;
+        let id = format!("{name}@{id}");
+        let image = self.0.blocking(move |engine| keep(engine, id, &manifest));
+        let image = image.await.map_err(store_failed)?;
+        self.0.changed.notify_one();
+        self.0.link()?.leader.add_image(image).await?;
+        Ok(Response::new(UploadReply {}))
+    }
+}
+
+/// Gives a loaded image the name under which nodes keep it, and describes it.
+fn keep(engine: &Engine, id: String, manifest: &Digest) -> engine::Result<ClusterImage> {
+    let image = engine.image_from_blobs(manifest, &id)?;
+    let blobs = engine.store()?.blobs_of(manifest)?.into_iter();
+    let blobs = blobs.map(|(digest, size)| ImageBlob {
+        digest: digest.to_string(),
+        size,
+    });
+    Ok(ClusterImage {
+        id,
+        platform: Platform {
+            os: image.config.os().to_string(),
+            architecture: image.config.architecture().to_string(),
+        },
+        blobs: blobs.collect(),
+        ..ClusterImage::default()
+    })
+}

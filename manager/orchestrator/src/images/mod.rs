@@ -1,0 +1,276 @@
+//! Which nodes keep the images that were pushed to the cluster, and for how long.
+//!
+//! Every manager keeps every image. Another node gets an image when one of its tasks names it, or when a rollout is about to replace one
+//! of its tasks with such a task. Nodes report what they have ([`Inventory`]), and are told what to fetch or remove ([`next_for`]).
+//! [`downloads`] decides where each layer comes from, also for images of registries.
+
+pub mod downloads;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::image::CLUSTER_PREFIX;
+use model::{ClusterImage, Node, NodeState, Service};
+use store::{Change, View};
+
+use crate::constraint::Constraint;
+
+/// The feature level from which the cluster has images, and nodes download layers from each other.
+pub const IMAGES_LEVEL: u32 = 7;
+/// How long an unused image stays after its name was pushed again, in milliseconds. Somebody may be about to deploy it.
+const SUPERSEDED_GRACE_MS: i64 = 3_600_000;
+/// [`ClusterImage::superseded_ms`] of an image that a person has removed, so that its grace period is over.
+const REMOVED_MS: i64 = 1;
+/// How many characters of a node's error are stored.
+const MAX_FAILURE_CHARS: usize = 500;
+
+/// The images of the cluster that a node has, by [`ClusterImage::id`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Inventory {
+    /// The digests of their manifests.
+    pub manifests: BTreeMap<String, String>,
+    /// Why it could not fetch or remove others.
+    pub failures: BTreeMap<String, String>,
+}
+
+impl Inventory {
+    fn has(&self, image: &ClusterImage) -> bool {
+        self.manifests.get(&image.id).map(String::as_str) == Some(image.manifest())
+    }
+}
+
+/// The next changes of a node's images.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct NodeWork {
+    /// The image that it fetches.
+    pub fetch: Option<Arc<ClusterImage>>,
+    /// The IDs of the images that it removes.
+    pub remove: Vec<String>,
+}
+
+/// The image of the cluster that a service with the image `reference` runs.
+pub fn find<'v>(view: &'v View, reference: &str) -> Option<&'v Arc<ClusterImage>> {
+    let mut images = view.images().iter();
+    images.find(|image| image.is_meant_by(reference))
+}
+
+/// The nodes that keep all images.
+pub fn managers(view: &View) -> impl Iterator<Item = &Arc<Node>> {
+    view.nodes().iter().filter(|node| node.member.is_some())
+}
+
+/// Whether a node can send and receive layers now.
+pub fn takes_part(node: &Node) -> bool {
+    node.status.state() == NodeState::Ready && node.description.feature_level >= IMAGES_LEVEL
+}
+
+/// The services that run an image.
+pub fn services_of<'v>(
+    view: &'v View,
+    image: &'v ClusterImage,
+) -> impl Iterator<Item = &'v Arc<Service>> {
+    let services = view.services().iter();
+    services.filter(|service| {
+        !service.removing && image.is_meant_by(&service.spec.task.container.image)
+    })
+}
+
+/// Adds an image that its origin has. The image that had its name is superseded.
+pub fn add(view: &View, pushed: &ClusterImage, now_ms: i64) -> Vec<Change> {
+    let mut changes = Vec::new();
+    if let Some(current) = find(view, pushed.name()).filter(|current| current.id != pushed.id) {
+        changes.push(Change::update(ClusterImage {
+            superseded_ms: now_ms,
+            ..ClusterImage::clone(current)
+        }));
+    }
+    let mut image = ClusterImage {
+        superseded_ms: 0,
+        nodes: vec![pushed.origin.clone()],
+        failures: BTreeMap::new(),
+        ..pushed.clone()
+    };
+    let Some(known) = view.images().get(&pushed.id) else {
+        changes.push(Change::create(image));
+        return changes;
+    };
+    image.meta.clone_from(&known.meta);
+    if known.blobs == image.blobs {
+        let nodes: BTreeSet<&String> = known.nodes.iter().chain([&pushed.origin]).collect();
+        image.nodes = nodes.into_iter().cloned().collect();
+    }
+    if image != **known {
+        changes.push(Change::update(image));
+    }
+    changes
+}
+
+/// The images that have, or had, the name `reference`; only one if it has an ID.
+pub fn versions<'v>(
+    view: &'v View,
+    reference: &'v str,
+) -> impl Iterator<Item = &'v Arc<ClusterImage>> {
+    let images = view.images().iter();
+    images.filter(move |image| image.has_name(reference) || image.is_meant_by(reference))
+}
+
+/// Removes the [`versions`] of a name. Those that a service can roll back to only lose the name, and are removed later.
+///
+/// # Errors
+/// A message for people if a service runs one of them.
+pub fn remove(view: &View, reference: &str) -> Result<Vec<Change>, String> {
+    let mut changes = Vec::new();
+    for image in versions(view, reference) {
+        if let Some(service) = services_of(view, image).next() {
+            return Err(format!(
+                "can't remove image {reference}: service {} runs it; update or remove the service first",
+                service.spec.name
+            ));
+        }
+        let nameless = ClusterImage {
+            superseded_ms: REMOVED_MS,
+            ..ClusterImage::clone(image)
+        };
+        changes.push(match is_referenced(view, &nameless) {
+            true => Change::update(nameless),
+            false => Change::remove(&**image),
+        });
+    }
+    Ok(changes)
+}
+
+/// Records which nodes have each image, and removes the images that nothing refers to any more. For a node that is not in `inventories`,
+/// the last record stays.
+pub fn reconcile(
+    view: &View,
+    inventories: &BTreeMap<String, Inventory>,
+    now_ms: i64,
+) -> Vec<Change> {
+    let changes = view.images().iter().filter_map(|known| {
+        let is_old =
+            known.superseded_ms != 0 && known.superseded_ms + SUPERSEDED_GRACE_MS <= now_ms;
+        if is_old && !is_referenced(view, known) {
+            return Some(Change::remove(&**known));
+        }
+        let image = with_copies(view, known, inventories);
+        (image != **known).then(|| Change::update(image))
+    });
+    changes.collect()
+}
+
+fn with_copies(
+    view: &View,
+    known: &ClusterImage,
+    inventories: &BTreeMap<String, Inventory>,
+) -> ClusterImage {
+    let mut image = known.clone();
+    let mut nodes: BTreeSet<&String> = known.nodes.iter().collect();
+    for (node_id, inventory) in inventories {
+        if inventory.has(known) {
+            nodes.insert(node_id);
+            image.failures.remove(node_id);
+            continue;
+        }
+        nodes.remove(node_id);
+        // Only the first error is stored, so that retries write nothing.
+        if let Some(failure) = inventory.failures.get(&known.id) {
+            let shortened = || failure.chars().take(MAX_FAILURE_CHARS).collect();
+            let stored = image.failures.entry(node_id.clone());
+            stored.or_insert_with(shortened);
+        }
+    }
+    let exists = |node_id: &String| view.nodes().get(node_id).is_some();
+    image.nodes = nodes.into_iter().filter(|id| exists(id)).cloned().collect();
+    image.failures.retain(|node_id, _| exists(node_id));
+    image
+}
+
+/// Whether a service runs an image, or a rollback of a service or stack may lead to it.
+fn is_referenced(view: &View, image: &ClusterImage) -> bool {
+    let services = view.services().iter();
+    let services = services.flat_map(|service| [Some(&service.spec), service.previous.as_deref()]);
+    let deployed = view.deployments().iter();
+    let deployed = deployed.flat_map(|deployment| &deployment.spec.services);
+    let revisions = view.revisions().iter().map(|revision| &revision.task);
+    let specs = services.flatten().chain(deployed).map(|spec| &spec.task);
+    let mut tasks = specs.chain(revisions);
+    tasks.any(|task| image.is_meant_by(&task.container.image))
+}
+
+/// Decides what a node fetches and removes next. Images of rollouts come first, because those wait for them.
+pub fn next_for(view: &View, node: &Node, inventory: &Inventory) -> NodeWork {
+    let has_failed = |id: &str| inventory.failures.contains_key(id);
+    let all = view.images().iter().filter(|_| node.member.is_some());
+    let mut wanted = upcoming_on(view, node).chain(all);
+    let fetch = wanted.find(|image| !inventory.has(image) && !has_failed(&image.id));
+    // A copy that no manager has may be the last one.
+    let is_spare = |image: &ClusterImage| {
+        !may_have(view, node, image) && managers(view).any(|manager| image.is_on(&manager.id))
+    };
+    let held = inventory.manifests.keys().filter(|id| !has_failed(id));
+    let remove = held.filter(|id| view.images().get(id).is_none_or(|image| is_spare(image)));
+    NodeWork {
+        fetch: fetch.cloned(),
+        remove: remove.cloned().collect(),
+    }
+}
+
+/// Whether a node may download the layers of an image, of the cluster or of a registry.
+pub fn may_download(view: &View, node: &Node, reference: &str) -> bool {
+    match reference.starts_with(CLUSTER_PREFIX) {
+        true => find(view, reference).is_some_and(|image| may_have(view, node, image)),
+        false => task_images(view, node).any(|named| named == reference),
+    }
+}
+
+fn may_have(view: &View, node: &Node, image: &ClusterImage) -> bool {
+    node.member.is_some()
+        || task_images(view, node).any(|named| image.is_meant_by(named))
+        || upcoming_on(view, node).any(|upcoming| upcoming.id == image.id)
+}
+
+fn task_images<'v>(view: &'v View, node: &'v Node) -> impl Iterator<Item = &'v str> {
+    view.tasks_on(&node.id)
+        .filter_map(|task| view.revision(&task.service_id, task.revision))
+        .map(|revision| revision.task.container.image.as_str())
+}
+
+/// The images that rollouts are about to run on a node.
+fn upcoming_on<'v>(view: &'v View, node: &'v Node) -> impl Iterator<Item = &'v Arc<ClusterImage>> {
+    view.tasks_on(&node.id)
+        .filter(|task| task.is_live())
+        .filter_map(|task| view.services().get(&task.service_id))
+        .filter_map(|service| rollout_image(view, service).filter(|_| suits(service, node)))
+}
+
+/// The image of the cluster that a service's rollout leads to, while that moves.
+pub fn rollout_image<'v>(view: &'v View, service: &Service) -> Option<&'v Arc<ClusterImage>> {
+    let rollout = service.rollout.as_ref();
+    rollout.filter(|rollout| rollout.state().moves())?;
+    find(view, &service.spec.task.container.image)
+}
+
+/// What a service's rollout waits for before it begins: `the image on node2, node3`. `None` if every node that runs the service has the
+/// new image. A node that has failed to fetch it is not waited for: its task will fail with the reason.
+pub(crate) fn awaited(view: &View, service: &Service) -> Option<String> {
+    let image = rollout_image(view, service)?;
+    let live = view.tasks_of(&service.id).filter(|task| task.is_live());
+    let names: BTreeSet<&str> = live
+        .filter(|task| !image.is_on(&task.node_id) && !image.failures.contains_key(&task.node_id))
+        .filter_map(|task| view.nodes().get(&task.node_id))
+        .filter(|node| takes_part(node) && suits(service, node))
+        .map(|node| node.description.hostname.as_str())
+        .collect();
+    let names = Vec::from_iter(names).join(", ");
+    (!names.is_empty()).then(|| format!("the image on {names}"))
+}
+
+/// Whether the constraints of a service allow new tasks on a node.
+fn suits(service: &Service, node: &Node) -> bool {
+    let constraints = service.spec.task.placement.constraints.iter();
+    constraints
+        .filter_map(|constraint| Constraint::parse(constraint).ok())
+        .all(|constraint| constraint.matches(node))
+}

@@ -1,0 +1,228 @@
+//! The service that tells nodes which images to fetch, and from whom. No content of an image passes through it.
+
+use std::sync::Arc;
+
+use api::refusal;
+use api::v1::images_server::Images as Service;
+use api::v1::{
+    AddImageReply, CheckDownloadReply, CheckDownloadRequest, DownloadRequest, DownloadSource,
+    ImageRequest, SyncImagesReply, SyncImagesRequest,
+};
+use model::image::CLUSTER_PREFIX;
+use model::{ClusterImage, Node};
+use orchestrator::images::downloads::{Source, patience};
+use orchestrator::images::{self, IMAGES_LEVEL, Inventory, NodeWork};
+use store::View;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status, Streaming};
+
+use super::request::caller;
+use crate::clock::now_ms;
+use crate::dispatcher::SessionStreams;
+use crate::image_tracker::Download;
+use crate::manager::Manager;
+
+/// The maximum size of a request, in bytes. The inventory of a node takes about 200 for each image.
+pub(super) const MAX_REQUEST_BYTES: usize = 2 << 20;
+/// The length of a SHA-512 digest with its prefix.
+const MAX_DIGEST_LENGTH: usize = 135;
+
+pub(crate) struct Images(pub(crate) Manager);
+
+type Answer<T> = Result<Response<T>, Status>;
+type SourceSender = mpsc::Sender<Result<DownloadSource, Status>>;
+
+#[tonic::async_trait]
+impl Service for Images {
+    type DownloadStream = ReceiverStream<Result<DownloadSource, Status>>;
+
+    async fn add_image(&self, request: Request<ClusterImage>) -> Answer<AddImageReply> {
+        let view = self.0.read().await?;
+        let node = calling_node(&view, &request)?;
+        if node.member.is_none() {
+            return Err(Status::permission_denied("only a manager may add images"));
+        }
+        Manager::require_level(&view, IMAGES_LEVEL)?;
+        let image = ClusterImage {
+            origin: node.id.clone(),
+            ..request.into_inner()
+        };
+        if !image.id.starts_with(CLUSTER_PREFIX) || image.image_id().is_empty() {
+            return Err(Status::invalid_argument(format!(
+                "`{}` is not a valid name for an image of the cluster",
+                image.id
+            )));
+        }
+        // Earlier reports must not undo what the push has just changed.
+        for (node_id, inventory) in self.0.images().inventories().iter_mut() {
+            inventory.failures.remove(&image.id);
+            if *node_id == node.id {
+                let manifest = image.manifest().to_owned();
+                inventory.manifests.insert(image.id.clone(), manifest);
+            }
+        }
+        let add = |view: &View| Ok(images::add(view, &image, now_ms()));
+        self.0.change("", add).await?;
+        Ok(Response::new(AddImageReply {}))
+    }
+
+    async fn resolve_image(&self, request: Request<ImageRequest>) -> Answer<ClusterImage> {
+        let view = self.0.read().await?;
+        let name = &request.get_ref().name;
+        let image = images::find(&view, name).ok_or_else(|| {
+            Status::not_found("the cluster does not have it; push it with `minictl push --cluster`")
+        })?;
+        let node = calling_node(&view, &request)?;
+        check_access(&view, &node, name)?;
+        Ok(Response::new(ClusterImage::clone(image)))
+    }
+
+    async fn sync_images(&self, request: Request<SyncImagesRequest>) -> Answer<SyncImagesReply> {
+        let node_id = caller(&request)?.node_id()?.to_owned();
+        let session = self.session(&node_id)?;
+        let reported = request.into_inner();
+        let inventory = Inventory {
+            manifests: reported.manifests.into_iter().collect(),
+            failures: reported.failures.into_iter().collect(),
+        };
+        self.0.images().report(&node_id, &inventory);
+        let work_in = |view: &View| {
+            let node = view.nodes().get(&node_id)?;
+            Some(images::next_for(view, node, &inventory))
+                .filter(|work| *work != NodeWork::default())
+        };
+        let mut changes = self.0.images().work().subscribe();
+        loop {
+            // A replica that is behind would have new images removed, so work is confirmed with a read.
+            if work_in(&self.0.replica().view()).is_some()
+                && let Some(work) = work_in(&self.0.read().await?)
+            {
+                return Ok(Response::new(SyncImagesReply {
+                    fetch: work.fetch.map(Arc::unwrap_or_clone),
+                    remove: work.remove,
+                }));
+            }
+            tokio::select! {
+                _ = changes.changed() => {}
+                () = session.ended() => return Err(no_session()),
+            }
+        }
+    }
+
+    async fn download(
+        &self,
+        request: Request<Streaming<DownloadRequest>>,
+    ) -> Answer<Self::DownloadStream> {
+        let node = calling_node(&self.0.replica().view(), &request)?;
+        let session = self.session(&node.id)?;
+        let mut reports = request.into_inner();
+        let first = reports.message().await?.unwrap_or_default();
+        let Some(blob) = first
+            .blob
+            .filter(|blob| blob.digest.len() <= MAX_DIGEST_LENGTH)
+        else {
+            return Err(Status::invalid_argument(
+                "the first message must name a blob",
+            ));
+        };
+        let view = self.0.replica().view();
+        check_access(&view, &node, &blob.image)?;
+        let download = self.0.images().begin(&view, &node, blob);
+        let (sources, stream) = mpsc::channel(1);
+        let manager = self.0.clone();
+        tokio::spawn(async move {
+            let guiding = send_sources(&manager, &download, first.size, reports, &sources);
+            let succeeded = tokio::select! {
+                biased;
+                succeeded = guiding => succeeded,
+                () = sources.closed() => false,
+                () = session.ended() => false,
+            };
+            download.end(&manager.replica().view(), succeeded);
+        });
+        Ok(Response::new(ReceiverStream::new(stream)))
+    }
+
+    async fn check_download(
+        &self,
+        request: Request<CheckDownloadRequest>,
+    ) -> Answer<CheckDownloadReply> {
+        let sender = caller(&request)?.node_id()?.to_owned();
+        let CheckDownloadRequest { blob, node_id } = request.into_inner();
+        let tracker = self.0.images();
+        match tracker.is_sending(blob.unwrap_or_default(), &sender, &node_id) {
+            true => Ok(Response::new(CheckDownloadReply {})),
+            false => Err(Status::permission_denied(
+                "the leader has not allowed this download",
+            )),
+        }
+    }
+}
+
+impl Images {
+    fn session(&self, node_id: &str) -> Result<Arc<SessionStreams>, Status> {
+        self.0.sessions().streams(node_id).ok_or_else(no_session)
+    }
+}
+
+/// Sends a node one source after another. Returns whether one has worked.
+async fn send_sources(
+    manager: &Manager,
+    download: &Download,
+    size: u64,
+    mut reports: Streaming<DownloadRequest>,
+    sources: &SourceSender,
+) -> bool {
+    loop {
+        if timeout(patience(size), download.source()).await.is_err() {
+            download.set_overdue(&manager.replica().view());
+        }
+        let source = download.source().await;
+        let message = describe(&manager.replica().view(), source);
+        let is_last = message.is_err();
+        if sources.send(message).await.is_err() || is_last {
+            return false;
+        }
+        match reports.message().await {
+            Ok(Some(report)) if report.succeeded => return true,
+            Ok(Some(_)) => download.fail(&manager.replica().view()),
+            Ok(None) | Err(_) => return false,
+        }
+    }
+}
+
+fn describe(view: &View, source: Source) -> Result<DownloadSource, Status> {
+    let node = match source {
+        Source::Registry => return Ok(DownloadSource::default()),
+        Source::Node(id) => view.nodes().get(&id),
+        Source::Nowhere => None,
+    };
+    let node = node.ok_or_else(|| Status::not_found("no node that has it can be reached"))?;
+    Ok(DownloadSource {
+        node_id: node.id.clone(),
+        address: node.status.address.clone(),
+        hostname: node.description.hostname.clone(),
+    })
+}
+
+fn calling_node<T>(view: &View, request: &Request<T>) -> Result<Arc<Node>, Status> {
+    let caller = caller(request)?;
+    let node_id = caller.node_id()?;
+    let node = view.nodes().get(node_id).cloned();
+    node.ok_or_else(|| refusal::removed(node_id))
+}
+
+fn check_access(view: &View, node: &Node, image: &str) -> Result<(), Status> {
+    match images::may_download(view, node, image) {
+        true => Ok(()),
+        false => Err(Status::permission_denied(format!(
+            "this node has no task with the image {image}"
+        ))),
+    }
+}
+
+fn no_session() -> Status {
+    Status::unavailable("this node has no session with the leader")
+}

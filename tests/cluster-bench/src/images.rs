@@ -1,0 +1,57 @@
+//! What the host that has built a new version of an image sends, until five other nodes run it.
+
+use std::path::Path;
+
+use crate::lab::{IMAGE, Lab};
+use crate::services::ENDS_WHEN_TOLD;
+use crate::table::{Bar, Row};
+
+/// The size of the new layer. Its content is random, so compression doesn't make it smaller.
+const CHANGE_BYTES: u64 = 100_000_000;
+
+pub(crate) fn rows(directory: &Path) -> Vec<Row> {
+    let lab = Lab::up(directory, 3, 3);
+    let context = directory.join("context").display().to_string();
+    let release = |bytes: u64| {
+        let script = format!(
+            "mkdir -p '{context}' && cd '{context}'
+             head -c {bytes} /dev/urandom >data
+             printf 'FROM {IMAGE}\\nCOPY data /data\\n' >Dockerfile
+             minictl build -q -t web:1 .
+             minictl push --cluster web:1"
+        );
+        lab.sh("node1", &script);
+    };
+    release(1);
+    let create = format!(
+        "minictl service create -q --name web --mode global --update-monitor 100ms cluster.local/web:1 sh -c \"{ENDS_WHEN_TOLD}\""
+    );
+    lab.sh("node1", &create);
+    let before = bytes_sent(&lab);
+    release(CHANGE_BYTES);
+    lab.sh(
+        "node1",
+        "minictl service update -q --image cluster.local/web:1 web",
+    );
+    let sent = bytes_sent(&lab) - before;
+    let check = format!("test $(minictl exec $(minictl ps -q) stat -c %s /data) = {CHANGE_BYTES}");
+    for number in 2..=6 {
+        lab.sh(&format!("node{number}"), &check);
+    }
+    vec![Row {
+        work: "a change of 100 MB to 5 nodes: all that the host that built it sends".to_owned(),
+        rounds: "once".to_owned(),
+        ours: sent as f64 / 1e6,
+        peer: None,
+        unit: "MB",
+        bar: Bar::Below(110.0),
+    }]
+}
+
+/// The transmitted bytes of node1's network interface.
+fn bytes_sent(lab: &Lab) -> u64 {
+    let counters = lab.sh("node1", "cat /proc/net/dev");
+    let (_, counters) = counters.split_once("eth0:").expect("the node's interface");
+    let sent = counters.split_whitespace().nth(8);
+    sent.and_then(|bytes| bytes.parse().ok()).expect("a number")
+}
