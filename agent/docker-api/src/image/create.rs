@@ -1,6 +1,8 @@
 //! Creates images from archives and from containers.
 
-use engine::NewImage;
+use std::fs::File;
+
+use engine::{Engine, NewImage, expand_xz_or_bzip2};
 use serde_json::{Map, Value, json};
 
 use super::name_in;
@@ -9,34 +11,40 @@ use crate::http::{Call, Query, Response, response};
 use crate::messages;
 
 pub(super) async fn import(mut call: Call) -> Result<Response> {
-    match call.query.text("fromSrc") {
-        Some("-") => {}
-        Some(url) => {
-            return Err(ApiError::invalid(format!(
-                "can't import from a URL; use `curl -fL {url} | docker import -`"
-            )));
-        }
-        None => {
-            return Err(ApiError::invalid(
-                "the parameter fromImage or fromSrc is required",
-            ));
-        }
-    }
+    let source = call.query.text("fromSrc").map(str::to_owned);
+    let source = source
+        .ok_or_else(|| ApiError::invalid("the parameter fromImage or fromSrc is required"))?;
     let mut new = new_image(&call.query, "message");
-    new.message.get_or_insert("Imported from -".to_owned());
+    // The URL itself may contain a password.
+    let origin = if source == "-" { "-" } else { "a URL" };
+    new.message.get_or_insert(format!("Imported from {origin}"));
     let platform = call.query.text("platform").map(str::to_owned);
-    let archive = call.reader();
-    let image =
-        call.blocking(move |engine, _| Ok(engine.import(archive, &new, platform.as_deref())?));
+    let body = call.reader();
+    let image = call.blocking(move |engine, _| {
+        let archive = match source.as_str() {
+            "-" => expand_xz_or_bzip2(body)?,
+            url => expand_xz_or_bzip2(download(engine, url)?)?,
+        };
+        Ok(engine.import(archive, &new, platform.as_deref())?)
+    });
     Ok(response::json(
         &json!({ "status": image.await?.id.to_string() }),
     ))
 }
 
+/// The file has no name any more when this returns.
+fn download(engine: &Engine, url: &str) -> Result<File> {
+    let workspace = engine.build_workspace()?;
+    let path = workspace.directory().join("archive");
+    builder::download(url, &path)?;
+    Ok(File::open(path)?)
+}
+
 pub(super) async fn load(mut call: Call) -> Result<Response> {
     let platform = call.query.text("platform").map(platform).transpose()?;
-    let archive = call.reader();
+    let body = call.reader();
     messages::stream(call, move |engine, messages| {
+        let archive = expand_xz_or_bzip2(body)?;
         Ok(
             engine.load_images(archive, platform.as_deref(), &mut |loaded| {
                 messages.print(&match loaded.reference {

@@ -82,7 +82,7 @@ async fn remove(call: Call) -> Result<Response> {
     let force = call.query.flag("force");
     let removed = call.blocking(move |engine, name| Ok(engine.remove_image(name, force)?));
     let item = |removed| match removed {
-        Removed::Untagged(name) => untagged(&name),
+        Removed::Untagged(name) => json!({ "Untagged": name }),
         Removed::Image(id) | Removed::Layer(id) => json!({ "Deleted": id.to_string() }),
     };
     let items: Vec<Value> = removed.await?.into_iter().map(item).collect();
