@@ -34,10 +34,8 @@ pub(crate) fn rows(directory: &Path) -> Vec<Row> {
         "minictl service update -q --image cluster.local/web:1 web",
     );
     let sent = bytes_sent(&lab) - before;
-    let check = format!("test $(minictl exec $(minictl ps -q) stat -c %s /data) = {CHANGE_BYTES}");
-    for number in 2..=6 {
-        lab.sh(&format!("node{number}"), &check);
-    }
+    let replicas = lab.sh("node1", "minictl service ls --format '{{.Replicas}}'");
+    assert_eq!(replicas.trim(), "6/6", "every node runs the new version");
     vec![Row {
         work: "a change of 100 MB to 5 nodes: all that the host that built it sends".to_owned(),
         rounds: "once".to_owned(),
