@@ -9,9 +9,8 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, connect, soc
 
 use crate::error::{Error, Result};
 
-/// The streams of a container: a connected SOCK_SEQPACKET socket. The first byte of each packet is its type: 0 standard
-/// input (empty at its end), 1 standard output, 2 standard error, 3 size of the terminal (rows and columns, u16
-/// little-endian), 4 exit code (i32 little-endian). It ends when everything of the container has been tidied up.
+/// The streams of a container: a connected socket for [these packets](runtime::monitor::attach). It ends when the container has been
+/// cleaned up.
 #[derive(Debug)]
 pub struct AttachClient {
     socket: OwnedFd,

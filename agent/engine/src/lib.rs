@@ -120,6 +120,7 @@ pub use private::private_directory;
 pub use prune::{PruneCondition, PruneReport, PruneSpec};
 pub use request::{DockerOptions, ExecSpec, LogOptions, RunSpec, Stdio};
 pub use runtime::detach::reset_inherited;
+pub use runtime::monitor::attach as attach_packet;
 pub use start::Started;
 pub use stats::{InterfaceStats, ProcessTable, Stats};
 pub use volume::{Volume, size as size_of_tree};

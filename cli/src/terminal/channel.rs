@@ -4,6 +4,7 @@
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
+use engine::attach_packet::{EXIT, RESIZE, STDERR, STDIN, STDOUT};
 use nix::errno::Errno;
 use nix::sys::socket::{MsgFlags, recv, send};
 
@@ -33,12 +34,6 @@ pub(crate) enum SendResult {
     Later,
     Closed,
 }
-
-const STDIN: u8 = 0;
-const STDOUT: u8 = 1;
-const STDERR: u8 = 2;
-const RESIZE: u8 = 3;
-const EXIT: u8 = 4;
 
 /// Longer than any packet a monitor sends.
 const MAX_PACKET_SIZE: usize = 256 * 1024;

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use engine::attach_packet::{RESIZE, STDERR, STDIN, STDOUT};
 use engine::{AttachClient, Container, LogOptions, LogProgress, LogStream, Record, Status};
 use http::StatusCode;
 use http::header::{CONNECTION, HeaderValue};
@@ -23,11 +24,6 @@ use crate::http::{Call, Response, response};
 use crate::pending_attach::{self, Attached};
 use crate::state::State;
 
-/// The types of packets: see [`AttachClient`].
-const STDIN: u8 = 0;
-const STDOUT: u8 = 1;
-const STDERR: u8 = 2;
-const RESIZE: u8 = 3;
 /// More than the largest packet, in bytes.
 const PACKET_SIZE: usize = 33 << 10;
 /// How long the monitor gets to read what it was sent last.

@@ -67,6 +67,11 @@ impl Route {
             handler: Box::new(move |call| Box::pin(handler(call))),
         }
     }
+
+    /// Whether a read-only client may call it.
+    fn only_looks(&self) -> bool {
+        matches!(self.method, Method::GET | Method::HEAD) && READ_ONLY.contains(&self.path)
+    }
 }
 
 /// Sees each permitted request before the handler of its route, and may answer it. It also gets the query as it was sent.
@@ -113,13 +118,6 @@ impl Router {
         let (head, body) = request.into_parts();
         let (version, path) = ApiVersion::split(head.uri.path())?;
         let path = decode(path);
-        if caller.read_only && !only_looks(&head.method, &path) {
-            let message = format!(
-                "this socket is read-only, and does not allow {} {path}",
-                head.method
-            );
-            return Err(ApiError::new(StatusCode::FORBIDDEN, message));
-        }
         let candidates = self.routes.iter();
         let found = candidates
             .filter(|route| route.method == head.method)
@@ -128,6 +126,13 @@ impl Router {
             let message = format!("page not found: {} {path} is not supported", head.method);
             return Err(ApiError::new(StatusCode::NOT_FOUND, message));
         };
+        if caller.read_only && !route.only_looks() {
+            let message = format!(
+                "this socket is read-only, and does not allow {} {path}",
+                head.method
+            );
+            return Err(ApiError::new(StatusCode::FORBIDDEN, message));
+        }
         let query = head.uri.query().unwrap_or_default();
         let mut call = Call {
             state: Arc::clone(&self.state),
@@ -142,12 +147,6 @@ impl Router {
             None => (route.handler)(call).await,
         }
     }
-}
-
-fn only_looks(method: &Method, path: &str) -> bool {
-    let mut allowed = READ_ONLY.iter();
-    matches!(*method, Method::GET | Method::HEAD)
-        && allowed.any(|known| capture(known, path).is_some())
 }
 
 /// The parameters that name the object of a request, for the log. Others may contain secrets.

@@ -197,7 +197,7 @@ fn outcome(verb: &str, options: &[&str]) -> Result<String, String> {
     let words = [&["minictl", verb], options, &["alpine", "true"]].concat();
     let line = CommandLine::try_parse_from(&words).map_err(|error| {
         let (command, path) = command_of(&error, &[verb.to_owned()]);
-        message(&error, &command, &path)
+        message(&error, command, &path)
     })?;
     let read = |options| request::read(options).map_err(crate::failure::Failure::into_message);
     let request = match line.command {
