@@ -138,14 +138,15 @@ impl Runner<'_> {
 
     /// Removes containers at the same time, and with `volumes` their anonymous volumes.
     pub fn remove_all(&self, containers: &[Container], volumes: bool) -> Result<()> {
-        let of_all = containers.iter().filter(|_| volumes);
-        let anonymous: Vec<_> = of_all.flat_map(|one| self.anonymous_volumes(one)).collect();
         try_in_parallel(containers, |container| {
             self.remove(container, None, volumes)
         })?;
         // The engine doesn't know that inherited volumes are anonymous.
-        for (name, _) in anonymous {
-            self.unless_in_use(self.engine.remove_volume(&name, true))?;
+        let of_all = containers.iter().filter(|_| volumes);
+        let inherited =
+            of_all.flat_map(|one| labels::get(one, labels::INHERITED).split_terminator(','));
+        for name in inherited {
+            self.unless_in_use(self.engine.remove_volume(name, true))?;
         }
         Ok(())
     }

@@ -54,7 +54,11 @@ impl Runner<'_> {
         let hash = desired::digest(serde_json::json!(settings).to_string().as_bytes());
         let networks = self.engine.networks()?;
         if let Some(existing) = networks.iter().find(|other| other.name == *name) {
-            let is_changed = existing.labels.get(labels::HASH) != Some(&hash);
+            // A network of Docker Compose has no hash.
+            let is_changed = existing
+                .labels
+                .get(labels::HASH)
+                .is_some_and(|former| *former != hash);
             if !network.external && self.owns(&existing.labels) && is_changed {
                 self.warn(&format!(
                     "network {name} keeps its former settings; run `minictl down` to create it again"
@@ -128,20 +132,13 @@ impl Runner<'_> {
             .is_some_and(|name| name == self.name)
     }
 
-    /// The mounts of a container's anonymous volumes, also of those that it has inherited from its predecessor.
+    /// The mounts of a container's anonymous volumes. It may have inherited them from its predecessor, also through Docker Compose.
     pub(crate) fn anonymous_volumes(&self, container: &Container) -> Vec<(String, MountSpec)> {
         let mount = |mount: &engine::Mount| {
-            let MountKind::Volume {
-                name, anonymous, ..
-            } = &mount.kind
-            else {
+            let MountKind::Volume { name, .. } = &mount.kind else {
                 return None;
             };
-            let mut inherited = labels::get(container, labels::INHERITED).split(',');
-            if !anonymous && !inherited.any(|other| other == name) {
-                return None;
-            }
-            self.engine.volume(name).ok()?;
+            self.engine.volume(name).ok()?.anonymous_of?;
             let spec = MountSpec {
                 source: MountSource::Volume {
                     name: Some(name.clone()),

@@ -104,7 +104,16 @@ services:
     // The new container has the anonymous volume of the old one.
     let seen = socket.compose("exec -T web sh -c 'echo $VERSION $(grep -c stock /data/seen)'");
     seen.ok().prints("2 2");
-    socket.compose("down -v").ok();
-    // Compose has named that volume for the new container, so it stays.
-    host.minictl("volume prune -f").ok();
+
+    // So has the container with which minictl takes the project over.
+    let file = host.path("compose.yaml");
+    let ours = |words: &str| host.minictl(format!("compose -f {} {words}", file.display()));
+    let taken = ours("up -d --wait").ok();
+    assert!(!taken.stderr.contains("warning"), "{taken}");
+    host.wait_for_log("shop-web-1", "ready");
+    ours("exec -T web grep -c stock /data/seen")
+        .ok()
+        .prints("3");
+    ours("down -v").ok();
+    host.minictl("volume ls -q").ok().prints("");
 }
