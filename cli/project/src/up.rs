@@ -24,6 +24,8 @@ use crate::runner::{Runner, try_in_parallel};
 pub struct UpOptions {
     /// Numbers of replicas that replace those in the files, by service.
     pub scale: BTreeMap<String, u64>,
+    /// Leave the other services as many replicas as they have, if they have any.
+    pub keep_other_scales: bool,
     /// Which containers are replaced.
     pub recreate: Recreate,
     /// Only create the containers.
@@ -280,7 +282,13 @@ impl Run<'_> {
             keeps_anonymous_volumes: !options.renew_anonymous_volumes,
             stop_timeout: options.stop_timeout,
         };
-        let numbers = 1..=options.replicas(service);
+        let keeps_scale = options.keep_other_scales && !options.scale.contains_key(&service.name);
+        let kept = existing
+            .iter()
+            .map(labels::number)
+            .max()
+            .filter(|_| keeps_scale);
+        let numbers = 1..=kept.unwrap_or_else(|| options.replicas(service));
         let replicas = numbers
             .clone()
             .map(|number| Replica::new(runner, &rules, number, &existing));

@@ -1,6 +1,6 @@
 //! `minictl compose scale`.
 
-use project::UpOptions;
+use project::{Recreate, UpOptions};
 
 use super::images::ImageArgs;
 use super::source::ProjectArgs;
@@ -28,6 +28,8 @@ pub(super) fn scale(args: &Args, source: &ProjectArgs, context: &Context) -> Out
     ImageArgs::default().ensure(&engine, &project, &services)?;
     let options = UpOptions {
         scale: args.numbers.iter().cloned().collect(),
+        keep_other_scales: true,
+        recreate: Recreate::Never,
         ..UpOptions::default()
     };
     detached(&engine, &project, &services, &options)
