@@ -101,6 +101,7 @@ mod tests {
         check(&["name=^web$"], true);
         check(&["name=^/web$"], true);
         check(&["name=^eb"], false);
+        check(&["name=db|w.*"], true);
         check(&["name=eb$"], true);
         check(&["id=0123"], true);
         check(&["id=123"], false);

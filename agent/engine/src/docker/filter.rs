@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use regex_lite::Regex;
 use spec::filter::{Filter, has_label, passes};
 use spec::port::ExposedPort;
 
@@ -134,19 +135,11 @@ fn publishes(container: &Container, wanted: ExposedPort) -> bool {
     })
 }
 
-/// Part of a name, or with `^` and `$` its beginning and end, as people write it for Docker.
+/// Whether the regular expression `filter` matches a part of the name. As in Docker, the name may begin with a slash, and an invalid
+/// expression matches nothing.
 pub fn name_matches(name: &str, filter: &str) -> bool {
-    let (filter, from_start) = match filter.strip_prefix('^') {
-        Some(rest) => (rest, true),
-        None => (filter, false),
-    };
-    let filter = filter.strip_prefix('/').unwrap_or(filter);
-    match (filter.strip_suffix('$'), from_start) {
-        (Some(whole), true) => name == whole,
-        (Some(end), false) => name.ends_with(end),
-        (None, true) => name.starts_with(filter),
-        (None, false) => name.contains(filter),
-    }
+    Regex::new(filter)
+        .is_ok_and(|filter| filter.is_match(name) || filter.is_match(&format!("/{name}")))
 }
 
 fn image_matches(image: &str, image_id: &str, filter: &str) -> bool {
