@@ -1,6 +1,5 @@
 //! `/volumes`.
 
-use bollard_stubs::models::VolumeCreateRequest;
 use engine::docker::filter::name_matches;
 use engine::{Container, MountKind, PruneSpec, Volume};
 use http::Method;
@@ -10,6 +9,7 @@ use spec::filter;
 use spec::volume::{VolumeOptions, VolumeSpec};
 
 use crate::error::{ApiError, Result};
+use crate::fields::Fields;
 use crate::filters::{prune_conditions, switch};
 use crate::http::{ApiVersion, Call, Response, Route, response};
 
@@ -61,16 +61,13 @@ async fn inspect(call: Call) -> Result<Response> {
 }
 
 async fn create(mut call: Call) -> Result<Response> {
-    let request: VolumeCreateRequest = call.json().await?;
-    if !matches!(request.driver.as_deref(), None | Some("" | "local")) {
-        return Err(ApiError::invalid("invalid Driver: only local is supported"));
-    }
-    let options = request.driver_opts.into_iter().flatten().collect();
+    let mut body = Fields::new(call.json().await?);
+    body.only("Driver", &["local"], "use local")?;
     let spec = VolumeSpec {
-        labels: request.labels.into_iter().flatten().collect(),
-        options: VolumeOptions::new(options).map_err(ApiError::invalid)?,
+        labels: body.get("Labels")?,
+        options: VolumeOptions::new(body.get("DriverOpts")?).map_err(ApiError::invalid)?,
     };
-    let name = request.name.filter(|name| !name.is_empty());
+    let name: Option<String> = body.nonzero("Name")?;
     let volume = call.blocking(move |engine, _| Ok(engine.create_volume(name.as_deref(), &spec)?));
     Ok(response::created(&describe(&volume.await?)))
 }

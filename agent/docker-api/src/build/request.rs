@@ -69,7 +69,7 @@ pub(super) fn parse(query: &Query) -> Result<Request> {
 /// The context that the server is to download, if any.
 pub(super) fn remote(query: &Query) -> Result<Option<Source>> {
     let parse = |text| match Source::parse(text, Path::new("")) {
-        source @ (Source::Url(_) | Source::Git(_)) => Ok(source),
+        source @ (Source::Url(_) | Source::Git(_)) if !text.starts_with("file:") => Ok(source),
         _ => Err(ApiError::invalid(format!(
             "invalid parameter remote: {text:?} is neither a URL nor a Git repository"
         ))),
@@ -106,6 +106,7 @@ mod tests {
     fn no_parameter_names_a_file_of_the_host() {
         let request = parse(&Query::parse("dockerfile=//etc/shadow")).unwrap();
         assert_eq!(request.dockerfile, Dockerfile::Path("etc/shadow".into()));
+        assert!(remote(&Query::parse("remote=file:///srv/app.git")).is_err());
         for text in ["remote=/etc", "remote=-"] {
             assert!(remote(&Query::parse(text)).is_err(), "{text}");
         }

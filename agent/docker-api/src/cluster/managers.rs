@@ -128,7 +128,9 @@ fn unavailable(message: &str) -> ApiError {
 impl From<Status> for ApiError {
     fn from(status: Status) -> ApiError {
         if api::retry::connection_error(&status).is_some() {
-            return unavailable("minid is not running on this host: start it first");
+            return unavailable(
+                "minid is not running on this host: start it with `systemctl enable --now minid`",
+            );
         }
         let message = api::retry::message(&status);
         let code = match status.code() {

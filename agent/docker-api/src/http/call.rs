@@ -1,5 +1,6 @@
 //! A request, as a handler gets it.
 
+use std::fmt::Display;
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use http::{HeaderMap, StatusCode};
 use http_body_util::BodyExt;
 use serde::de::DeserializeOwned;
 use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 
 use super::api_version::ApiVersion;
 use super::query::Query;
@@ -21,6 +23,9 @@ use crate::state::State;
 const MAX_BODY_SIZE: usize = 4 << 20;
 /// How long a client may pause in the middle of a body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Read-only clients are trusted less, and must not slow down the others. A request whose client leaves while it waits here costs nothing.
+static READ_ONLY_THREADS: Semaphore = Semaphore::const_new(4);
 
 /// The other end of a connection.
 #[derive(Debug, Clone)]
@@ -41,6 +46,8 @@ pub(crate) struct Call {
     pub(crate) query: Query,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Body,
+    /// Whether the client may only look.
+    pub(super) read_only: bool,
 }
 
 impl Call {
@@ -54,7 +61,18 @@ impl Call {
         Work: FnOnce(&Engine, &str) -> Result<T> + Send + 'static,
     {
         let (state, name) = (Arc::clone(&self.state), self.name.clone());
-        async move { state.blocking(move |engine| work(engine, &name)).await }
+        let read_only = self.read_only;
+        async move {
+            let turn = match read_only {
+                true => READ_ONLY_THREADS.acquire().await.ok(),
+                false => None,
+            };
+            let work = move |engine: &Engine| {
+                let _turn = turn;
+                work(engine, &name)
+            };
+            state.blocking(work).await
+        }
     }
 
     /// Reads the body as JSON, whatever its content type. An empty body and `null` count as `{}`. Errors name the field.
@@ -94,8 +112,11 @@ fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
         bytes => bytes,
     };
     let mut parser = serde_json::Deserializer::from_slice(bytes);
-    serde_path_to_error::deserialize(&mut parser)
-        .map_err(|error| ApiError::invalid(format!("invalid JSON in the request: {error}")))
+    let invalid =
+        |error: &dyn Display| ApiError::invalid(format!("invalid JSON in the request: {error}"));
+    let parsed = serde_path_to_error::deserialize(&mut parser).map_err(|error| invalid(&error))?;
+    parser.end().map_err(|error| invalid(&error))?;
+    Ok(parsed)
 }
 
 async fn next_chunk(body: &mut Body) -> io::Result<Option<Bytes>> {

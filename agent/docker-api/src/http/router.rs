@@ -141,6 +141,7 @@ impl Router {
             query: Query::parse(query),
             headers: head.headers,
             body,
+            read_only: caller.read_only,
         };
         match (self.interceptor)(&mut call, route, query).await? {
             Some(response) => Ok(response),
