@@ -85,6 +85,19 @@ impl Resources {
         if has_cpus && (self.cpu_quota.is_some() || self.cpu_period.is_some()) {
             return Err("--cpus can't be combined with --cpu-quota or --cpu-period".to_owned());
         }
+        if let Some(period) = self
+            .cpu_period
+            .filter(|period| !matches!(period, 0 | 1000..=1_000_000))
+        {
+            return Err(format!(
+                "--cpu-period {period}: use 1000 to 1000000 microseconds"
+            ));
+        }
+        if let Some(quota @ 1..1000) = self.cpu_quota {
+            return Err(format!(
+                "--cpu-quota {quota}: use at least 1000 microseconds"
+            ));
+        }
         let mut weights = self.blkio_weight_device.iter();
         if let Some(wrong) = weights.find(|weight| !(10..=1000).contains(&weight.rate)) {
             return Err(format!(
@@ -136,5 +149,12 @@ mod tests {
             ..Resources::default()
         };
         assert!(twice.check().is_err());
+        let bandwidth = |quota, period| Resources {
+            cpu_quota: Some(quota),
+            cpu_period: Some(period),
+            ..Resources::default()
+        };
+        assert!(bandwidth(-1, 1000).check().is_ok());
+        assert!(bandwidth(999, 1000).check().is_err() && bandwidth(1000, 999).check().is_err());
     }
 }
