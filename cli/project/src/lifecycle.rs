@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use compose::Project;
-use engine::{Container, ErrorKind};
+use engine::{Container, ErrorKind, MountKind};
 use model::{GateSpec, ServiceSpec};
 use spec::network::NetworkAttach;
 
@@ -141,11 +141,8 @@ impl Runner<'_> {
         try_in_parallel(containers, |container| {
             self.remove(container, None, volumes)
         })?;
-        // The engine doesn't know that inherited volumes are anonymous.
-        let of_all = containers.iter().filter(|_| volumes);
-        let inherited =
-            of_all.flat_map(|one| labels::get(one, labels::INHERITED).split_terminator(','));
-        for name in inherited {
+        // The engine has left those that are inherited, or shared with another of these containers.
+        for name in containers.iter().filter(|_| volumes).flat_map(own_volumes) {
             self.unless_in_use(self.engine.remove_volume(name, true))?;
         }
         Ok(())
@@ -304,4 +301,20 @@ fn waves(containers: &[Container]) -> Vec<Vec<&Container>> {
         services.flatten().copied().collect()
     };
     waves.into_iter().map(members).collect()
+}
+
+/// The anonymous volumes that were created for a container or its predecessors. One that it mounts by name is somebody else's.
+fn own_volumes(container: &Container) -> impl Iterator<Item = &str> {
+    let created = container
+        .record
+        .mounts
+        .iter()
+        .filter_map(|mount| match &mount.kind {
+            MountKind::Volume {
+                name,
+                anonymous: true,
+            } => Some(name.as_str()),
+            _ => None,
+        });
+    created.chain(labels::get(container, labels::INHERITED).split_terminator(','))
 }

@@ -65,6 +65,18 @@ fn the_commands_for_containers_work_on_services() {
 }
 
 #[test]
+fn scaling_a_service_leaves_its_dependencies_alone() {
+    let shop = Shop::new(tests::host!());
+    shop.write("services:\n  db: {<<: *base}\n  web: {<<: *base, depends_on: [db]}\n");
+    shop.run("compose scale db=2").ok();
+    shop.run("compose scale web=1").ok();
+    assert_eq!(
+        shop.containers(),
+        "shop-db-1 running, shop-db-2 running, shop-web-1 running"
+    );
+}
+
+#[test]
 fn replicas_share_a_published_port() {
     let shop = Shop::new(tests::host!());
     let write = |version: &str| {

@@ -106,8 +106,7 @@ mod tests {
     fn no_parameter_names_a_file_of_the_host() {
         let request = parse(&Query::parse("dockerfile=//etc/shadow")).unwrap();
         assert_eq!(request.dockerfile, Dockerfile::Path("etc/shadow".into()));
-        assert!(remote(&Query::parse("remote=file:///srv/app.git")).is_err());
-        for text in ["remote=/etc", "remote=-"] {
+        for text in ["remote=/etc", "remote=-", "remote=file:///srv/app.git"] {
             assert!(remote(&Query::parse(text)).is_err(), "{text}");
         }
     }
