@@ -59,6 +59,10 @@ pub fn roll_back(
     };
     let Some(target) = kept.iter().rev().find(wanted) else {
         let known: Vec<String> = kept.iter().map(|kept| kept.number.to_string()).collect();
+        if known.is_empty() {
+            let stack = stack.name.clone();
+            return Err(StackError::NoHistory { stack });
+        }
         return Err(StackError::NoDeployment {
             stack: stack.name.clone(),
             wanted: match to {

@@ -120,6 +120,14 @@ pub enum StackError {
         /// Its name.
         name: String,
     },
+    /// The stack was deployed through Docker's API, one service at a time.
+    #[error(
+        "stack `{stack}` was not deployed by `minictl stack up`; roll back its services with `minictl service rollback`"
+    )]
+    NoHistory {
+        /// The stack.
+        stack: String,
+    },
     /// There is no such deployment to return to.
     #[error("stack `{stack}` has no {wanted} to roll back to, only {known}")]
     NoDeployment {
