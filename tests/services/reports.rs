@@ -53,7 +53,17 @@ fn failing_services_are_reported_and_keep_their_working_tasks() {
         .map(|row| row.id)
         .collect();
     before.sort();
-    let crash = ["service", "update", "-q", "--args", "sh -c 'exit 9'", "web"];
+    // On a busy machine, the exit of a task may be reported more than a second after its start.
+    let monitor = "--update-monitor=10s";
+    let crash = [
+        "service",
+        "update",
+        "-q",
+        monitor,
+        "--args",
+        "sh -c 'exit 9'",
+        "web",
+    ];
     cluster
         .on("node1", crash)
         .refused(1, &["update paused", "non-zero exit (9)"]);
