@@ -287,7 +287,8 @@ fn everything() -> Transaction {
             node_id: "gone".into(),
             until_ms: 5,
         }],
-        feature_level: model::FEATURE_LEVEL,
+        // That of the version that wrote the golden files.
+        feature_level: 6,
         ..Cluster::default()
     };
     let mut task = task("task", "node");
