@@ -94,6 +94,76 @@ fn processes(world: &World) -> usize {
     NODES.map(|node| world.processes(node)).iter().sum()
 }
 
+/// After the events, all nodes come back, and everything must run exactly once.
+fn recovers(events: Vec<Event>, seed: u64, step: usize, order: i32) -> Result<(), TestCaseError> {
+    let mut world = World::new(seed);
+    for node in NODES {
+        world.node(node, &[]);
+    }
+    world.image("job", Behaviour::ending(1500, 0));
+    world.commit_in_steps_of(step);
+    let order = UpdateOrder::try_from(order).expect("it is one");
+    world
+        .create(updated(probed(replicated("web", "web:1", 3)), order, 2))
+        .expect("it can be meant");
+    world
+        .create(global("log", "log:1"))
+        .expect("it can be meant");
+    world
+        .create(job("once", "job", 3))
+        .expect("it can be meant");
+    world.image("ill", Behaviour::unhealthy());
+    let api = after(
+        replicated("api", "api:1", 2),
+        "web",
+        DependencyCondition::Healthy,
+    );
+    world
+        .create(on_host_port(api, 8080))
+        .expect("it can be meant");
+    for event in events {
+        apply_event(&mut world, event);
+    }
+    for node in NODES {
+        world.restart_node(node);
+        world.heal(node);
+        world.availability(node, Availability::Active);
+    }
+    world.run_for(10 * 60_000);
+    // Repairs everything, and retries what was given up.
+    world.update("web", |spec| spec.task.container.image = "web:9".to_owned());
+    for name in ["web", "api"] {
+        world.update(name, |_| {});
+    }
+    world.run_for(10 * 60_000);
+    for (name, status) in world.statuses() {
+        prop_assert!(status.converged, "{}: {:?}", name, status);
+    }
+    let wanted = match world.service("web").spec.mode {
+        Some(ServiceMode::Replicated(Replicated { replicas })) => replicas,
+        _ => 0,
+    };
+    prop_assert_eq!(world.running("web").len() as u64, wanted);
+    prop_assert_eq!(world.running("log").len(), NODES.len());
+    prop_assert_eq!(processes(&world) as u64, wanted + NODES.len() as u64 + 2);
+    Ok(())
+}
+
+#[test]
+fn a_move_goes_on_when_its_new_node_is_lost_and_the_old_one_is_active_again() {
+    use Event::{Activate, Drain, Lose, Pass, Scale};
+    let events = vec![
+        Scale(5),
+        Pass(25),
+        Lose(1),
+        Drain(0),
+        Lose(2),
+        Activate(0),
+        Lose(1),
+    ];
+    recovers(events, 1_959_200_295_543_545_149, 1, 0).expect("it recovers");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(64) })]
 
@@ -104,44 +174,7 @@ proptest! {
         step in 1..5_usize,
         order in 0..3_i32,
     ) {
-        let mut world = World::new(seed);
-        for node in NODES {
-            world.node(node, &[]);
-        }
-        world.image("job", Behaviour::ending(1500, 0));
-        world.commit_in_steps_of(step);
-        let order = UpdateOrder::try_from(order).expect("it is one");
-        world.create(updated(probed(replicated("web", "web:1", 3)), order, 2)).expect("it can be meant");
-        world.create(global("log", "log:1")).expect("it can be meant");
-        world.create(job("once", "job", 3)).expect("it can be meant");
-        world.image("ill", Behaviour::unhealthy());
-        let api = after(replicated("api", "api:1", 2), "web", DependencyCondition::Healthy);
-        world.create(on_host_port(api, 8080)).expect("it can be meant");
-        for event in events {
-            apply_event(&mut world, event);
-        }
-        for node in NODES {
-            world.restart_node(node);
-            world.heal(node);
-            world.availability(node, Availability::Active);
-        }
-        world.run_for(10 * 60_000);
-        // Repairs everything, and retries what was given up.
-        world.update("web", |spec| spec.task.container.image = "web:9".to_owned());
-        for name in ["web", "api"] {
-            world.update(name, |_| {});
-        }
-        world.run_for(10 * 60_000);
-        for (name, status) in world.statuses() {
-            prop_assert!(status.converged, "{}: {:?}", name, status);
-        }
-        let wanted = match world.service("web").spec.mode {
-            Some(ServiceMode::Replicated(Replicated { replicas })) => replicas,
-            _ => 0,
-        };
-        prop_assert_eq!(world.running("web").len() as u64, wanted);
-        prop_assert_eq!(world.running("log").len(), NODES.len());
-        prop_assert_eq!(processes(&world) as u64, wanted + NODES.len() as u64 + 2);
+        recovers(events, seed, step, order)?;
     }
 
     /// The rules check that no node is overcommitted. This checks that no resources are left unused.
