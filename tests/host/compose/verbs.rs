@@ -74,6 +74,7 @@ fn scaling_a_service_leaves_its_dependencies_alone() {
         shop.containers(),
         "shop-db-1 running, shop-db-2 running, shop-web-1 running"
     );
+    shop.run("down").ok();
 }
 
 #[test]
