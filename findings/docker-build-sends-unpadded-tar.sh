@@ -1,5 +1,5 @@
 #!/bin/sh
-# docker 26.1 and 28.2, classic builder: with a Dockerfile outside of the context, the archive ends with the last byte of its last file.
+# docker 29.5.2, classic builder: with a Dockerfile outside of the context, the archive ends with the last byte of its last file.
 #
 # It has neither the padding of that file nor the two blocks that mark the end. Go's reader accepts that, so Docker's engine does; GNU tar
 # does not.
@@ -12,6 +12,8 @@ set -eu
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
+micromamba create --quiet --yes --prefix "$work/docker" --channel conda-forge docker-cli=29.5.2 >/dev/null
+PATH=$work/docker/bin:$PATH
 mkdir context
 echo 'FROM scratch' | tee outside >context/Dockerfile
 cat >finding.py <<'END'
