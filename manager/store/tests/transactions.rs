@@ -263,6 +263,9 @@ fn watchers_see_all_events_or_have_to_list_again() {
     assert!(ring.after(8).is_err() && ring.after(9).is_ok());
 }
 
+/// The feature level of the version that wrote the golden files.
+const GOLDEN_LEVEL: u8 = 6;
+
 /// Every kind of object that is stored on a user's disk.
 fn everything() -> Transaction {
     let node = Node {
@@ -287,8 +290,7 @@ fn everything() -> Transaction {
             node_id: "gone".into(),
             until_ms: 5,
         }],
-        // That of the version that wrote the golden files.
-        feature_level: 6,
+        feature_level: GOLDEN_LEVEL.into(),
         ..Cluster::default()
     };
     let mut task = task("task", "node");
@@ -470,9 +472,8 @@ fn snapshots_of_later_versions_are_refused() {
     let mut newer = records.clone();
     // The head's feature level is its first field.
     let mut head = newer[0].to_vec();
-    let level = u8::try_from(model::FEATURE_LEVEL).expect("small");
-    let at = head.windows(2).position(|two| two == [8, level]);
-    head[at.expect("the level") + 1] = level + 1;
+    let at = head.windows(2).position(|two| two == [8, GOLDEN_LEVEL]);
+    head[at.expect("the level") + 1] = u8::try_from(later.feature_level).expect("small");
     newer[0] = head.into();
     let read = |records: Vec<Bytes>| {
         State::from_records(records.into_iter().map(Ok::<_, String>)).map(|state| state.version())
