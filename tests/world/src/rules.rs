@@ -17,8 +17,6 @@ pub(crate) type Machines = BTreeMap<String, Machine>;
 #[derive(Debug, Default)]
 pub(crate) struct Rules {
     tasks: BTreeMap<String, Seen>,
-    /// Tasks that were to move off their node. A move that has begun is completed, even if that node becomes suitable again.
-    displaced: BTreeSet<String>,
 }
 
 #[derive(Debug)]
@@ -41,7 +39,6 @@ impl Rules {
             match &event.object {
                 EventObject::Task(task) if event.kind == EventKind::Removed => {
                     self.tasks.remove(&task.id);
-                    self.displaced.remove(&task.id);
                 }
                 EventObject::Task(task) => {
                     let told_to_run = self.goes_forward(view, task, machines)?;
@@ -56,9 +53,7 @@ impl Rules {
         }
         slots
             .into_iter()
-            .try_for_each(|((service_id, slot), is_new)| {
-                one_runs(view, service_id, &slot, is_new, &mut self.displaced)
-            })
+            .try_for_each(|((service_id, slot), is_new)| one_runs(view, service_id, &slot, is_new))
     }
 
     /// Whether the task was told to run just now.
@@ -199,13 +194,7 @@ pub(crate) fn slot(task: &Task) -> (u64, String) {
 
 /// Only one task of a slot should run. There may be two while one replaces the other, because of an update, of an unsuitable node, or to
 /// spread the service evenly.
-fn one_runs(
-    view: &View,
-    service_id: &str,
-    of: &(u64, String),
-    is_new: bool,
-    displaced: &mut BTreeSet<String>,
-) -> Result<(), String> {
+fn one_runs(view: &View, service_id: &str, of: &(u64, String), is_new: bool) -> Result<(), String> {
     let mut running: Vec<_> = view
         .tasks_of(service_id)
         .filter(|task| {
@@ -215,15 +204,13 @@ fn one_runs(
         })
         .collect();
     running.sort_by_key(|task| (task.meta.created_ms, task.revision));
-    let misplaced = running.iter().filter(|task| !stays(view, task));
-    displaced.extend(misplaced.map(|task| task.id.clone()));
     match running.as_slice() {
         [] | [_] => Ok(()),
         [older, newer]
             if !is_new
                 || older.revision != newer.revision
                 || rebalances(view, newer)
-                || displaced.contains(&older.id)
+                || !stays(view, older)
                 || !stays(view, newer) =>
         {
             Ok(())

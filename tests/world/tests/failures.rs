@@ -150,7 +150,7 @@ fn recovers(events: Vec<Event>, seed: u64, step: usize, order: i32) -> Result<()
 }
 
 #[test]
-fn a_move_goes_on_when_its_new_node_is_lost_and_the_old_one_is_active_again() {
+fn a_move_is_abandoned_when_its_new_node_is_lost_and_the_old_one_is_active_again() {
     use Event::{Activate, Drain, Lose, Pass, Scale};
     let events = vec![
         Scale(5),

@@ -216,16 +216,27 @@ fn reconcile_two<'a>(
         return true;
     }
     let beside = (!stops_first(rules, older, newest)).then_some(older);
+    let needs_successor = !can_stay(draft, rules, older, newest);
     match task_condition(draft, rules, newest) {
-        TaskCondition::Ended => start_successor(draft, rules, slot, newest, beside),
+        TaskCondition::Ended if needs_successor => {
+            start_successor(draft, rules, slot, newest, beside)
+        }
+        TaskCondition::Ended => {
+            draft.end(newest, TaskState::Shutdown, "");
+            true
+        }
         TaskCondition::Lost => {
-            restart_elsewhere(draft, rules, slot, newest, beside);
+            if needs_successor {
+                restart_elsewhere(draft, rules, slot, newest, beside);
+            }
             draft.give_up(newest);
             true
         }
         // A task that serves takes over first, and is moved later.
         TaskCondition::MustMove(reason) if !serves(draft.view, newest) => {
-            restart_elsewhere(draft, rules, slot, newest, beside);
+            if needs_successor {
+                restart_elsewhere(draft, rules, slot, newest, beside);
+            }
             draft.end(newest, TaskState::Shutdown, &reason);
             true
         }
@@ -264,7 +275,7 @@ fn take_over<'a>(
         return true;
     }
     let overlap = rules.may_overlap(older.revision, newest.revision);
-    if is_superfluous(draft, rules, older, newest) {
+    if newest.desired_state() < TaskState::Running && can_stay(draft, rules, older, newest) {
         draft.end(newest, TaskState::Shutdown, "the older task stays");
         return true;
     }
@@ -355,12 +366,9 @@ fn never_started(rules: &Rules<'_>, task: &Task) -> bool {
         && !rules.has_started(task.revision)
 }
 
-/// Whether a waiting successor is no longer needed, because the old task can stay.
-fn is_superfluous(draft: &Draft<'_, '_>, rules: &Rules<'_>, older: &Task, newest: &Task) -> bool {
-    newest.revision == older.revision
-        && newest.desired_state() < TaskState::Running
-        && !rules.rebalances()
-        && is_active(draft, rules, older)
+/// Whether the reason to move the older task is gone. Its successor is then neither started nor replaced.
+fn can_stay(draft: &Draft<'_, '_>, rules: &Rules<'_>, older: &Task, newest: &Task) -> bool {
+    newest.revision == older.revision && !rules.rebalances() && is_active(draft, rules, older)
 }
 
 fn is_active(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task) -> bool {
