@@ -43,7 +43,7 @@ pub struct PullOptions {
 }
 
 impl PullOptions {
-    /// Shortens timeouts and attempts, for a lookup that somebody waits for and can do without.
+    /// Shortens timeouts and attempts, for an optional lookup that delays a command.
     #[must_use]
     pub fn impatient(self) -> PullOptions {
         PullOptions {

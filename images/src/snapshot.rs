@@ -238,7 +238,7 @@ impl Snapshot {
     }
 }
 
-/// What a mount is for.
+/// The access that a mount allows.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Access {
     Read,

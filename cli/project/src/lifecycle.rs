@@ -303,7 +303,7 @@ fn waves(containers: &[Container]) -> Vec<Vec<&Container>> {
     waves.into_iter().map(members).collect()
 }
 
-/// The anonymous volumes that were created for a container or its predecessors. One that it mounts by name is somebody else's.
+/// The anonymous volumes that were created for a container or its predecessors. Volumes that it mounts by name are left out.
 fn own_volumes(container: &Container) -> impl Iterator<Item = &str> {
     let created = container
         .record

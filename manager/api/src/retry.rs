@@ -66,12 +66,12 @@ pub fn connection_error(status: &Status) -> Option<io::ErrorKind> {
     while let Some(error) = cause {
         if let Some(error) = error.downcast_ref::<io::Error>() {
             let kind = error.kind();
-            let nobody = [
+            let connect_errors = [
                 io::ErrorKind::NotFound,
                 io::ErrorKind::ConnectionRefused,
                 io::ErrorKind::PermissionDenied,
             ];
-            return nobody.contains(&kind).then_some(kind);
+            return connect_errors.contains(&kind).then_some(kind);
         }
         cause = error.source();
     }
