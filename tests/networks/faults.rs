@@ -109,8 +109,11 @@ fn a_reconnected_node_resolves_names_correctly_at_once() {
     };
     // Ask on the node itself, which needs no manager for this.
     let looked_up = || {
-        let ask = "minictl exec $(minictl ps -q) nslookup -type=a tasks.db";
-        let answer = cluster.sh("node3", ask).ok().text();
+        // A node that comes back replaces its task, so a container may be missing or end. The first answer counts.
+        let ask = "minictl exec $(minictl ps -q | head -n 1) sh -c 'nslookup -type=a tasks.db; echo asked'";
+        let answer = cluster.eventually("a container on node3 asks", || {
+            Some(cluster.sh("node3", ask).text()).filter(|answer| answer.ends_with("asked"))
+        });
         let after_name = answer.lines().skip_while(|line| !line.starts_with("Name:"));
         let addresses = after_name.filter_map(|line| line.strip_prefix("Address: "));
         addresses.map(str::to_owned).collect::<Vec<String>>()
