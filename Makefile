@@ -187,14 +187,16 @@ chaos: lab-tools
 	@$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' \
 	    $(TARGET_DIR)/debug/cluster-chaos $(if $(SEED),--seed $(SEED)) --minutes $(or $(MINUTES),10) --only '$(ONLY)'
 
-# Prints a line for each failed simulation, with its seed. The same seed always gives the same run.
+# Prints a line for each failed simulation, with its seed. The same seed always gives the same run. The random tests of services, of
+# which `make test` tries about 50 cases each, get CASES.
 SEEDS ?= 0..6000
 
 soak: build-packages
 	$(CARGO) build --release --package simulation --bin soak --package world --bin chaos
 	@status=0; \
 	$(TARGET_DIR)/release/soak --seeds $(SEEDS) || status=1; \
-	$(TARGET_DIR)/release/chaos --seeds $(SEEDS) || status=1; exit $$status
+	$(TARGET_DIR)/release/chaos --seeds $(SEEDS) || status=1; \
+	PROPTEST_CASES=$(or $(CASES),20000) $(CARGO) test --release --quiet --package world || status=1; exit $$status
 
 # One libFuzzer program for each parser of untrusted input. They are compiled as `cargo fuzz --sanitizer none` does it, which needs no nightly
 # compiler: each counts which code an input reaches.

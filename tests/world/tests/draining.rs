@@ -172,6 +172,19 @@ proptest! {
 }
 
 #[test]
+fn a_draining_task_whose_node_becomes_unsuitable_is_not_stopped_early() {
+    use Event::{Force, Label, Pass, Scale, StopProgramming};
+    // The first node keeps the old tasks beside the new ones. The second one never learns that both drain.
+    let mut events = vec![StopProgramming(0), Force, Pass(800)];
+    events.extend([StopProgramming(1), Scale(1), Pass(100)]);
+    events.extend((0..NODES.len()).map(|node| Label(node, false)));
+    events.extend([Scale(4), Pass(100)]);
+    let web = published(probed(replicated("web", "web:1", 4)), 8080);
+    let web = updated(where_(web, "node.labels.web == yes"), UpdateOrder::Auto, 0);
+    live(web, 1, 10, &events);
+}
+
+#[test]
 fn one_after_the_other_no_node_sends_to_what_ends() {
     for seed in 0..32 {
         let mut world = World::new(seed);

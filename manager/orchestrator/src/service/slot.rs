@@ -234,10 +234,11 @@ fn reconcile_two<'a>(
         }
         // A task that serves takes over first, and is moved later.
         TaskCondition::MustMove(reason) if !serves(draft.view, newest) => {
-            if needs_successor {
+            // It may be draining, and nodes may still send requests to it.
+            draft.take_out(newest, None, TaskState::Shutdown, &reason);
+            if needs_successor && draft.waits_for(&[newest]).is_none() {
                 restart_elsewhere(draft, rules, slot, newest, beside);
             }
-            draft.end(newest, TaskState::Shutdown, &reason);
             true
         }
         TaskCondition::MustMove(_) | TaskCondition::Active => {
