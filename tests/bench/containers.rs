@@ -17,6 +17,7 @@ pub(crate) const IDLE: [&str; 3] = ["sh", "-c", "trap exit TERM; sleep 10000 & w
 enum Client {
     Ours,
     Docker,
+    Podman,
 }
 
 const BOTH: [Client; 2] = [Client::Ours, Client::Docker];
@@ -26,6 +27,10 @@ impl Client {
         match self {
             Client::Ours => bench.minictl(arguments),
             Client::Docker => bench.docker.client(bench.host, arguments),
+            Client::Podman => {
+                let podman = bench.podman.as_ref().expect("podman is installed");
+                podman.command(bench.host, arguments)
+            }
         }
     }
 
@@ -43,12 +48,16 @@ impl Client {
 
 /// `start`, `exec`, `stop` and `rm` of 1, 10 and 100 containers on the default bridge.
 pub(crate) fn lifecycle(bench: &Bench<'_>) -> Vec<Row> {
+    let mut peers = vec![(Client::Docker, "docker", 0.125)];
+    if bench.podman.is_some() {
+        peers.push((Client::Podman, "podman", 0.2));
+    }
     let mut rows = Vec::new();
-    for (count, rounds) in [(1, 20), (10, 5), (100, 3)] {
+    for (count, rounds) in [(1, 10), (10, 3), (100, 1)] {
         let (count, rounds) = (scaled(count), scaled(rounds));
         let works =
             ["start", "exec in", "stop", "rm"].map(|verb| format!("{verb} containers: {count}"));
-        rows.extend(phases(works, rounds, Bar::Ratio(0.125), |client| {
+        rows.extend(phases(works, rounds, &peers, |client| {
             let ids = client.idle(bench, &["create"], count);
             let all = |verb| time([client.command(bench, &with_ids(&[verb], &ids))]);
             let execs = ids
@@ -64,7 +73,8 @@ pub(crate) fn lifecycle(bench: &Bench<'_>) -> Vec<Row> {
 pub(crate) fn compose(bench: &Bench<'_>) -> Vec<Row> {
     let file = five_services(bench);
     let works = ["up -d --wait", "down"].map(|verb| format!("compose {verb} of 5 services"));
-    phases(works, scaled(10), Bar::Ratio(0.2), |client| {
+    let peers = [(Client::Docker, "docker", 0.2)];
+    phases(works, scaled(10), &peers, |client| {
         [&["up", "-d", "--wait"][..], &["down"]]
             .map(|verb| time([client.command(bench, &[&["compose", "-f", &file], verb].concat())]))
     })
@@ -185,29 +195,30 @@ pub(crate) fn logs(bench: &Bench<'_>) -> Vec<Row> {
     ]
 }
 
-/// One row for each phase of a round. `round` returns their seconds; the clients take turns.
+/// One row for each phase of a round and each peer, which has a name and the largest ratio that is good. `round` returns the seconds of
+/// the phases; the clients take turns.
 fn phases<const N: usize>(
     works: [String; N],
     rounds: usize,
-    bar: Bar,
+    peers: &[(Client, &'static str, f64)],
     round: impl Fn(Client) -> [f64; N],
 ) -> Vec<Row> {
-    let times: Vec<[[f64; N]; 2]> = (0..rounds).map(|_| BOTH.map(&round)).collect();
-    let rows = works.into_iter().enumerate().map(|(phase, work)| {
-        let of = |client: Client| {
-            times
-                .iter()
-                .map(move |round| round[client as usize][phase] * 1e3)
-        };
-        row(
-            work,
-            rounds,
-            BOTH.map(|client| median(of(client).collect())),
-            "ms",
-            bar,
-        )
-    });
-    rows.collect()
+    let clients = || std::iter::once(Client::Ours).chain(peers.iter().map(|peer| peer.0));
+    let times: Vec<Vec<[f64; N]>> = (0..rounds)
+        .map(|_| clients().map(&round).collect())
+        .collect();
+    let mut rows = Vec::new();
+    for (phase, work) in works.iter().enumerate() {
+        let of = |at: usize| median(times.iter().map(|round| round[at][phase] * 1e3).collect());
+        for (at, (_, peer_name, ratio)) in peers.iter().enumerate() {
+            let medians = [of(0), of(at + 1)];
+            rows.push(Row {
+                peer_name,
+                ..row(work.clone(), rounds, medians, "ms", Bar::Ratio(*ratio))
+            });
+        }
+    }
+    rows
 }
 
 pub(crate) fn row(

@@ -26,12 +26,13 @@ const MEMORY: Bar = Bar::Below(64.0);
 pub(crate) fn build(bench: &Bench<'_>) -> Vec<Row> {
     let _mirror = serve_packages(bench);
     let base = base_image(bench);
-    run(buildah(bench, &["pull", "--tls-verify=false", &base])).ok();
-    bench.docker.ok(bench.host, &["pull", &base]);
     let original = write_context(bench, &base).display().to_string();
 
     let rounds: Vec<[[Cost; 3]; 3]> = (0..scaled(ROUNDS))
         .map(|round| {
+            bench.host.minictl(format!("pull -q {base}")).ok();
+            run(buildah(bench, &["pull", "--tls-verify=false", &base])).ok();
+            bench.docker.ok(bench.host, &["pull", &base]);
             // A new path, so that no builder knows its files.
             let path = &format!("{}/context-{round}", bench.disk.display());
             bench.host.sh(&format!("cp -r {original} {path}")).ok();
@@ -49,7 +50,9 @@ pub(crate) fn build(bench: &Bench<'_>) -> Vec<Row> {
             let (from_nothing, unchanged) = (all_build(&["--no-cache"]), all_build(&[]));
             let change = format!("echo '// round {round}' >{path}/app/src/0/0.js");
             bench.host.sh(&change).ok();
-            [from_nothing, unchanged, all_build(&[])]
+            let changed = all_build(&[]);
+            remove_builds(bench, path);
+            [from_nothing, unchanged, changed]
         })
         .collect();
 
@@ -69,6 +72,19 @@ pub(crate) fn build(bench: &Bench<'_>) -> Vec<Row> {
     let [dockerd, _] = bench.docker.daemons();
     rows.push(memory_row("build", ours, "dockerd", peak_memory(dockerd)));
     rows
+}
+
+/// Removes the images, caches and context of a round. Five rounds would fill the disk.
+fn remove_builds(bench: &Bench<'_>, context: &str) {
+    let host = bench.host;
+    for words in [&["rmi", "app"][..], &["image", "prune", "-f"]] {
+        run(bench.minictl(words)).ok();
+        bench.docker.ok(host, words);
+    }
+    host.minictl("builder prune -af").ok();
+    bench.docker.ok(host, &["buildx", "prune", "-af"]);
+    run(buildah(bench, &["rmi", "--all", "--force"])).ok();
+    host.sh(&format!("rm -r {context}")).ok();
 }
 
 /// A push to an empty registry, and then one of an image with one other layer. skopeo sends the same compressed layers, from a directory.

@@ -1,11 +1,11 @@
-//! Times and memory of ours beside those of Docker, containerd, buildah, skopeo, runc and crun, measured in the same run.
+//! Times and memory of ours beside those of Docker, podman, containerd, buildah, skopeo, runc and crun, measured in the same run.
 //!
 //! ```text
 //! bench [ROW]...      rows: none bridge memory runtime lifecycle compose cp idle logs api build push pull (all without arguments)
 //! ```
 //!
-//! `MINI_DOCKER` is the directory that `tests/setup/docker` prints, and `MINI_CRUN` what `tests/setup/crun` prints. `MINI_BENCH_QUICK=1`
-//! shortens the rows from `runtime` on.
+//! `MINI_DOCKER` is the directory that `tests/setup/docker` prints, `MINI_CRUN` and `MINI_PODMAN` are what
+//! `tests/setup/newest` prints. `MINI_BENCH_QUICK=1` shortens the rows from `runtime` on.
 //!
 //! Ours and the peer take turns, round after round, with a pause before each start: back-to-back starts hide what a first start
 //! costs. A row says `ok` when it is within its bar. Everything runs on a host of its own, as in the tests.
@@ -15,6 +15,7 @@ mod containers;
 mod docker;
 mod images;
 mod measure;
+mod podman;
 mod rows;
 mod runtimes;
 mod table;
@@ -58,14 +59,16 @@ fn main() -> ExitCode {
         }
     }
     let bench = rows::Bench::prepare(&mut host);
-    let mut table = table::Table::default();
-    for (name, row) in ALL {
+    println!("{}", table::HEAD);
+    let mut is_short = false;
+    for (name, measure) in ALL {
         if wanted.is_empty() || wanted.iter().any(|word| word == name) {
-            eprintln!("bench: measuring {name} ...");
-            table.extend(row(&bench));
+            for row in measure(&bench) {
+                println!("{row}");
+                is_short |= row.is_short();
+            }
         }
     }
     bench.finish();
-    println!("{table}");
-    ExitCode::from(u8::from(table.is_short()))
+    ExitCode::from(u8::from(is_short))
 }

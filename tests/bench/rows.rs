@@ -8,14 +8,16 @@ use tests::host::binary;
 
 use crate::docker::Docker;
 use crate::measure::{Candidate, in_turns, median, proportional_memory};
+use crate::podman::Podman;
 use crate::table::{Bar, Row};
 
 const ROUNDS: usize = 20;
 
-/// Both engines with the small image, on one fresh file system.
+/// The engines with the small image, on one fresh file system.
 pub(crate) struct Bench<'a> {
     pub(crate) host: &'a Host,
     pub(crate) docker: Docker,
+    pub(crate) podman: Option<Podman>,
     pub(crate) small: String,
     pub(crate) large: String,
     pub(crate) debian: String,
@@ -23,7 +25,7 @@ pub(crate) struct Bench<'a> {
 }
 
 impl Bench<'_> {
-    /// Starts Docker and a registry, and gives both engines the small image.
+    /// Starts Docker and a registry, and gives all engines the small image.
     pub(crate) fn prepare(host: &mut Host) -> Bench<'_> {
         let small = host
             .registry()
@@ -41,9 +43,15 @@ impl Bench<'_> {
         let docker = Docker::start(host, &disk.join("docker"));
         docker.ok(host, &["pull", "--quiet", &small]);
         host.minictl(format!("pull -q {small}")).ok();
+        let podman = Podman::prepare(host, &disk.join("podman"));
+        match &podman {
+            Some(podman) => podman.pull(host, &small),
+            None => eprintln!("bench: podman is not installed, its rows are left out"),
+        }
         Bench {
             host,
             docker,
+            podman,
             small,
             large,
             debian,

@@ -2,6 +2,12 @@
 
 use std::fmt;
 
+/// The lines above the first row.
+pub(crate) const HEAD: &str = "medians; lower is better
+
+| work | rounds | ours | peer | ratio | bar | |
+|---|---|---|---|---|---|---|";
+
 /// One line of the table.
 #[derive(Debug)]
 pub(crate) struct Row {
@@ -41,7 +47,8 @@ impl Row {
         }
     }
 
-    fn is_short(&self) -> bool {
+    /// Whether it is not within its bar.
+    pub(crate) fn is_short(&self) -> bool {
         match self.bar {
             Bar::Ratio(most) => self.ratio() > most,
             Bar::Below(most) => self.ours >= most,
@@ -50,51 +57,29 @@ impl Row {
     }
 }
 
-/// All that was measured.
-#[derive(Debug, Default)]
-pub(crate) struct Table(Vec<Row>);
-
-impl Table {
-    /// Adds rows.
-    pub(crate) fn extend(&mut self, rows: Vec<Row>) {
-        self.0.extend(rows);
-    }
-
-    /// Whether a row is not within its bar.
-    pub(crate) fn is_short(&self) -> bool {
-        self.0.iter().any(Row::is_short)
-    }
-}
-
-impl fmt::Display for Table {
+impl fmt::Display for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "medians; lower is better\n")?;
-        writeln!(f, "| work | rounds | ours | peer | ratio | bar | |")?;
-        writeln!(f, "|---|---|---|---|---|---|---|")?;
-        for row in &self.0 {
-            let digits = if row.unit == "ms" { 1 } else { 2 };
-            let unit = row.unit;
-            let bar = match row.bar {
-                Bar::Ratio(most) => format!("≤ {most:.2}"),
-                Bar::Below(most) => format!("< {most} {unit}"),
-                Bar::None => "-".to_owned(),
-            };
-            let verdict = match row.bar {
-                Bar::None => "",
-                _ if row.is_short() => "short",
-                _ => "ok",
-            };
-            writeln!(
-                f,
-                "| {} | {} | {:.digits$} {unit} | {:.digits$} {unit} ({}) | {:.3} | {bar} | {verdict} |",
-                row.work,
-                row.rounds,
-                row.ours,
-                row.peer,
-                row.peer_name,
-                row.ratio(),
-            )?;
-        }
-        Ok(())
+        let unit = self.unit;
+        let digits = if unit == "ms" { 1 } else { 2 };
+        let bar = match self.bar {
+            Bar::Ratio(most) => format!("≤ {most:.3}"),
+            Bar::Below(most) => format!("< {most} {unit}"),
+            Bar::None => "-".to_owned(),
+        };
+        let verdict = match self.bar {
+            Bar::None => "",
+            _ if self.is_short() => "short",
+            _ => "ok",
+        };
+        write!(
+            f,
+            "| {} | {} | {:.digits$} {unit} | {:.digits$} {unit} ({}) | {:.3} | {bar} | {verdict} |",
+            self.work,
+            self.rounds,
+            self.ours,
+            self.peer,
+            self.peer_name,
+            self.ratio(),
+        )
     }
 }
