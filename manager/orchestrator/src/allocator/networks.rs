@@ -13,6 +13,13 @@ use crate::Plan;
 
 /// A smaller range has no room for a gateway, a service and a task.
 const MAX_PREFIX: u8 = 29;
+/// Ranges that no network may use: "this network", loopback, link-local, and multicast with all above it (RFC 6890).
+const RESERVED: [Ipv4Net; 4] = [
+    Ipv4Net::new_assert(Ipv4Addr::UNSPECIFIED, 8),
+    Ipv4Net::new_assert(Ipv4Addr::new(127, 0, 0, 0), 8),
+    Ipv4Net::new_assert(Ipv4Addr::new(169, 254, 0, 0), 16),
+    Ipv4Net::new_assert(Ipv4Addr::new(224, 0, 0, 0), 3),
+];
 
 /// The networks as the plan leaves them, by id.
 pub(super) type Networks = BTreeMap<String, Network>;
@@ -199,6 +206,12 @@ impl<'a> UsedRanges<'a> {
         if range.prefix_len() > MAX_PREFIX {
             return Err(format!(
                 "subnet {range} is too small; choose /{MAX_PREFIX} or a larger one"
+            ));
+        }
+        let overlaps = |other: &&Ipv4Net| other.contains(&range) || range.contains(*other);
+        if let Some(reserved) = RESERVED.iter().find(overlaps) {
+            return Err(format!(
+                "subnet {range} overlaps the reserved range {reserved}; use a private one, such as 10.1.0.0/24"
             ));
         }
         match self.overlapping(range) {

@@ -187,10 +187,14 @@ fn a_network_gets_what_it_asks_for_or_the_lowest_that_is_free() {
             &[
                 ("a", &["fd00::/64", "10.9.0.0/29"]),
                 ("b", &["10.8.0.0/30"]),
+                ("c", &["0.0.0.0/0"]),
+                ("d", &["127.1.0.0/24"]),
             ],
             &[
                 "a 10.9.0.0/29",
                 "b subnet 10.8.0.0/30 is too small; choose /29 or a larger one",
+                "c subnet 0.0.0.0/0 overlaps the reserved range 0.0.0.0/8; use a private one, such as 10.1.0.0/24",
+                "d subnet 127.1.0.0/24 overlaps the reserved range 127.0.0.0/8; use a private one, such as 10.1.0.0/24",
             ],
         ),
         (
