@@ -26,6 +26,8 @@ use crate::tls::{TlsListener, TlsOptions};
 
 /// How long a server that systemd has started waits for the next client.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Each upload and download takes a thread for as long as its client needs. With tokio's 512, slow ones would hold up all other requests.
+const MAX_THREADS: usize = 16_384;
 
 /// Serve the Docker Engine API. `minictl docker-socket` and `minid --docker-socket` start this program.
 #[derive(Debug, Parser)]
@@ -128,6 +130,7 @@ fn run(mut arguments: Arguments) -> Result<(), Box<dyn Error>> {
 
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
+        .max_blocking_threads(MAX_THREADS)
         .build()?;
     let served = runtime.block_on(serve(&arguments, &listeners, state));
     // Threads may wait for containers. The next command repairs what they leave.
@@ -139,7 +142,7 @@ fn config(arguments: &Arguments) -> engine::Result<Config> {
     let defaults = Config::defaults()?;
     let cgroup_parent = arguments.cgroup_parent.as_ref();
     let cgroup_parent = cgroup_parent.unwrap_or(&defaults.cgroup_parent);
-    // Monitors run `minictl internal …`, and the name decides what this file does.
+    // Monitors run `minictl internal …`.
     let minictl = env::var_os("MINI_MINICTL").map(PathBuf::from);
     let minictl = minictl.or_else(|| sys::program::find("minictl"));
     Ok(Config {

@@ -43,3 +43,23 @@ fn wrong_bodies_are_refused() {
         .get("/events?filters=%7B%22size%22:[%221%22]%7D")
         .refused(400, "size");
 }
+
+#[test]
+fn uploads_that_never_end_hold_up_no_other_request() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    host.minictl(format!("run -d --init --name web {image} sleep 1000"))
+        .ok();
+    let socket = DockerSocket::start(&host);
+    let head = "PUT /containers/web/archive?path=/ HTTP/1.1\r\nHost: docker\r\nContent-Length: 10240\r\nExpect: 100-continue\r\n\r\n";
+    let stall = |_| {
+        let mut stream = UnixStream::connect(socket.path()).unwrap();
+        stream.write_all(head.as_bytes()).unwrap();
+        // The server asks for the body when a thread waits for it.
+        Reply::read(stream).is(100)
+    };
+    let stalled: Vec<Reply> = (0..600).map(stall).collect();
+    socket.get("/containers/web/json").is(200);
+    drop(stalled);
+    socket.docker("rm -f web").ok();
+}
