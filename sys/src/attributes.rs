@@ -6,7 +6,8 @@ use std::os::fd::AsFd;
 use std::path::Path;
 
 use rustix::fs::{
-    IFlags, XattrFlags, fsetxattr, ioctl_getflags, ioctl_setflags, lgetxattr, llistxattr, lsetxattr,
+    IFlags, XattrFlags, fgetxattr, flistxattr, fsetxattr, ioctl_getflags, ioctl_setflags,
+    lgetxattr, llistxattr, lsetxattr,
 };
 use rustix::io::Errno;
 
@@ -30,11 +31,27 @@ pub fn get(path: &Path, name: &CStr) -> io::Result<Option<Vec<u8>>> {
 
 /// All attributes of a file, sorted by name. A link is not followed.
 pub fn all(path: &Path) -> io::Result<Vec<(CString, Vec<u8>)>> {
-    let names = fill(|buffer| llistxattr(path, buffer))?.unwrap_or_default();
+    with_values(fill(|buffer| llistxattr(path, buffer))?, |name| {
+        get(path, name)
+    })
+}
+
+/// All attributes of an open file, sorted by name.
+pub fn all_of(file: impl AsFd) -> io::Result<Vec<(CString, Vec<u8>)>> {
+    with_values(fill(|buffer| flistxattr(&file, buffer))?, |name| {
+        fill(|buffer| fgetxattr(&file, name, buffer))
+    })
+}
+
+/// `names` is the result of listxattr(2).
+fn with_values(
+    names: Option<Vec<u8>>,
+    get: impl Fn(&CStr) -> io::Result<Option<Vec<u8>>>,
+) -> io::Result<Vec<(CString, Vec<u8>)>> {
     let mut found = Vec::new();
-    for name in names.split_inclusive(|byte| *byte == 0) {
+    for name in names.unwrap_or_default().split_inclusive(|byte| *byte == 0) {
         let name = CStr::from_bytes_with_nul(name).map_err(io::Error::other)?;
-        if let Some(value) = get(path, name)? {
+        if let Some(value) = get(name)? {
             found.push((name.to_owned(), value));
         }
     }
@@ -85,6 +102,7 @@ mod tests {
         }
         set_on(file.as_file(), c"user.a", b"2").unwrap();
         let mut found = all(file.path()).unwrap();
+        assert_eq!(found, all_of(file.as_file()).unwrap());
         found.retain(|(name, _)| name.to_bytes().starts_with(b"user."));
         assert_eq!(
             found,

@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::fs::{self, File, TryLockError};
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::ops::{Deref, DerefMut};
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
@@ -171,6 +171,21 @@ pub fn if_there<T>(result: io::Result<T>) -> io::Result<Option<T>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
     }
+}
+
+/// Copies up to `size` bytes from one file to another, and returns their number.
+pub fn copy_content(from: &File, mut to: &File, size: u64) -> io::Result<u64> {
+    /// Up to this size, one read and one write are faster than finding out how the kernel can copy.
+    const SMALL: u64 = 32 << 10;
+    let mut from = from.take(size);
+    if size > SMALL {
+        // copy_file_range(2) or sendfile(2)
+        return io::copy(&mut from, &mut to);
+    }
+    let mut content = Vec::with_capacity(size as usize);
+    from.read_to_end(&mut content)?;
+    to.write_all(&content)?;
+    Ok(content.len() as u64)
 }
 
 /// The path by which this process reaches `name` in an open directory, whatever becomes of the directory's own path. It is the directory

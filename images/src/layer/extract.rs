@@ -16,6 +16,7 @@ use nix::errno::Errno;
 use nix::fcntl::{AtFlags, OFlag, OpenHow, ResolveFlag, openat, openat2, renameat};
 use nix::sys::stat::{Mode, SFlag, fstat, fstatat, makedev, mkdirat, mknodat};
 use nix::unistd::{UnlinkatFlags, linkat, symlinkat, unlinkat};
+use sys::files::copy_content;
 
 use super::archive::{Archive, Entry, Kind};
 use super::attributes::{Attributes, IdShift, is_directory, new_file};
@@ -90,12 +91,11 @@ impl<'a> Extractor<'a> {
             new_name.as_bytes(),
             &mut |found| {
                 if let Some(entry) = found.entry(&mut links)? {
-                    self.add(&entry, &mut |mut file| {
-                        // The kernel copies, with copy_file_range(2) or sendfile(2).
+                    self.add(&entry, &mut |file| {
                         let size = found.stat.st_size as u64;
                         let copied = found
                             .content()
-                            .and_then(|content| io::copy(&mut content.take(size), &mut file));
+                            .and_then(|content| copy_content(&content, file, size));
                         total += copied.map_err(failed("copy", found.path))?;
                         Ok(())
                     })?;

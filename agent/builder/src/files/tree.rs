@@ -134,16 +134,10 @@ impl Tree {
         Ok(readlinkat(self.open(path, OFlag::O_PATH)?, "")?.into())
     }
 
-    /// The extended attributes that belong in an image: capabilities, and those of users.
-    pub(crate) fn attributes(&self, path: &Path) -> io::Result<Vec<(CString, Vec<u8>)>> {
+    /// The extended attributes of a file that belong in an image.
+    pub(crate) fn attributes(&self, path: &Path) -> io::Result<Attributes> {
         let (parent, name) = self.locate(path)?;
-        let mut attributes = sys::attributes::all(&beneath(&parent, name))?;
-        attributes.retain(|(name, _)| {
-            let name = name.to_bytes();
-            name == b"security.capability"
-                || name.starts_with(b"user.") && !name.starts_with(b"user.overlay.")
-        });
-        Ok(attributes)
+        sys::attributes::all(&beneath(&parent, name)).map(for_image)
     }
 
     fn open(&self, path: &Path, flags: OFlag) -> io::Result<File> {
@@ -172,4 +166,17 @@ impl Tree {
             changed: (metadata.ctime(), metadata.ctime_nsec()),
         }
     }
+}
+
+/// Names and values of extended attributes.
+pub(crate) type Attributes = Vec<(CString, Vec<u8>)>;
+
+/// Keeps the attributes that belong in an image: capabilities, and those of users.
+pub(crate) fn for_image(mut attributes: Attributes) -> Attributes {
+    attributes.retain(|(name, _)| {
+        let name = name.to_bytes();
+        name == b"security.capability"
+            || name.starts_with(b"user.") && !name.starts_with(b"user.overlay.")
+    });
+    attributes
 }

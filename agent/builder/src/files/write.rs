@@ -10,14 +10,15 @@ use std::path::{Path, PathBuf};
 use dockerfile::Chmod;
 use nix::fcntl::{AtFlags, OFlag, openat};
 use nix::sys::stat::{
-    FchmodatFlags, Mode, SFlag, UtimensatFlags, fchmodat, mkdirat, mknodat, utimensat,
+    FchmodatFlags, Mode, SFlag, UtimensatFlags, fchmod, fchmodat, futimens, mkdirat, mknodat,
+    utimensat,
 };
 use nix::sys::time::TimeSpec;
-use nix::unistd::{UnlinkatFlags, fchownat, linkat, symlinkat, unlinkat};
-use sys::files::beneath;
+use nix::unistd::{UnlinkatFlags, fchown, fchownat, linkat, symlinkat, unlinkat};
+use sys::files::{beneath, copy_content};
 
 use super::select::{Entry, Selected};
-use super::tree::Tree;
+use super::tree::{Tree, for_image};
 use crate::error::{Error, Result};
 use crate::parallel;
 
@@ -134,8 +135,8 @@ impl Writer<'_> {
             libc::S_IFDIR => return Ok(mkdirat(directory, name, Mode::S_IRWXU)?),
             libc::S_IFREG => {
                 let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_CLOEXEC;
-                let mut file = File::from(openat(directory, name, flags, Mode::S_IRUSR)?);
-                io::copy(&mut source.content(&entry.path)?, &mut file)?;
+                let copy = File::from(openat(directory, name, flags, Mode::S_IRUSR)?);
+                return self.fill(&source.content(&entry.path)?, entry, &copy);
             }
             libc::S_IFLNK => symlinkat(&source.link_target(&entry.path)?, directory, name)?,
             kind => {
@@ -146,22 +147,34 @@ impl Writer<'_> {
         self.set_attributes(source, entry, &place)
     }
 
+    /// Gives a new file its content and attributes, as [`Writer::set_attributes`] does for the other kinds.
+    fn fill(&self, original: &File, entry: &Entry, copy: &File) -> io::Result<()> {
+        copy_content(original, copy, entry.stat.size)?;
+        let (uid, gid) = self.owner.unwrap_or(entry.stat.owner);
+        fchown(copy, Some(uid.into()), Some(gid.into()))?;
+        fchmod(copy, Mode::from_bits_truncate(self.mode(entry)))?;
+        for (name, value) in for_image(sys::attributes::all_of(original)?) {
+            sys::attributes::set_on(copy, &name, &value)?;
+        }
+        Ok(futimens(copy, &time(entry), &time(entry))?)
+    }
+
+    fn mode(&self, Entry { stat, .. }: &Entry) -> u32 {
+        let changed = |chmod: &Chmod| chmod.apply(stat.mode, stat.is_directory());
+        self.chmod.map_or(stat.mode, changed)
+    }
+
     /// The owner comes first, because changing it clears the setuid bit and capabilities.
     fn set_attributes(&self, source: &Tree, entry: &Entry, place: &Place<'_>) -> io::Result<()> {
         let (directory, stat) = (&place.directory, &entry.stat);
         place.set_owner(self.owner.unwrap_or(stat.owner))?;
         if stat.kind() != libc::S_IFLNK {
-            place.set_mode(match self.chmod {
-                Some(chmod) => chmod.apply(stat.mode, stat.is_directory()),
-                None => stat.mode,
-            })?;
+            place.set_mode(self.mode(entry))?;
             for (name, value) in source.attributes(&entry.path)? {
                 sys::attributes::set(&beneath(directory, place.name), &name, &value)?;
             }
         }
-        // A layer has whole seconds, so its files need no second change.
-        let time = TimeSpec::new(stat.modified.0, 0);
-        let flags = UtimensatFlags::NoFollowSymlink;
+        let (time, flags) = (time(entry), UtimensatFlags::NoFollowSymlink);
         Ok(utimensat(directory, place.name, &time, &time, flags)?)
     }
 }
@@ -194,6 +207,11 @@ impl<'a> Place<'a> {
         let flags = UnlinkatFlags::NoRemoveDir;
         Ok(unlinkat(&self.directory, self.name, flags)?)
     }
+}
+
+/// A layer has whole seconds, so its files need no second change.
+fn time(entry: &Entry) -> TimeSpec {
+    TimeSpec::new(entry.stat.modified.0, 0)
 }
 
 fn absolute(path: &Path) -> PathBuf {
