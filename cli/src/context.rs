@@ -132,7 +132,7 @@ impl Context {
         Ok(engine)
     }
 
-    /// The engine for our own processes, which look after one thing alone.
+    /// The engine without that cleanup, for our own processes and for commands that only enter a running container.
     pub(crate) fn engine_without_heal(&self) -> Result<Engine, Failure> {
         // What the engine keeps is the host's: a person's own umask would shut containers out of their volumes, or let others in.
         umask(Mode::S_IWGRP | Mode::S_IWOTH);

@@ -4,6 +4,7 @@ use std::ffi::CString;
 use std::fs::File;
 use std::io::Write;
 use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
@@ -99,8 +100,9 @@ fn without_container(engine: &Engine, record: &Record, requested: &ExecSpec) -> 
     apparmor::profile(&engine.layout, &record.spec)?;
     let descriptor = write(&process)?;
 
-    let mut command = Command::new(&engine.config.minirun);
+    let mut command = Command::new(engine.minirun());
     command
+        .arg0(&engine.config.minirun)
         .arg("--root")
         .arg(engine.layout.runtime())
         .args(["exec", "--reset-inherited", "--process"])
@@ -166,9 +168,9 @@ fn write(process: &Process) -> Result<OwnedFd> {
     let descriptor = memfd_create(name.as_c_str(), MFdFlags::MFD_CLOEXEC)
         .map_err(Error::errno("make", "a file in memory"))?;
     let mut file = File::from(descriptor);
-    serde_json::to_writer(&mut file, process)
+    serde_json::to_vec(process)
         .map_err(std::io::Error::from)
-        .and_then(|()| file.flush())
+        .and_then(|json| file.write_all(&json))
         .map_err(Error::io("write", "a file in memory"))?;
     Ok(file.into())
 }

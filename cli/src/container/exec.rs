@@ -68,12 +68,9 @@ pub(crate) fn exec(mut args: Args, context: &Context) -> Outcome {
         user: args.user,
         privileged: args.privileged,
     };
-    become_command(
-        &context.engine()?,
-        &args.container_and_command[0],
-        &spec,
-        context,
-    )
+    // Checking all other containers first would take longer than the command itself.
+    let engine = context.engine_without_heal()?;
+    become_command(&engine, &args.container_and_command[0], &spec, context)
 }
 
 /// Becomes the command in the container; returns only when that fails.
@@ -87,8 +84,6 @@ pub(crate) fn become_command(
         .exec_command(name, spec)
         .map_err(explain(context, "exec", name))?;
     let error = command.exec();
-    Err(Failure::new(format!(
-        "start {}: {error}",
-        command.get_program().display()
-    )))
+    let minirun = engine.config().minirun.display();
+    Err(Failure::new(format!("start {minirun}: {error}")))
 }
