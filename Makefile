@@ -10,13 +10,12 @@ TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 DEV_BIN    := $(abspath $(TARGET_DIR))/mini/debug
 RELEASE_BIN := $(abspath $(TARGET_DIR))/mini/release
 
-# $(call collect,PROFILE,DIRECTORY,OTHERS): minictl, minid, mini-ingress and mini-docker-api are one file with four names.
+# $(call collect,PROFILE,DIRECTORY,OTHERS): minid, mini-ingress and mini-docker-api are one file with three names.
 define collect
-	@install -D -C $(TARGET_DIR)/$(1)/mini $(2)/minictl
-	@ln -f $(2)/minictl $(2)/minid
-	@ln -f $(2)/minictl $(2)/mini-ingress
-	@ln -f $(2)/minictl $(2)/mini-docker-api
-	@install -C $(addprefix $(TARGET_DIR)/$(1)/,$(3)) $(2)
+	@install -D -C $(TARGET_DIR)/$(1)/mini $(2)/minid
+	@ln -f $(2)/minid $(2)/mini-ingress
+	@ln -f $(2)/minid $(2)/mini-docker-api
+	@install -C $(addprefix $(TARGET_DIR)/$(1)/,minictl minirun $(3)) $(2)
 endef
 
 BUILD_PACKAGES := gcc libc6-dev
@@ -58,14 +57,14 @@ build-packages:
 	@command -v cc >/dev/null || tests/setup/packages 'building' $(BUILD_PACKAGES)
 
 build: build-packages
-	$(CARGO) build --release --package mini --package runtime
-	$(call collect,release,$(RELEASE_BIN),minirun)
+	$(CARGO) build --release --package cli --package mini --package runtime
+	$(call collect,release,$(RELEASE_BIN))
 
 # The same for tests: quick to build. `probe` is the program that tests run inside containers. All programs of the workspace are built at
 # once: tests are built with the same features of the same crates, which are then compiled once, not twice.
 dev: build-packages
 	$(CARGO) build --workspace --bins
-	$(call collect,debug,$(DEV_BIN),minirun probe load)
+	$(call collect,debug,$(DEV_BIN),probe load)
 
 deb: $(if $(filter debug,$(PROFILE)),dev,build)
 	@packaging/build $(if $(filter debug,$(PROFILE)),$(DEV_BIN),$(RELEASE_BIN))
@@ -137,17 +136,20 @@ clients: dev
 	@tests/setup/packages 'the clients' $(TEST_PACKAGES) python3-venv tmux iptables
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' ENGINE='$(ENGINE)' tests/clients/run $(JOBS)
 
+# The measuring program is not a release build, which would abort on a panic before it stops Docker and removes its disk.
 bench: build
 	@missing=; for peer in $(PEERS); do \
 	    PATH=$$PATH:/usr/sbin:/sbin command -v $${peer%:*} >/dev/null || missing="$$missing $${peer#*:}"; \
 	done; tests/setup/packages 'the benchmarks' $(BENCH_PACKAGES) $$missing
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
-	$(CARGO) build --release --package tests --bin bench --bin probe
+	$(CARGO) build --package tests --bin bench
+	$(CARGO) build --release --package tests --bin probe
 	@install -D -C $(TARGET_DIR)/release/probe $(RELEASE_BIN)/probe
 	@status=0; \
 	$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_BENCH_QUICK=$(MINI_BENCH_QUICK) \
-	    MINI_CRUN="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/crun)" \
-	    MINI_DOCKER="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/docker)" $(TARGET_DIR)/release/bench $(ROWS) || status=1; \
+	    MINI_CRUN="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/newest crun)" \
+	    MINI_PODMAN="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/newest podman)" \
+	    MINI_DOCKER="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/docker)" $(TARGET_DIR)/debug/bench $(ROWS) || status=1; \
 	$(if $(ROWS),,$(MAKE) --no-print-directory bench-cluster || status=1; $(MAKE) --no-print-directory bench-network || status=1;) exit $$status
 
 # The second part of `bench`: the managers beside etcd, services beside Docker Swarm, and 1,000 nodes without containers
@@ -220,11 +222,9 @@ SYSTEM_UNITS := minid.service mini-containers.service mini-docker.socket mini-do
 USER_UNITS   := mini-containers.service mini-docker.socket mini-docker.service
 
 install: build
-	install -D -m 755 $(RELEASE_BIN)/minictl $(DESTDIR)$(PREFIX)/bin/minictl
-	ln -f $(DESTDIR)$(PREFIX)/bin/minictl $(DESTDIR)$(PREFIX)/bin/minid
-	ln -f $(DESTDIR)$(PREFIX)/bin/minictl $(DESTDIR)$(PREFIX)/bin/mini-ingress
-	ln -f $(DESTDIR)$(PREFIX)/bin/minictl $(DESTDIR)$(PREFIX)/bin/mini-docker-api
-	install -m 755 $(RELEASE_BIN)/minirun $(DESTDIR)$(PREFIX)/bin/minirun
+	install -D -m 755 -t $(DESTDIR)$(PREFIX)/bin $(addprefix $(RELEASE_BIN)/,minictl minid minirun)
+	ln -f $(DESTDIR)$(PREFIX)/bin/minid $(DESTDIR)$(PREFIX)/bin/mini-ingress
+	ln -f $(DESTDIR)$(PREFIX)/bin/minid $(DESTDIR)$(PREFIX)/bin/mini-docker-api
 	install -d $(DESTDIR)$(PREFIX)/lib/systemd/system
 	for unit in $(SYSTEM_UNITS); do \
 		sed 's|@BINDIR@|$(PREFIX)/bin|' packaging/$$unit >$(DESTDIR)$(PREFIX)/lib/systemd/system/$$unit; \

@@ -200,62 +200,56 @@ pub(crate) enum Command {
     Images(image::ls::Args),
     Rmi(image::rm::Args),
     /// Manage containers
-    #[command(subcommand)]
-    Container(ContainerCommand),
+    Container(Noun<ContainerCommand>),
     /// Manage images
-    #[command(subcommand)]
-    Image(ImageCommand),
+    Image(Noun<ImageCommand>),
     /// Manage manifest lists, which give images for several platforms one name
-    #[command(subcommand)]
-    Manifest(ManifestCommand),
+    Manifest(Noun<ManifestCommand>),
     /// Manage builds and the build cache
-    #[command(subcommand, alias = "buildx")]
-    Builder(BuilderCommand),
+    #[command(alias = "buildx")]
+    Builder(Noun<BuilderCommand>),
     /// Manage networks
-    #[command(subcommand)]
-    Network(NetworkCommand),
+    Network(Noun<NetworkCommand>),
     /// Manage volumes
-    #[command(subcommand)]
-    Volume(VolumeCommand),
+    Volume(Noun<VolumeCommand>),
     /// Manage this installation
-    #[command(subcommand)]
-    System(SystemCommand),
+    System(Noun<SystemCommand>),
     /// Manage the cluster
-    #[command(subcommand, visible_alias = "swarm")]
-    Cluster(ClusterCommand),
+    #[command(visible_alias = "swarm")]
+    Cluster(Noun<ClusterCommand>),
     /// Manage nodes
-    #[command(subcommand)]
-    Node(NodeCommand),
+    Node(Noun<NodeCommand>),
     /// Manage stacks
-    #[command(subcommand)]
-    Stack(StackCommand),
+    Stack(Noun<StackCommand>),
     /// Manage services
-    #[command(subcommand)]
-    Service(ServiceCommand),
+    Service(Noun<ServiceCommand>),
     /// Manage tasks
-    #[command(subcommand)]
-    Task(TaskCommand),
+    Task(Noun<TaskCommand>),
     /// Manage secrets
-    #[command(subcommand)]
-    Secret(SecretCommand),
+    Secret(Noun<SecretCommand>),
     /// Manage configs
-    #[command(subcommand)]
-    Config(ConfigCommand),
+    Config(Noun<ConfigCommand>),
     Events(events::Args),
     Why(why::Args),
     /// Manage contexts
-    #[command(subcommand)]
-    Context(ContextCommand),
+    Context(Noun<ContextCommand>),
     /// Manage a cluster of several hosts on this machine, for tests
-    #[command(subcommand)]
-    Lab(LabCommand),
+    Lab(Noun<LabCommand>),
     Info(system::info::Args),
     Doctor(system::doctor::Args),
     Version(system::version::Args),
     DockerSocket(docker_socket::Args),
     Completion(completion::Args),
-    #[command(subcommand, hide = true)]
-    Internal(InternalCommand),
+    #[command(hide = true)]
+    Internal(Noun<InternalCommand>),
+}
+
+// The verbs of a noun. In a struct, `defer` applies to them: they are described only if the noun was typed. This is not a doc comment,
+// which would replace the help of each noun.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Noun<Verb: Subcommand> {
+    #[command(subcommand)]
+    pub(crate) verb: Verb,
 }
 
 pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
@@ -284,14 +278,14 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Diff(args) => C::Diff(args),
         Command::Export(args) => C::Export(args),
         Command::Commit(args) => C::Commit(args),
-        Command::Container(command) => command,
+        Command::Container(Noun { verb }) => verb,
         Command::Import(args) => return image::import::import(args, context),
         Command::Up(top) => return compose::up::up(&top.args, &top.project, context),
         Command::Down(top) => return compose::down::down(top.args, &top.project, context),
         Command::Compose(args) => return compose::perform(*args, context),
         Command::Inspect(args) => return inspect::inspect(args, context),
         Command::Build(args) => return image::build::build(*args, context),
-        Command::Builder(command) => return build_cache::perform(command, context),
+        Command::Builder(Noun { verb }) => return build_cache::perform(verb, context),
         Command::Pull(args) => return image::pull::pull(args, context),
         Command::Push(args) => return image::push::push(&args, context),
         Command::Tag(args) => return image::tag::tag(&args, context),
@@ -299,32 +293,32 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Save(args) => return image::save::save(&args, context),
         Command::Load(args) => return image::load::load(&args, context),
         Command::Search(args) => return image::search::search(&args, context),
-        Command::Manifest(command) => return manifest::perform(command, context),
+        Command::Manifest(Noun { verb }) => return manifest::perform(verb, context),
         Command::Login(args) => return login::login(&args, context),
         Command::Logout(args) => return logout::logout(&args, context),
         Command::Images(args) => return image::ls::list(args, context),
         Command::Rmi(args) => return image::rm::remove(args, context),
-        Command::Image(command) => return image::perform(command, context),
-        Command::Network(command) => return network::perform(command, context),
-        Command::Volume(command) => return volume::perform(command, context),
-        Command::System(command) => return system::perform(command, context),
+        Command::Image(Noun { verb }) => return image::perform(verb, context),
+        Command::Network(Noun { verb }) => return network::perform(verb, context),
+        Command::Volume(Noun { verb }) => return volume::perform(verb, context),
+        Command::System(Noun { verb }) => return system::perform(verb, context),
         Command::Info(args) => return system::info::info(args, context),
         Command::Doctor(args) => return system::doctor::doctor(&args, context),
         Command::Version(args) => return system::version::version(args, context),
         Command::DockerSocket(args) => return docker_socket::serve(args, context),
         Command::Completion(args) => return completion::completion(&args),
-        Command::Cluster(command) => return cluster::perform(command, context),
-        Command::Node(command) => return node::perform(command, context),
-        Command::Stack(command) => return stack::perform(command, context),
-        Command::Service(command) => return service::perform(command, context),
-        Command::Task(command) => return task::perform(command, context),
-        Command::Secret(command) => return secret::perform(command, context),
-        Command::Config(command) => return config::perform(command, context),
+        Command::Cluster(Noun { verb }) => return cluster::perform(verb, context),
+        Command::Node(Noun { verb }) => return node::perform(verb, context),
+        Command::Stack(Noun { verb }) => return stack::perform(verb, context),
+        Command::Service(Noun { verb }) => return service::perform(verb, context),
+        Command::Task(Noun { verb }) => return task::perform(verb, context),
+        Command::Secret(Noun { verb }) => return secret::perform(verb, context),
+        Command::Config(Noun { verb }) => return config::perform(verb, context),
         Command::Events(args) => return events::events(&args, context),
         Command::Why(args) => return why::why(&args, context),
-        Command::Context(command) => return contexts::perform(command),
-        Command::Lab(command) => return lab::perform(command, &lab::cluster::Daemons),
-        Command::Internal(command) => return internal::perform(command, context),
+        Command::Context(Noun { verb }) => return contexts::perform(verb),
+        Command::Lab(Noun { verb }) => return lab::perform(verb, &lab::cluster::Daemons),
+        Command::Internal(Noun { verb }) => return internal::perform(verb, context),
     };
     container::perform(of_container, context)
 }

@@ -32,7 +32,7 @@ pub(crate) fn serve(args: Args, context: &Context) -> Outcome {
     let config = context.config()?;
     let program = sys::program::find(PROGRAM).ok_or_else(|| {
         Failure::new(format!(
-            "{PROGRAM} is neither beside minictl nor in PATH; create it as a hard link to minictl"
+            "{PROGRAM} is neither beside minictl nor in PATH; create it as a hard link to minid"
         ))
     })?;
     let mut command = Command::new(program);

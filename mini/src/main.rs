@@ -1,6 +1,6 @@
 #![forbid(unsafe_code)]
-//! `minictl`, `minid`, `mini-ingress` and `mini-docker-api` in one file with four names (hard links). They share most of their code,
-//! which is then compiled, linked and installed once.
+//! The servers `minid`, `mini-ingress` and `mini-docker-api` in one file with three names (hard links). They share most of their code,
+//! which is then linked and installed once.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -14,9 +14,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> ExitCode {
     let started_as = std::env::args_os().next().unwrap_or_default();
     match Path::new(&started_as).file_name().and_then(OsStr::to_str) {
-        Some("minid") => minid::main(),
         Some("mini-ingress") => ingress::command::main(),
         Some("mini-docker-api") => docker_api::command::main(),
-        _ => cli::main(),
+        _ => minid::main(),
     }
 }

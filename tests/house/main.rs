@@ -92,15 +92,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     (
         "mini",
-        &[
-            "api",
-            "cli",
-            "docker-api",
-            "identity",
-            "ingress",
-            "minid",
-            "model",
-        ],
+        &["api", "docker-api", "identity", "ingress", "minid", "model"],
     ),
     ("tests", &[]),
     ("load", &[]),

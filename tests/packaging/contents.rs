@@ -36,9 +36,10 @@ fn the_package_has_what_a_host_needs_and_the_same_binaries_make_the_same_package
         let line = line.unwrap_or_else(|| panic!("{name} is missing: {listed}"));
         assert!(line.starts_with(&format!("{mode} root/root ")), "{line}");
     };
+    has("-rwxr-xr-x", "/usr/bin/minictl");
     has("-rwxr-xr-x", "/usr/bin/minirun");
     has("-rwxr-xr-x", "/usr/bin/mini-docker-api");
-    for name in ["minictl", "minid", "mini-ingress"] {
+    for name in ["minid", "mini-ingress"] {
         let link = format!("/usr/bin/{name} link to ./usr/bin/mini-docker-api");
         has("hrwxr-xr-x", &link);
     }

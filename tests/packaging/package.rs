@@ -22,14 +22,14 @@ impl Packages {
         let directory = tempfile::tempdir().expect("a directory");
         let bin = directory.path().join("bin");
         fs::create_dir(&bin).expect("a directory");
-        for name in ["minictl", "minirun"] {
+        for name in ["minictl", "minid", "minirun"] {
             let mut strip = Command::new("strip");
             strip.args(["--strip-unneeded", "-o"]);
             strip.args([bin.join(name), binary(name)]);
             run(strip).ok();
         }
-        for name in ["minid", "mini-ingress", "mini-docker-api"] {
-            fs::hard_link(bin.join("minictl"), bin.join(name)).expect("another name");
+        for name in ["mini-ingress", "mini-docker-api"] {
+            fs::hard_link(bin.join("minid"), bin.join(name)).expect("another name");
         }
         Packages { directory }
     }
