@@ -199,41 +199,25 @@ pub(crate) enum Command {
     Logout(logout::Args),
     Images(image::ls::Args),
     Rmi(image::rm::Args),
-    /// Manage containers
     Container(Noun<ContainerCommand>),
-    /// Manage images
     Image(Noun<ImageCommand>),
-    /// Manage manifest lists, which give images for several platforms one name
     Manifest(Noun<ManifestCommand>),
-    /// Manage builds and the build cache
     #[command(alias = "buildx")]
     Builder(Noun<BuilderCommand>),
-    /// Manage networks
     Network(Noun<NetworkCommand>),
-    /// Manage volumes
     Volume(Noun<VolumeCommand>),
-    /// Manage this installation
     System(Noun<SystemCommand>),
-    /// Manage the cluster
     #[command(visible_alias = "swarm")]
     Cluster(Noun<ClusterCommand>),
-    /// Manage nodes
     Node(Noun<NodeCommand>),
-    /// Manage stacks
     Stack(Noun<StackCommand>),
-    /// Manage services
     Service(Noun<ServiceCommand>),
-    /// Manage tasks
     Task(Noun<TaskCommand>),
-    /// Manage secrets
     Secret(Noun<SecretCommand>),
-    /// Manage configs
     Config(Noun<ConfigCommand>),
     Events(events::Args),
     Why(why::Args),
-    /// Manage contexts
     Context(Noun<ContextCommand>),
-    /// Manage a cluster of several hosts on this machine, for tests
     Lab(Noun<LabCommand>),
     Info(system::info::Args),
     Doctor(system::doctor::Args),
@@ -244,8 +228,8 @@ pub(crate) enum Command {
     Internal(Noun<InternalCommand>),
 }
 
-// The verbs of a noun. In a struct, `defer` applies to them: they are described only if the noun was typed. This is not a doc comment,
-// which would replace the help of each noun.
+// The verbs of a noun. In a struct, `defer` applies to them: they are described only if the noun was typed. Its help is the comment of
+// their enum, which a doc comment here would replace.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Noun<Verb: Subcommand> {
     #[command(subcommand)]

@@ -14,7 +14,7 @@ use crate::output::size::decimal;
 use crate::output::table::Table;
 use crate::output::{age, ellipsis, short_id};
 
-/// `minictl builder ...`
+/// Manage builds and the build cache
 #[derive(Debug, Subcommand)]
 pub(crate) enum BuilderCommand {
     Build(Box<build::Args>),

@@ -22,7 +22,7 @@ use crate::failure::Outcome;
 pub(crate) use init::{AddressArgs, create_cluster};
 pub(crate) use join::join_cluster;
 
-/// `minictl cluster ...`
+/// Manage the cluster
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
     Init(Box<init::Args>),

@@ -10,7 +10,7 @@ use clap::Subcommand;
 use crate::context::Context;
 use crate::failure::Outcome;
 
-/// `minictl config ...`
+/// Manage configs
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
     Create(create::Args),

@@ -39,7 +39,7 @@ use clap::Subcommand;
 use crate::context::Context;
 use crate::failure::Outcome;
 
-/// `minictl container ...`; all but `prune` stand at the top too.
+/// Manage containers
 #[derive(Debug, Subcommand)]
 pub(crate) enum ContainerCommand {
     Run(Box<run::Args>),

@@ -20,7 +20,7 @@ const COLUMNS: Columns = Columns {
     shown: &["Name", "Description", "Endpoint"],
 };
 
-/// `minictl context ...`
+/// Manage contexts
 #[derive(Debug, Subcommand)]
 pub(crate) enum ContextCommand {
     Create(create::Args),

@@ -20,7 +20,7 @@ use clap::Subcommand;
 use crate::context::Context;
 use crate::failure::Outcome;
 
-/// `minictl image ...`
+/// Manage images
 #[derive(Debug, Subcommand)]
 pub(crate) enum ImageCommand {
     #[command(visible_alias = "list")]

@@ -20,7 +20,7 @@ use clap::Subcommand;
 
 use crate::failure::Outcome;
 
-/// `minictl lab ...`
+/// Manage a cluster of several hosts on this machine, for tests
 #[derive(Debug, Subcommand)]
 pub(crate) enum LabCommand {
     Up(up::Args),

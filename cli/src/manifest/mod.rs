@@ -12,7 +12,7 @@ use clap::Subcommand;
 use crate::context::Context;
 use crate::failure::Outcome;
 
-/// `minictl manifest ...`
+/// Manage manifest lists, which give images for several platforms one name
 #[derive(Debug, Subcommand)]
 pub(crate) enum ManifestCommand {
     Create(create::Args),

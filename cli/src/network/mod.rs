@@ -16,7 +16,7 @@ use clap::Subcommand;
 use crate::context::Context;
 use crate::failure::Outcome;
 
-/// `minictl network ...`
+/// Manage networks
 #[derive(Debug, Subcommand)]
 pub(crate) enum NetworkCommand {
     #[command(visible_alias = "list")]

@@ -17,7 +17,7 @@ use clap::Subcommand;
 use crate::context::Context;
 use crate::failure::Outcome;
 
-/// `minictl node ...`
+/// Manage nodes
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
     #[command(visible_alias = "list")]

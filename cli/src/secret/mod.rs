@@ -10,7 +10,7 @@ use clap::Subcommand;
 use crate::context::Context;
 use crate::failure::Outcome;
 
-/// `minictl secret ...`
+/// Manage secrets
 #[derive(Debug, Subcommand)]
 pub(crate) enum SecretCommand {
     Create(create::Args),

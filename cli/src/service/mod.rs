@@ -22,7 +22,7 @@ use clap::Subcommand;
 use crate::context::Context;
 use crate::failure::Outcome;
 
-/// `minictl service ...`
+/// Manage services
 #[derive(Debug, Subcommand)]
 pub(crate) enum ServiceCommand {
     Create(Box<create::Args>),

@@ -20,7 +20,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Outcome};
 use crate::remote::Client;
 
-/// `minictl stack ...`
+/// Manage stacks
 #[derive(Debug, Subcommand)]
 pub(crate) enum StackCommand {
     #[command(visible_alias = "deploy")]

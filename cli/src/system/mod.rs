@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::events;
 use crate::failure::Outcome;
 
-/// `minictl system ...`
+/// Manage this installation
 #[derive(Debug, Subcommand)]
 pub(crate) enum SystemCommand {
     Df(df::Args),

@@ -10,7 +10,7 @@ use clap::Subcommand;
 use crate::context::Context;
 use crate::failure::Outcome;
 
-/// `minictl task ...`
+/// Manage tasks
 #[derive(Debug, Subcommand)]
 pub(crate) enum TaskCommand {
     #[command(visible_aliases = ["ps", "list"])]

@@ -11,7 +11,7 @@ use clap::Subcommand;
 use crate::context::Context;
 use crate::failure::Outcome;
 
-/// `minictl volume ...`
+/// Manage volumes
 #[derive(Debug, Subcommand)]
 pub(crate) enum VolumeCommand {
     #[command(visible_alias = "list")]
