@@ -228,3 +228,17 @@ fn a_boot_starts_containers_as_their_policies_say() {
     host.minictl("rm -f always joined always-stopped unless unless-stopped failure plain new")
         .ok();
 }
+
+#[test]
+fn restart_keeps_a_container_that_is_removed_when_it_exits() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    host.minictl(format!("run -d --rm --name web {image} sleep 1000"))
+        .ok();
+    let before = host.inspect("web", "/State/Pid");
+    host.minictl("restart -t 0 web").ok();
+    assert_eq!(running(&host), "web");
+    assert_ne!(host.inspect("web", "/State/Pid"), before);
+    host.minictl("stop -t 0 web").ok();
+    assert_eq!(host.containers(), [""; 0]);
+}

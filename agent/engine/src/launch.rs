@@ -10,7 +10,7 @@ use std::process::Command;
 use nix::errno::Errno;
 use nix::fcntl::OFlag;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socketpair};
-use nix::sys::wait::{WaitStatus, waitpid};
+use nix::sys::wait::waitpid;
 use nix::unistd::{Pid, pipe2};
 use serde::Deserialize;
 use spec::restart::RestartPolicy;
@@ -84,7 +84,7 @@ pub(crate) fn launch(launch: Launch<'_>) -> Result<Option<AttachClient>> {
     let read = File::from(reader)
         .take(MAX_REPORT_SIZE)
         .read_to_end(&mut report);
-    let status = ended(Pid::from_raw(child))?;
+    reap(Pid::from_raw(child))?;
     read.map_err(Error::io("read", "the monitor's report"))?;
     match serde_json::from_slice::<Report>(&report) {
         Ok(Report {
@@ -100,7 +100,7 @@ pub(crate) fn launch(launch: Launch<'_>) -> Result<Option<AttachClient>> {
             message: without_id(failure.message, &launch.record.id),
         }),
         _ => Err(Error::Environment(format!(
-            "can't start container {}: its monitor exited without a report ({status}); either it was killed, or {} is another version",
+            "can't start container {}: its monitor exited without a report; either it was killed, or {} is another version",
             launch.record.name,
             launch.engine.config.minirun.display()
         ))),
@@ -195,16 +195,15 @@ fn words(command: &mut Command, option: &str, words: Vec<OsString>) {
     }
 }
 
-/// Waits for the process that started the monitor. Returns its exit status.
-fn ended(child: Pid) -> Result<String> {
+/// Waits for the process that started the monitor. Its exit status says nothing about the monitor itself.
+fn reap(child: Pid) -> Result<()> {
     loop {
         match waitpid(child, None) {
             Err(Errno::EINTR) => {}
-            Ok(WaitStatus::Exited(_, code)) => return Ok(format!("exit status: {code}")),
-            Ok(WaitStatus::Signaled(_, signal, _)) => return Ok(format!("signal: {signal}")),
             other => {
-                let other = other.map_err(Error::errno("wait for", "the monitor"))?;
-                return Ok(format!("{other:?}"));
+                return other
+                    .map(drop)
+                    .map_err(Error::errno("wait for", "the monitor"));
             }
         }
     }

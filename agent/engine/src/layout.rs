@@ -68,6 +68,11 @@ impl Layout {
         self.container(id).join("started")
     }
 
+    /// Locked while `restart` stops a container that would otherwise be removed when it exits.
+    pub(crate) fn keep_lock(&self, id: &str) -> PathBuf {
+        self.container(id).join("keep.lock")
+    }
+
     /// Exists from a stop by a person to the next start.
     pub(crate) fn stopped_mark(&self, id: &str) -> PathBuf {
         self.container(id).join("stopped")

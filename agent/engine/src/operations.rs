@@ -126,12 +126,17 @@ impl Engine {
         stop::stop_by(self, &record, timeout, StoppedBy::Person)
     }
 
-    /// Stops and starts again. On a disk that has no room for the start, the container is left as it is.
-    pub fn restart(&self, name: &str, timeout: Option<i64>) -> Result<()> {
+    /// Stops and starts again, even a container with `--rm`. `signal` replaces its stop signal. On a disk that has no room for the start,
+    /// the container is left as it is.
+    pub fn restart(&self, name: &str, signal: Option<&str>, timeout: Option<i64>) -> Result<()> {
         let record = records::find(&self.layout, name)?;
         let room = start::reserve_space(self, &record)?;
-        stop::stop(self, &record.id, timeout)?;
-        drop(room);
+        let kept = remove::keep_after_exit(self, &record)?;
+        match signal {
+            Some(signal) => self.stop_with(&record.id, signal, timeout)?,
+            None => self.stop(&record.id, timeout)?,
+        }
+        drop((room, kept));
         start::start(self, &record.id, Stdio::Detached)?;
         self.record_event(Event::container("restart", &record));
         Ok(())

@@ -245,11 +245,21 @@ pub(crate) fn cleanup(engine: &Engine, id: &str) -> Result<()> {
     Ok(())
 }
 
+/// Keeps a container with `--rm` from being removed when it exits, until the result is dropped.
+pub(crate) fn keep_after_exit(engine: &Engine, record: &Record) -> Result<Option<Lock>> {
+    if !record.spec.remove {
+        return Ok(None);
+    }
+    let path = engine.layout.keep_lock(&record.id);
+    fs::write(&path, "").map_err(Error::io("create", &path))?;
+    Lock::wait(&path)
+}
+
 /// Removes a container with `--rm`. Cleans up after any other, and schedules its restart if its policy asks for one. The caller holds its
 /// lock.
 fn after_exit(engine: &Engine, record: &Record, exit: &ExitStatus) -> Result<()> {
     record_exit(engine, &record.id, exit);
-    if record.spec.remove {
+    if record.spec.remove && !lock::is_held(&engine.layout.keep_lock(&record.id))? {
         return locked(engine, record, true);
     }
     // Without the directory, the exit was handled already, or the host has booted since: then `start_at_boot` decides.

@@ -179,7 +179,7 @@ impl<'a> Replica<'a> {
             }
             Step::Restart => {
                 self.runner.before_stop(&self.containers[0]);
-                engine.restart(id, self.rules.stop_timeout)?;
+                engine.restart(id, None, self.rules.stop_timeout)?;
                 self.runner.after_start(&self.containers[0])?;
                 self.tell("Restarted");
             }

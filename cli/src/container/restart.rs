@@ -26,7 +26,7 @@ pub(crate) fn restart(args: Args, context: &Context) -> Outcome {
     let engine = context.engine()?;
     for_each(&args.containers, |name| {
         engine
-            .restart(name, args.time)
+            .restart(name, None, args.time)
             .map_err(explain(context, "restart", name))?;
         print(&format!("{name}\n"))
     })

@@ -86,10 +86,7 @@ pub(super) async fn restart(call: Call) -> Result<Response> {
     let timeout = call.query.number("t")?;
     let signal = call.query.text("signal").map(str::to_owned);
     change(&call, move |engine, name| {
-        if let Some(signal) = &signal {
-            engine.stop_with(name, signal, timeout)?;
-        }
-        engine.restart(name, timeout)
+        engine.restart(name, signal.as_deref(), timeout)
     })
     .await
 }
