@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::digest::Digest;
 use crate::gc::{GcKind, Reachable};
-use crate::store::{Store, StoreError, StoreResult, disk_size, names_in};
+use crate::store::{BUILD_CACHE, Store, StoreError, StoreResult, disk_size, names_in};
 
 /// The directories that hold objects.
 const DIRECTORIES: [(&str, GcKind); 4] = [
@@ -62,6 +62,14 @@ impl DiskUsage {
     pub fn freed_without(&self, removed: &BTreeSet<Digest>) -> u64 {
         self.sum(|object| {
             object.is_content() && object.users.is_empty() && object.images.is_subset(removed)
+        })
+    }
+
+    /// The same, if the build cache is pruned too.
+    pub fn reclaimable_without(&self, removed: &BTreeSet<Digest>) -> u64 {
+        self.sum(|object| {
+            let is_unused = object.users.iter().all(|user| user == BUILD_CACHE);
+            object.is_content() && is_unused && object.images.is_subset(removed)
         })
     }
 

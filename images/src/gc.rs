@@ -308,10 +308,12 @@ impl Store {
                     "only a collection of untagged images takes it".to_owned(),
                 ]),
             };
-            let name = record
-                .reference
-                .clone()
-                .unwrap_or_else(|| format!("<none>@{}", record.manifest));
+            // A damaged image has no ID.
+            let id = || match self.image(&record) {
+                Ok(image) => image.id.to_string(),
+                Err(_) => record.manifest.clone(),
+            };
+            let name = record.reference.clone().unwrap_or_else(id);
             report.items.push(GcItem {
                 kind: GcKind::Image,
                 name,

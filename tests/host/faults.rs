@@ -70,6 +70,7 @@ fn create_on_a_full_disk_fails_cleanly() {
         .refused(125, &["no space"]);
     host.minictl("volume create never")
         .refused(1, &["no space"]);
+    host.minictl("system prune -af --volumes").ok();
     host.minictl("ps -a --format {{.Names}}")
         .ok()
         .prints("kept");

@@ -106,3 +106,23 @@ fn every_byte_is_explained_and_every_image_stays_for_a_reason() {
     assert_eq!(count(), 2);
     host.minictl("rm user").ok();
 }
+
+#[test]
+fn built_images_are_inspected_counted_and_pruned_as_in_docker() {
+    let mut host = tests::host!();
+    let base = host.busybox();
+    let dockerfile = format!("FROM {base}\nCOPY Dockerfile /\nHEALTHCHECK CMD true\n");
+    host.write_file("context/Dockerfile", dockerfile);
+    let context = host.path("context").display().to_string();
+    let id = host.minictl(format!("build -q {context}")).ok().text();
+    let format = "{{json .Config.Healthcheck.Test}}";
+    host.minictl(["image", "inspect", "-f", format, &id])
+        .ok()
+        .prints(r#"["CMD-SHELL","true"]"#);
+    // The build cache keeps all layers, but it can be pruned too.
+    let reclaimable = host.minictl("system df --format {{.Reclaimable}}").ok();
+    assert!(reclaimable.lines()[0].ends_with("(100%)"), "{reclaimable}");
+    host.minictl("image prune -f")
+        .ok()
+        .has(&format!("Deleted Images:\n{id}\n"));
+}

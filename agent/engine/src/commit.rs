@@ -41,8 +41,7 @@ impl Engine {
             .ok_or_else(|| Error::container(container))?;
         let store = self.store()?;
         let base = self.image(&record.image_id)?;
-        let mut config: Value =
-            serde_json::from_slice(&store.read_blob(&base.id)?).map_err(invalid_config)?;
+        let mut config = self.image_document(&base.id)?;
         inherit(&mut config["config"], &record);
         let command = record.process.args().join(" ");
         let mut layers = store.layers_of(&base)?;

@@ -1,11 +1,12 @@
-//! The steps that an image was built with.
+//! The configuration of an image, and the steps that it was built with.
 
-use images::Image;
+use images::{Digest, Image};
 use jiff::Timestamp;
 use oci_spec::image::History;
+use serde_json::Value;
 
 use crate::engine::Engine;
-use crate::error::Result;
+use crate::error::{Error, Result};
 
 /// A step in the history of an image.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -21,6 +22,15 @@ pub struct HistoryEntry {
 }
 
 impl Engine {
+    /// The configuration of an image as it is stored. It has fields that OCI does not know, such as `Healthcheck`.
+    pub fn image_document(&self, id: &Digest) -> Result<Value> {
+        serde_json::from_slice(&self.store()?.read_blob(id)?).map_err(|error| {
+            Error::Invalid(format!(
+                "the configuration of image {id} is invalid: {error}"
+            ))
+        })
+    }
+
     /// The history of an image, the last step first.
     pub fn image_history(&self, image: &Image) -> Result<Vec<HistoryEntry>> {
         let layers = self.store()?.layers_of(image)?;

@@ -159,7 +159,7 @@ impl Totals {
             count: images.len(),
             active: images.len() - unused.len(),
             size: store.sum(StoredObject::is_content),
-            reclaimable: store.freed_without(&unused),
+            reclaimable: store.reclaimable_without(&unused),
         }
     }
 

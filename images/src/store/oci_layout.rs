@@ -1,6 +1,7 @@
 //! Writes `oci-layout` and `index.json` (image-spec, image-layout.md), so that other tools can read the store.
 
 use std::collections::BTreeMap;
+use std::fs;
 
 use serde::Serialize;
 use sys::files::{Durable, replace};
@@ -68,6 +69,11 @@ impl Store {
             media_type: INDEX,
             manifests,
         };
-        self.replace("index.json", &to_json(&index)?)
+        let index = to_json(&index)?;
+        match fs::read(self.root().join("index.json")) {
+            // A prune that finds no image to remove must go on, even if the disk is full.
+            Ok(known) if known == index => Ok(()),
+            _ => self.replace("index.json", &index),
+        }
     }
 }

@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::{Engine, HistoryEntry, ImageSummary, Reference};
-use images::Digest;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use spec::filter::{self, Filter};
@@ -41,7 +40,7 @@ pub(crate) fn summaries(
     let mut summaries = Vec::new();
     for mut image in images {
         // It may have been removed meanwhile.
-        let Ok(config) = config(engine, &image.id) else {
+        let Ok(config) = engine.image_document(&image.id) else {
             continue;
         };
         let labels: BTreeMap<String, String> =
@@ -113,7 +112,7 @@ pub(super) async fn inspect(call: Call) -> Result<Response> {
     let version = call.version;
     let found = call.blocking(|engine, name| {
         let image = find(engine, name)?;
-        Ok((config(engine, &image.id)?, image))
+        Ok((engine.image_document(&image.id)?, image))
     });
     let (config, image) = found.await?;
     Ok(response::json(&details(&image, &config, version)))
@@ -211,12 +210,6 @@ fn find(engine: &Engine, name: &str) -> Result<ImageSummary> {
     let id = engine.image(name)?.id;
     let found = engine.images()?.into_iter().find(|image| image.id == id);
     found.ok_or_else(|| ApiError::no_such("image", name))
-}
-
-/// The configuration as it is stored. It has fields that OCI does not know, such as `Healthcheck`.
-fn config(engine: &Engine, id: &Digest) -> Result<Value> {
-    let bytes = engine.store()?.read_blob(id).map_err(engine::Error::from)?;
-    serde_json::from_slice(&bytes).map_err(ApiError::internal)
 }
 
 fn created(image: &ImageSummary) -> Timestamp {
