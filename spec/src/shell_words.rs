@@ -46,9 +46,26 @@ pub fn split(text: &str) -> Result<Vec<String>, String> {
     Ok(words)
 }
 
+/// The command line for these words, quoted where a shell needs it. It is the inverse of [`split`].
+pub fn join(words: &[String]) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "%+,-./:=@_".contains(c);
+    let quote = |word: &String| match !word.is_empty() && word.chars().all(is_plain) {
+        true => word.clone(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    };
+    words.iter().map(quote).collect::<Vec<_>>().join(" ")
+}
+
 #[cfg(test)]
 mod tests {
-    use super::split;
+    use super::{join, split};
+
+    #[test]
+    fn words_are_quoted_only_where_needed() {
+        let words = ["/bin/sh", "-c", "curl -f $HOST", "", "it's"].map(str::to_owned);
+        assert_eq!(join(&words), r"/bin/sh -c 'curl -f $HOST' '' 'it'\''s'");
+        assert_eq!(split(&join(&words)).unwrap(), words);
+    }
 
     #[test]
     fn command_lines() {

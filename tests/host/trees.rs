@@ -131,6 +131,9 @@ fn a_directory_cannot_be_mounted_on_a_file() {
         ];
         host.minictl(line)
     };
-    run("data:/busybox").refused(125, &["/busybox", "not a directory"]);
+    run("data:/busybox").refused(
+        125,
+        &["_data is a directory", "/busybox is not a directory"],
+    );
     host.minictl("volume rm data").ok();
 }

@@ -188,11 +188,12 @@ impl Runner<'_> {
             let is_needed = attached.any(
                 |attach| matches!(attach, NetworkAttach::Network(on) if on.network == network.name),
             );
-            if self.owns(&network.labels)
-                && !is_needed
-                && !external.contains(&network.name)
-                && self.unless_in_use(self.engine.remove_network(&network.name))?
-            {
+            if !self.owns(&network.labels) || external.contains(&network.name) {
+                continue;
+            }
+            if is_needed {
+                self.tell("Network", &network.name, "Kept, still in use");
+            } else if self.unless_in_use(self.engine.remove_network(&network.name))? {
                 self.tell("Network", &network.name, "Removed");
             }
         }

@@ -17,8 +17,8 @@ use crate::readiness::{self, Verdict};
 const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
 /// A wait is reported when it has taken this long.
 const NOTICEABLE: Duration = Duration::from_millis(500);
-/// How many lines of a failed container's log an error shows.
-const LAST_LINES: u64 = 10;
+/// How many lines of a failed container's log an error shows. A failed replacement is removed with its log, so a stack trace must fit.
+const LAST_LINES: u64 = 50;
 
 /// Something that a person should be told. Events come from several threads.
 #[derive(Clone, Copy, Debug)]

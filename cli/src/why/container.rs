@@ -227,7 +227,7 @@ pub(super) fn health(container: &Container) -> Vec<Finding> {
     let advice = format!(
         "open a shell with `minictl exec -it {} sh`, and try the check there: {}",
         container.name(),
-        command.unwrap_or_default().join(" ")
+        spec::shell_words::join(&command.unwrap_or_default())
     );
     vec![match health.status {
         HealthStatus::Healthy => return Vec::new(),

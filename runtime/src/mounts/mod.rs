@@ -229,11 +229,17 @@ fn bind(root: &Root, planned: &MountPlan, source: Source) -> Result<()> {
         Source::Detached(tree) => tree,
     };
     let is_directory = safefs::is_directory(&tree);
-    let make = match is_directory.map_err(Error::sys("stat", planned.source.display()))? {
-        true => Create::Directory,
-        false => Create::File,
+    let (make, kind) = match is_directory.map_err(Error::sys("stat", planned.source.display()))? {
+        true => (Create::Directory, "directory"),
+        false => (Create::File, "file"),
     };
-    let target = mount_point(root, planned, make)?;
+    let target = mount_point(root, planned, make).map_err(|error| match error.kind() {
+        ErrorKind::InvalidSpec => {
+            let source = planned.source.display();
+            error.within(format!("its source {source} is a {kind}"))
+        }
+        _ => error,
+    })?;
     place(&tree, &target, planned)
 }
 
