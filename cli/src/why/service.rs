@@ -11,6 +11,9 @@ use super::report::{Finding, Report, exit_meaning};
 use crate::service::view::replicas;
 use crate::task::view::current;
 
+/// How long a task has to run until the failures before it no longer matter, in milliseconds.
+const SETTLED_MS: i64 = 10_000;
+
 /// What is known about a service.
 #[derive(Debug, Default)]
 pub(super) struct Facts {
@@ -48,9 +51,13 @@ pub(super) fn diagnose(facts: &Facts, now: Timestamp) -> Report {
         }
     };
     // An old failure doesn't matter for a service that runs as it should.
-    if facts.only.is_some() || !view.converged {
+    let crashes = facts
+        .tasks
+        .first()
+        .is_some_and(|task| is_retried(task, now));
+    if facts.only.is_some() || !view.converged || crashes {
         let failed = telling_task(&facts.tasks).filter(|task| has_failed(task));
-        let is_replaced = facts.only.is_some() && facts.tasks.first().is_some_and(runs);
+        let is_replaced = !crashes && facts.only.is_some() && facts.tasks.first().is_some_and(runs);
         if let Some(finding) = failed.map(|task| failure(name, task)) {
             add(if is_replaced {
                 Finding::note(finding.text)
@@ -101,6 +108,13 @@ fn runs(view: &TaskView) -> bool {
     view.task
         .as_ref()
         .is_some_and(|task| task.status.state() == TaskState::Running)
+}
+
+/// Whether a task is a recent attempt after repeated failures. If it runs, that may only be for a moment.
+fn is_retried(view: &TaskView, now: Timestamp) -> bool {
+    let is_recent = |task: &Task| now.as_millisecond() - task.status.at_ms < SETTLED_MS;
+    let task = view.task.as_ref();
+    task.is_some_and(|task| task.attempt > 1 && is_recent(task))
 }
 
 /// What the managers say about the whole service, except what was `found` about its tasks.
@@ -252,6 +266,29 @@ mod tests {
     fn fail(task: &mut Task, state: TaskState, code: Option<i32>, error: &str) {
         task.status.set_state(state);
         (task.status.exit_code, task.status.error) = (code, error.to_owned());
+    }
+
+    #[test]
+    fn a_crash_loop_is_a_problem_while_a_task_happens_to_run() {
+        let (mut running, mut failed) = (Task::default(), Task::default());
+        running.status.set_state(TaskState::Running);
+        running.attempt = 2;
+        fail(&mut failed, TaskState::Failed, Some(3), "non-zero exit (3)");
+        let view = |task| TaskView {
+            task: Some(task),
+            ..TaskView::default()
+        };
+        let mut facts = Facts {
+            tasks: vec![view(running), view(failed)],
+            ..Facts::default()
+        };
+        facts.view.converged = true;
+        for only in [None, Some("web.1".to_owned())] {
+            facts.only = only;
+            let at = |ms| diagnose(&facts, Timestamp::from_millisecond(ms).unwrap());
+            assert!(at(0).has_problems());
+            assert!(!at(SETTLED_MS).has_problems());
+        }
     }
 
     #[test]
