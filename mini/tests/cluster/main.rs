@@ -3,6 +3,8 @@
 mod daemons;
 mod life;
 mod metrics;
+#[path = "../common/ports.rs"]
+mod ports;
 mod recovery;
 mod renewal;
 mod root;

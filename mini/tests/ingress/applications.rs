@@ -7,7 +7,8 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::process::Command;
 
-use crate::rig::{Browser, Ingress, Wire, free_port};
+use crate::ports::free_port;
+use crate::rig::{Browser, Ingress, Wire};
 
 const PYTHON: &str = "
 import sys

@@ -9,7 +9,8 @@ use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::rig::{App, Browser, Ingress, PATIENCE, Wire, connect, free_port};
+use crate::ports::free_port;
+use crate::rig::{App, Browser, Ingress, PATIENCE, Wire, connect};
 
 /// How many uploads of one address are forwarded at once.
 const SLOW_UPLOADS: usize = 128;

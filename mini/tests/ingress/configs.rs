@@ -3,7 +3,8 @@
 use ingress::{Certificate, Client, Config, Route};
 use model::HttpRules;
 
-use crate::rig::{App, Browser, Ingress, PATIENCE, config, connect, free_port, listener, route};
+use crate::ports::free_port;
+use crate::rig::{App, Browser, Ingress, PATIENCE, config, connect, listener, route};
 
 #[tokio::test]
 async fn what_cant_be_served_is_told_and_the_rest_is_served() {

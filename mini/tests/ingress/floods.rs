@@ -8,7 +8,8 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::net::TcpSocket;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::rig::{App, Ingress, PATIENCE, Wire, connect, free_port};
+use crate::ports::free_port;
+use crate::rig::{App, Ingress, PATIENCE, Wire, connect};
 
 /// The most memory that a flood may take, in KiB.
 const MOST_KIB: u64 = 30 << 10;

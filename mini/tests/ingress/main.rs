@@ -4,6 +4,8 @@ mod applications;
 mod attacks;
 mod configs;
 mod floods;
+#[path = "../common/ports.rs"]
+mod ports;
 mod protocols;
 mod rig;
 mod takeover;

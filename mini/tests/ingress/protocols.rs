@@ -16,7 +16,8 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsConnector;
 
-use crate::rig::{App, Browser, Ingress, Wire, config, connect, free_port, route};
+use crate::ports::free_port;
+use crate::rig::{App, Browser, Ingress, Wire, config, connect, route};
 
 async fn one_app() -> (Ingress, u16, App) {
     let mut ingress = Ingress::start().await;

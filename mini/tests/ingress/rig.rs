@@ -130,26 +130,6 @@ async fn spawn_until(socket: &Path, arguments: &[&str], before: Option<u32>) -> 
     }
 }
 
-/// An unused port, which no other test gets. It is below the range from which the kernel takes the ports of clients (ip(7)).
-pub(crate) fn free_port() -> u16 {
-    use std::os::linux::net::SocketAddrExt;
-    use std::os::unix::net::{SocketAddr, UnixListener};
-
-    let claim = |port: &u16| -> std::io::Result<()> {
-        let name = SocketAddr::from_abstract_name(format!("mini-test-port-{port}"))?;
-        let claimed = UnixListener::bind_addr(&name)?;
-        std::net::TcpListener::bind(("0.0.0.0", *port))?;
-        // The name stays taken until this process ends.
-        std::mem::forget(claimed);
-        Ok(())
-    };
-    // Tests that follow each other get different ports, so that connections in TIME_WAIT don't matter.
-    let first = 20_000 + (std::process::id() % 1000) as u16 * 10;
-    (first..32_768)
-        .find(|port| claim(port).is_ok())
-        .expect("a free port")
-}
-
 /// The service `web`, on one port.
 pub(crate) fn config(version: u64, port: u16, backends: Vec<Backend>) -> Config {
     Config {

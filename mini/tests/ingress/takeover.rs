@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::rig::{App, Browser, Ingress, Load, connect, free_port};
+use crate::ports::free_port;
+use crate::rig::{App, Browser, Ingress, Load, connect};
 
 #[tokio::test]
 async fn a_takeover_under_load_loses_nothing() {

@@ -6,7 +6,8 @@ use std::time::Duration;
 use ingress::Backend;
 use tokio::time::sleep;
 
-use crate::rig::{App, Browser, Ingress, Load, config, free_port, route};
+use crate::ports::free_port;
+use crate::rig::{App, Browser, Ingress, Load, config, route};
 
 #[tokio::test]
 async fn a_killed_task_costs_no_request() {

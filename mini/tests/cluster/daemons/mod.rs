@@ -1,7 +1,6 @@
 //! Daemons for a test: each with directories and a port of its own; all are gone at the end.
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -13,6 +12,8 @@ use api::v1::*;
 use model::{ClusterSpec, ConfigSpec, Node, NodeSpec, NodeState};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
+
+use crate::ports::free_port;
 
 /// How long anything may take.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -67,10 +68,7 @@ impl Daemons {
     /// Starts a daemon, for the first time or again.
     pub(crate) fn start(&mut self, name: &str) {
         for ports in [&mut self.ports, &mut self.metrics] {
-            ports.entry(name.to_owned()).or_insert_with(|| {
-                let free = TcpListener::bind("127.0.0.1:0").expect("a port");
-                free.local_addr().expect("its address").port()
-            });
+            ports.entry(name.to_owned()).or_insert_with(free_port);
         }
         let home = self.home(name);
         std::fs::create_dir_all(&home).expect("a directory");
