@@ -71,6 +71,11 @@ impl<C: Clone + Eq + Hash, T> Connections<C, T> {
         self.open.get(&number).map(|(_, kept)| kept)
     }
 
+    /// The same, to change it.
+    pub fn get_mut(&mut self, number: u64) -> Option<&mut T> {
+        self.open.get_mut(&number).map(|(_, kept)| kept)
+    }
+
     /// Removes a connection, if it is still there.
     pub fn remove(&mut self, number: u64) -> Option<T> {
         let (client, kept) = self.open.remove(&number)?;

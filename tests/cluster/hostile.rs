@@ -1,11 +1,13 @@
 //! Attacks on the ports of a manager.
 
 use std::io::{BufRead, BufReader};
-use std::process::Stdio;
+use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use tests::Cluster;
 use tests::cluster::program;
+
+use crate::identity::{join, token};
 
 /// The peak memory of a daemon in MiB (VmHWM in proc(5)).
 fn peak(cluster: &Cluster, node: &str) -> u64 {
@@ -53,6 +55,23 @@ fn ten_thousand_invalid_connections_do_no_harm() {
     assert!(grown < 64, "{grown} MiB more");
 }
 
+/// Starts a Python script against the manager, and waits for the number that it prints. It holds its connections until [`end`].
+fn attack(cluster: &Cluster, node: &str, script: &str, argument: &str) -> (Child, usize) {
+    let mut python = cluster.command(node, "python3");
+    python.args(["-c", script, "10.66.0.11", argument]);
+    let python = python.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+    let mut python = python.expect("python3 runs");
+    let mut line = String::new();
+    let output = python.stdout.as_mut().expect("its output");
+    BufReader::new(output).read_line(&mut line).expect("a line");
+    (python, line.trim().parse().expect("a number"))
+}
+
+fn end(mut attack: Child) {
+    drop(attack.stdin.take());
+    attack.wait().expect("it ends");
+}
+
 /// Opens idle TLS connections without a client certificate, and prints how many of them stay open.
 const SILENT: &str = r#"
 import socket, ssl, sys
@@ -79,26 +98,64 @@ sys.stdin.read()
 fn clients_without_a_certificate_cannot_use_up_connections() {
     let cluster = tests::cluster!(1, 2);
     let before = peak(&cluster, "node1");
-    let mut silent = cluster.command("node2", "python3");
-    let mut silent = silent
-        .args(["-c", SILENT, "10.66.0.11", "500"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("python3 runs");
-    let mut left = String::new();
-    let output = silent.stdout.as_mut().expect("its output");
-    BufReader::new(output).read_line(&mut left).expect("a line");
-    let left: usize = left.trim().parse().expect("a number");
+    let (silent, left) = attack(&cluster, "node2", SILENT, "500");
     assert!((1..=128).contains(&left), "{left} are left");
     // Another host can still connect, as a joining node does.
     let ask = "curl -sSk -m 1 -o /dev/null https://10.66.0.11:2377/mini.v1.Authority/GetRoots";
     cluster.sh("node3", ask).ok();
     cluster.wait_until_ready("node1", "node2");
-    drop(silent.stdin.take());
-    silent.wait().expect("it ends");
+    end(silent);
     let grown = peak(&cluster, "node1").saturating_sub(before);
     assert!(grown < 30, "{grown} MiB more");
+}
+
+/// From five addresses, sends most of two large requests, or of a large TLS handshake, on each of 640 connections.
+const HALF_SENT: &str = r#"
+import socket, ssl, sys, time
+context = ssl.create_default_context()
+context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+context.set_alpn_protocols(["h2"])
+def frame(kind, flags, stream, content):
+    return len(content).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + content
+fields = {":method": "POST", ":scheme": "https", ":path": "/mini.v1.Authority/Issue", "content-type": "application/grpc"}
+head = b"".join(bytes([0, len(name)]) + name.encode() + bytes([len(value)]) + value.encode() for name, value in fields.items())
+def requests(connection):
+    connection = context.wrap_socket(connection)
+    held.append(connection)
+    connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b""))
+    for stream in 1, 3:
+        start = b"\0" + (60000).to_bytes(4, "big") + bytes(16000)
+        connection.sendall(frame(1, 4, stream, head) + frame(0, 0, stream, start) + frame(0, 0, stream, bytes(16000)))
+def handshake(connection):
+    held.append(connection)
+    for content in b"\1" + (60000).to_bytes(3, "big") + bytes(16000), bytes(16000), bytes(16000):
+        connection.sendall(b"\x16\3\1" + len(content).to_bytes(2, "big") + content)
+held = []
+for number in range(640):
+    connection = socket.create_connection((sys.argv[1], 2377), source_address=(f"127.0.0.{2 + number % 5}", 0))
+    try:
+        globals()[sys.argv[2]](connection)
+    except OSError:
+        pass
+print(len(held), flush=True)
+sys.stdin.read()
+"#;
+
+#[test]
+fn half_sent_requests_take_little_memory_and_a_node_joins_meanwhile() {
+    let Some(cluster) = Cluster::unjoined_hosts(3) else {
+        return;
+    };
+    cluster.on("node1", "cluster init").ok();
+    let before = peak(&cluster, "node1");
+    for (kind, node) in [("handshake", "node2"), ("requests", "node3")] {
+        let (flood, held) = attack(&cluster, "node1", HALF_SENT, kind);
+        assert_eq!(held, 640);
+        join(&cluster, node, &token(&cluster, "worker"), "10.66.0.11").ok();
+        let grown = peak(&cluster, "node1").saturating_sub(before);
+        assert!(grown < 30, "{kind}: {grown} MiB more");
+        end(flood);
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ use tests::{Cluster, wait};
 /// for the others.
 const MOVES: Duration = Duration::from_secs(60);
 
-fn token(cluster: &Cluster, role: &str) -> String {
+pub(crate) fn token(cluster: &Cluster, role: &str) -> String {
     cluster
         .on("node1", ["cluster", "join-token", "-q", role])
         .ok()
@@ -16,7 +16,7 @@ fn token(cluster: &Cluster, role: &str) -> String {
 }
 
 #[track_caller]
-fn join(cluster: &Cluster, node: &str, token: &str, manager: &str) -> tests::Output {
+pub(crate) fn join(cluster: &Cluster, node: &str, token: &str, manager: &str) -> tests::Output {
     cluster.on(node, ["cluster", "join", "--token", token, manager])
 }
 

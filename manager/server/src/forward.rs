@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use api::metadata;
+use bytes::Bytes;
 use consensus::Member;
 use http::header::{DATE, InvalidHeaderValue};
 use http::{HeaderValue, Request, Response};
@@ -92,6 +93,14 @@ fn span(request: &Request<Body>) -> tracing::Span {
     }
 }
 
+/// Waits for the whole body of a request, of at most `limit` bytes.
+async fn receive(request: Request<Body>, limit: usize) -> Result<Request<Full<Bytes>>, Status> {
+    let (head, body) = request.into_parts();
+    let body = Limited::new(body, limit).collect().await;
+    let body = body.map_err(|error| Status::invalid_argument(error.to_string()))?;
+    Ok(Request::from_parts(head, Full::new(body.to_bytes())))
+}
+
 impl Gateway {
     async fn answer(self, mut request: Request<Body>) -> Result<Response<Body>, Status> {
         let path = request.uri().path().to_owned();
@@ -102,7 +111,10 @@ impl Gateway {
             Err(Refusal::ByView(status, _) | Refusal::Final(status)) => return Err(status.clone()),
         };
         if caller.is_stranger() {
-            request = request.map(|body| Body::new(Limited::new(body, MAX_UNAUTHENTICATED_BYTES)));
+            // Only a complete request goes on: tonic reserves the memory that a message announces, here or at the leader.
+            request = receive(request, MAX_UNAUTHENTICATED_BYTES)
+                .await?
+                .map(Body::new);
         }
         if led(&path)
             && let Leader::Other(leader) = self
@@ -158,15 +170,11 @@ impl Gateway {
         caller: &Caller,
         mut leader: Member,
     ) -> Result<Begun, Status> {
-        let (head, body) = request.into_parts();
-        let sent = Limited::new(body, MAX_SESSION_BYTES).collect().await;
-        let sent = sent.map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let sent = sent.to_bytes();
+        let request = receive(request, MAX_SESSION_BYTES).await?;
         let deadline = Instant::now() + LEADER_TIMEOUT;
         loop {
-            let body = Body::new(Full::new(sent.clone()));
-            let request = Request::from_parts(head.clone(), body);
-            let answered = self.forward(request, caller, &leader).await;
+            let copy = request.clone().map(Body::new);
+            let answered = self.forward(copy, caller, &leader).await;
             if answered
                 .as_ref()
                 .is_ok_and(|answered| !is_unavailable(answered))
@@ -181,10 +189,7 @@ impl Gateway {
             leader = match tokio::time::timeout(left, next).await {
                 Err(_) => return answered.map(Begun::There),
                 Ok(Ok(Leader::Other(next))) => next,
-                Ok(Ok(Leader::This)) => {
-                    let body = Body::new(Full::new(sent));
-                    return Ok(Begun::Here(Request::from_parts(head, body)));
-                }
+                Ok(Ok(Leader::This)) => return Ok(Begun::Here(request.map(Body::new))),
                 Ok(Err(status)) => return Err(status),
             };
         }

@@ -1,10 +1,10 @@
 //! The ports of the cluster: TLS connections with authenticated peers.
 
-use std::io;
+use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use identity::{Role, peer};
@@ -55,10 +55,7 @@ impl Listening {
     }
 
     /// Waits for a connection, and for room among those whose peer is unknown.
-    async fn accept(
-        &self,
-        unknown: &UnauthenticatedConnections,
-    ) -> (TcpStream, SocketAddr, Permit) {
+    async fn accept(&self, unknown: &UnauthenticatedConnections) -> (Socket, SocketAddr) {
         loop {
             let accepted = self.0.accept().await.and_then(|(stream, address)| {
                 let same = stream.as_fd().try_clone_to_owned()?;
@@ -66,7 +63,8 @@ impl Listening {
             });
             match accepted {
                 Ok((stream, same, address)) => {
-                    return (stream, address, unknown.admit(address.ip(), same).await);
+                    let permit = Some(unknown.admit(address.ip(), same).await);
+                    return (Socket { stream, permit }, address);
                 }
                 Err(error) => {
                     // Probably out of file descriptors, which other connections may free.
@@ -84,14 +82,14 @@ impl Listening {
             let unknown = UnauthenticatedConnections::default();
             let nodes = WorkerConnections::default();
             loop {
-                let (stream, address, permit) = tokio::select! {
+                let (socket, address) = tokio::select! {
                     accepted = self.accept(&unknown) => accepted,
                     () = queue.closed() => return,
                 };
                 let (tls, nodes, queue) = (tls.clone(), nodes.clone(), queue.clone());
                 tokio::spawn(async move {
-                    let mut incoming = shake_hands(stream, address, &tls).await?;
-                    drop(permit);
+                    let mut incoming = shake_hands(socket, address, &tls).await?;
+                    incoming.socket().permit = None;
                     let peer = incoming.connection.peer.as_ref()?;
                     incoming._counted = Some(nodes.admit(peer.node_id.clone())?);
                     queue.send(Ok(incoming)).await.ok()
@@ -112,7 +110,7 @@ impl Listening {
             let unknown = UnauthenticatedConnections::default();
             let workers = WorkerConnections::default();
             loop {
-                let (stream, address, permit) = tokio::select! {
+                let (socket, address) = tokio::select! {
                     accepted = self.accept(&unknown) => accepted,
                     () = to_nodes.closed() => return,
                 };
@@ -121,12 +119,12 @@ impl Listening {
                 let (to_managers, to_raft) = (to_managers.clone(), to_raft.clone());
                 let workers = workers.clone();
                 tokio::spawn(async move {
-                    let Some(mut incoming) = shake_hands(stream, address, &tls).await else {
+                    let Some(mut incoming) = shake_hands(socket, address, &tls).await else {
                         return;
                     };
                     let role = incoming.role(&replica);
                     // A node does not count among the strangers.
-                    incoming._permit = role.is_none().then_some(permit);
+                    incoming.socket().permit.take_if(|_| role.is_some());
                     if let (Some(Role::Worker), Some(peer)) = (role, &incoming.connection.peer) {
                         let Some(counted) = workers.admit(peer.node_id.clone()) else {
                             return;
@@ -165,9 +163,9 @@ pub(crate) struct Connections {
     pub(crate) raft: mpsc::Receiver<io::Result<Incoming>>,
 }
 
-async fn shake_hands(stream: TcpStream, address: SocketAddr, tls: &Tls) -> Option<Incoming> {
-    let _ = stream.set_nodelay(true);
-    let shaking = TlsAcceptor::from(tls.server()).accept(stream);
+async fn shake_hands(socket: Socket, address: SocketAddr, tls: &Tls) -> Option<Incoming> {
+    let _ = socket.stream.set_nodelay(true);
+    let shaking = TlsAcceptor::from(tls.server()).accept(socket);
     let stream = match tokio::time::timeout(HANDSHAKE_TIMEOUT, shaking).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) => {
@@ -191,18 +189,73 @@ async fn shake_hands(stream: TcpStream, address: SocketAddr, tls: &Tls) -> Optio
     Some(Incoming {
         stream,
         connection: Connection { peer, address },
-        _permit: None,
         _counted: None,
     })
 }
 
+/// A TCP connection. Its traffic is counted until the peer has proved to be a node.
+struct Socket {
+    stream: TcpStream,
+    permit: Option<Permit>,
+}
+
+impl Socket {
+    fn count(&self, bytes: usize) -> io::Result<usize> {
+        if let Some(permit) = &self.permit {
+            permit.count(bytes)?;
+        }
+        Ok(bytes)
+    }
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let room = buffer.remaining();
+        ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+        Poll::Ready(self.count(room - buffer.remaining()).map(drop))
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(context, &[IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let sent = ready!(Pin::new(&mut self.stream).poll_write_vectored(context, parts))?;
+        Poll::Ready(self.count(sent))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
 /// A connection with who is at the other end.
 pub(crate) struct Incoming {
-    stream: TlsStream<TcpStream>,
+    stream: TlsStream<Socket>,
     connection: Connection,
-    /// That of a stranger, for as long as it is connected.
-    _permit: Option<Permit>,
-    /// That of a worker, likewise.
+    /// That of a worker, for as long as it is connected.
     _counted: Option<WorkerConnection>,
 }
 
@@ -214,6 +267,10 @@ impl Incoming {
         is_known.then_some(peer.role)
     }
 
+    fn socket(&mut self) -> &mut Socket {
+        self.stream.get_mut().0
+    }
+
     /// Whether it is for Raft messages.
     fn is_for_raft(&self) -> bool {
         self.stream.get_ref().1.alpn_protocol() == Some(identity::RAFT_ALPN)
@@ -221,7 +278,7 @@ impl Incoming {
 
     /// Moves the connection to the current runtime.
     pub(crate) fn move_here(mut self) -> io::Result<Self> {
-        let socket = self.stream.get_mut().0;
+        let socket = &mut self.socket().stream;
         let same = std::net::TcpStream::from(socket.as_fd().try_clone_to_owned()?);
         *socket = TcpStream::from_std(same)?;
         Ok(self)

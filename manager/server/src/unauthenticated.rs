@@ -1,6 +1,8 @@
 //! Limits the connections without a node's certificate, and decides which one is closed if there are too many. Also limits the connections
 //! of each worker.
 
+use std::cmp::Reverse;
+use std::io;
 use std::net::{IpAddr, Shutdown, TcpStream};
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,6 +17,9 @@ pub(crate) const MAX_UNAUTHENTICATED_BYTES: usize = 64 << 10;
 const MAX_CONNECTIONS: usize = 512;
 /// Most of these from one address.
 const MAX_PER_ADDRESS: usize = 128;
+/// The most bytes that all these connections together may have received and sent, any of which may still be in a buffer. A join takes
+/// less than an equal share, so it is never the one that is closed.
+const MAX_TRAFFIC: usize = MAX_CONNECTIONS * (16 << 10);
 /// The minimum time before a connection may be closed to make room. A handshake takes some milliseconds, and some round trips.
 const MIN_TIME: Duration = Duration::from_secs(1);
 /// Connections of an address that has more than this get no minimum time. Otherwise a few addresses could keep all others waiting.
@@ -35,8 +40,17 @@ struct Inner {
 
 struct Connection {
     since: Instant,
+    /// The bytes received and sent so far.
+    traffic: usize,
     /// To end it.
     socket: TcpStream,
+}
+
+impl Connection {
+    fn close(self) {
+        // It may have ended by itself.
+        let _ = self.socket.shutdown(Shutdown::Both);
+    }
 }
 
 /// The permit of a connection, until it is dropped.
@@ -79,8 +93,7 @@ impl UnauthenticatedConnections {
             }
         }
         if let Some(connection) = all.remove(surplus) {
-            // It may have ended by itself.
-            let _ = connection.socket.shutdown(Shutdown::Both);
+            connection.close();
         }
         Ok(())
     }
@@ -88,6 +101,7 @@ impl UnauthenticatedConnections {
     fn enter(&self, client: Client, connection: OwnedFd, since: Instant) -> Permit {
         let connection = Connection {
             since,
+            traffic: 0,
             socket: connection.into(),
         };
         let number = self.all().add(client, connection);
@@ -99,6 +113,31 @@ impl UnauthenticatedConnections {
 
     fn all(&self) -> MutexGuard<'_, Connections<Client, Connection>> {
         self.0.all.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Permit {
+    /// Counts bytes that were received or sent. If all connections together have too many, those with the most are closed.
+    ///
+    /// # Errors
+    /// If this connection has been closed. What the kernel still has for it must not be read.
+    pub(crate) fn count(&self, bytes: usize) -> io::Result<()> {
+        let mut all = self.connections.all();
+        all.get_mut(self.number)
+            .ok_or(io::ErrorKind::ConnectionAborted)?
+            .traffic += bytes;
+        loop {
+            let traffic = || {
+                let open = all.starting_at(0);
+                open.map(|(number, _, connection)| (connection.traffic, Reverse(number)))
+            };
+            let total: usize = traffic().map(|(bytes, _)| bytes).sum();
+            let busiest = traffic().max().filter(|_| total > MAX_TRAFFIC);
+            match busiest.and_then(|(_, Reverse(number))| all.remove(number)) {
+                Some(connection) => connection.close(),
+                None => return Ok(()),
+            }
+        }
     }
 }
 
@@ -241,6 +280,20 @@ mod tests {
         assert_eq!(connections.make_room(client("198.51.100.2"), now), Ok(()));
         assert_eq!(connections.all().len(), MAX_CONNECTIONS - 1);
         assert!(!has_ended(&its_end));
+    }
+
+    #[test]
+    fn the_connection_with_the_most_traffic_ends_when_all_have_too_much() {
+        let (connections, now) = (UnauthenticatedConnections::default(), Instant::now());
+        let ((first, joining_end), (second, greedy_end)) = (connect(), connect());
+        let joining = connections.enter(client("192.0.2.1"), first, now);
+        let greedy = connections.enter(client("192.0.2.2"), second, now);
+        greedy.count(MAX_TRAFFIC - 10).expect("there is room");
+        joining.count(10).expect("there is room");
+        assert!(!has_ended(&greedy_end));
+        joining.count(1).expect("the other one makes room");
+        assert!(has_ended(&greedy_end) && !has_ended(&joining_end));
+        assert!(greedy.count(1).is_err());
     }
 
     #[test]
