@@ -251,6 +251,17 @@ fn a_layer_is_uploaded_once_and_then_mounted_with_a_second_token() {
 }
 
 #[test]
+fn a_small_blob_is_sent_with_the_request_that_completes_it() {
+    let setup = Setup::new(|_, _| None);
+    setup.push("app:1").unwrap();
+    let mut uploads = setup.registry.requests_for("/uploads/");
+    uploads.retain(|request| !request.bytes.is_empty());
+    uploads.sort_by_key(|request| request.bytes.len());
+    let methods: Vec<&str> = uploads.iter().map(|request| &*request.method).collect();
+    assert_eq!(methods, ["PUT", "PATCH"], "the config, and the layer");
+}
+
+#[test]
 fn a_layer_that_cannot_be_mounted_is_uploaded() {
     let setup = Setup::new(|request, _| with_tokens(request));
     for name in ["secret", "never-pushed"] {
@@ -313,14 +324,15 @@ fn a_busy_registry_is_asked_again() {
     for (method, part) in [
         ("HEAD", "blobs"),
         ("POST", "uploads"),
-        ("PATCH", "uploads/0"),
+        ("PATCH", "uploads"),
         ("PUT", "digest"),
         ("PUT", "manifests"),
     ] {
+        let is_due = Mutex::new(true);
         let setup = Setup::new(move |request, _| {
-            let is_first =
-                request.method == method && request.path.contains(part) && request.before == 0;
-            is_first.then(|| respond(429, "").header("Retry-After", 0))
+            let matches = request.method == method && request.path.contains(part);
+            (matches && std::mem::take(&mut *is_due.lock().unwrap()))
+                .then(|| respond(429, "").header("Retry-After", 0))
         });
         assert_eq!(
             setup.push("app:1").unwrap(),
@@ -345,13 +357,7 @@ fn another_server_gets_the_upload_but_no_credentials() {
     );
     assert!(!other.requests().is_empty());
     for request in other.requests() {
-        assert_eq!(
-            (
-                request.method.as_str(),
-                request.headers.get("authorization")
-            ),
-            ("PATCH", None)
-        );
+        assert_eq!(request.headers.get("authorization"), None);
     }
 }
 

@@ -1,7 +1,8 @@
 //! Uploads blobs and manifests to one repository (distribution-spec, "Push").
 //!
 //! A blob takes three requests: `POST` starts an upload, one `PATCH` streams the content, and `PUT` completes it. If the `PATCH` fails, the
-//! registry is asked how much it has. Nothing is ever sent twice to the same upload, because registries append whatever they get.
+//! registry is asked how much it has. Nothing is ever sent twice to the same upload, because registries append whatever they get. A small
+//! blob is not worth resuming: it goes with the `PUT`, which saves a round trip.
 
 use std::fs::File;
 use std::sync::Arc;
@@ -28,6 +29,8 @@ use crate::progress::UploadState;
 use crate::reference::Reference;
 
 const BINARY: &str = "application/octet-stream";
+/// The largest blob that is sent without a `PATCH`, in bytes.
+const SMALL: u64 = 256 << 10;
 
 /// A client that writes to one repository. It never uses mirrors.
 pub(crate) struct Uploader {
@@ -158,16 +161,19 @@ impl Uploader {
             }));
         };
         position.location = Some(location.clone());
-        if position.offset < *size {
-            let part = FilePart {
-                file: Arc::clone(file),
-                range: position.offset..*size,
-                progress: &|done| progress(UploadState::Uploading { done, total: *size }),
-            };
+        let part = FilePart {
+            file: Arc::clone(file),
+            range: position.offset..*size,
+            progress: &|done| progress(UploadState::Uploading { done, total: *size }),
+        };
+        let mut rest = Body::Bytes(Bytes::new());
+        if position.offset == 0 && *size <= SMALL {
+            rest = Body::File(part);
+        } else if position.offset < *size {
             location = self.append(location, part, context).await?;
             position.location = Some(location.clone());
         }
-        self.complete(location, digest, context).await?;
+        self.complete(location, rest, digest, context).await?;
         Ok(UploadState::Pushed)
     }
 
@@ -245,13 +251,15 @@ impl Uploader {
     async fn complete(
         &self,
         mut location: Url,
+        rest: Body<'_>,
         digest: &Digest,
         context: &ErrorContext,
     ) -> Result<(), Failure> {
         location
             .query_pairs_mut()
             .append_pair("digest", &digest.to_string());
-        let request = without_content(Method::PUT, location, context)
+        let request = Request::new(Method::PUT, location, context)
+            .body(rest)
             .header(CONTENT_TYPE, BINARY)
             .expect(&[201, 204]);
         self.send(&request)
