@@ -19,9 +19,13 @@ pub(crate) fn for_each<I: Sync>(items: &[I], work: impl Fn(&I) -> Result<()> + S
     if items.len() <= SHORTEST_RUN {
         return items.iter().try_for_each(work);
     }
-    let processors = thread::available_parallelism().map_or(1, usize::from);
-    let runs = items.chunks(items.len().div_ceil(processors).max(SHORTEST_RUN));
+    let runs = items.chunks(items.len().div_ceil(processors()).max(SHORTEST_RUN));
     in_parallel(runs, |run| run.iter().try_for_each(&work)).map(drop)
+}
+
+/// How many threads can run at once.
+pub(crate) fn processors() -> usize {
+    thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// Collects the results of threads. The error is that of the first one that has really failed, rather than been cancelled.

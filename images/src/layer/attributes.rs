@@ -73,15 +73,20 @@ impl Attributes {
         name: &[u8],
         stat: &FileStat,
     ) -> io::Result<Attributes> {
-        let mut xattrs = xattr::all(&beneath(directory, OsStr::from_bytes(name)))?;
+        let xattrs = xattr::all(&beneath(directory, OsStr::from_bytes(name)))?;
+        Ok(Attributes::new(stat, xattrs))
+    }
+
+    /// Those of a file with this status and these extended attributes, without those of overlayfs.
+    pub(super) fn new(stat: &FileStat, mut xattrs: Vec<(CString, Vec<u8>)>) -> Attributes {
         xattrs.retain(|(name, _)| !belongs_to_overlay(name));
-        Ok(Attributes {
+        Attributes {
             mode: stat.st_mode & 0o7777,
             uid: stat.st_uid,
             gid: stat.st_gid,
             mtime: (stat.st_mtime, stat.st_mtime_nsec as u32),
             xattrs,
-        })
+        }
     }
 
     /// Whether both have the same mode, owner and extended attributes.

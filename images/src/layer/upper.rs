@@ -304,8 +304,8 @@ impl<W: Write> LayerWriter<'_, W> {
     /// Checks the attributes of overlayfs. In place, it removes those that are not needed, and sets the time that the archive has.
     fn settle(&self, found: &Found<'_>, time: i64, hides: bool) -> io::Result<()> {
         let path = beneath(found.directory, OsStr::from_bytes(found.name));
-        for (name, _) in sys::attributes::all(&path)? {
-            if !belongs_to_overlay(&name) {
+        for (name, _) in found.xattrs()? {
+            if !belongs_to_overlay(name) {
                 continue;
             }
             match name.to_bytes().splitn(3, |byte| *byte == b'.').last() {

@@ -3,18 +3,21 @@
 //! Every step uses one name and the descriptor of its directory, and follows no symlink. A file is opened for reading only after its
 //! descriptor showed that it is a regular file. So the walk can't be led out of the tree, or made to open a device.
 
+use std::cell::OnceCell;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry as Slot;
+use std::ffi::{CString, OsStr};
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
-use std::os::unix::ffi::OsStringExt;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use nix::dir::Dir;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, openat, readlinkat};
 use nix::sys::stat::{FileStat, Mode, fstat, major, minor};
 use nix::sys::statfs::{PROC_SUPER_MAGIC, SYSFS_MAGIC, fstatfs};
+use sys::files::beneath;
 
 use super::archive::{Entry, Kind};
 use super::attributes::{Attributes, is_directory};
@@ -34,6 +37,7 @@ pub(super) struct Found<'a> {
     pub(super) stat: FileStat,
     /// Opened with `O_PATH`.
     handle: OwnedFd,
+    xattrs: OnceCell<Vec<(CString, Vec<u8>)>>,
 }
 
 /// Whether the walk enters a directory.
@@ -94,6 +98,7 @@ impl<'a> Found<'a> {
             name,
             stat: fstat(&handle)?,
             handle,
+            xattrs: OnceCell::new(),
         })
     }
 
@@ -128,8 +133,18 @@ impl<'a> Found<'a> {
     }
 
     pub(super) fn attributes(&self) -> StoreResult<Attributes> {
-        Attributes::read(self.directory, self.name, &self.stat)
-            .map_err(failed("read attributes of", self.path))
+        let xattrs = self.xattrs();
+        let xattrs = xattrs.map_err(failed("read attributes of", self.path))?;
+        Ok(Attributes::new(&self.stat, xattrs.to_vec()))
+    }
+
+    /// All its extended attributes, as they were at the first call.
+    pub(super) fn xattrs(&self) -> io::Result<&[(CString, Vec<u8>)]> {
+        if let Some(known) = self.xattrs.get() {
+            return Ok(known);
+        }
+        let read = sys::attributes::all(&beneath(self.directory, OsStr::from_bytes(self.name)))?;
+        Ok(self.xattrs.get_or_init(|| read))
     }
 
     pub(super) fn handle(&self) -> BorrowedFd<'_> {

@@ -1,14 +1,21 @@
 //! Finds the files that a source of `COPY` means.
 
 use std::collections::HashMap;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use dockerfile::path::clean;
 use dockerfile::{Ignore, Pattern};
 use serde::Serialize;
+use sys::parallel::at_most;
 
 use super::tree::{Stat, Tree};
 use crate::error::{Error, Result};
+use crate::parallel::processors;
+
+/// How many entries of a directory are walked at the same time, if enough of them are directories. What is found below them is in memory
+/// twice for a moment.
+const BATCH: usize = 32;
 
 /// A source, with the flags that affect which files it means.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
@@ -45,7 +52,8 @@ pub(crate) fn select(tree: &Tree, query: Query<'_>) -> Result<Vec<Selected>> {
     let patterns = query.exclude.iter().map(String::as_str);
     let selector = Selector {
         tree,
-        exclude: Ignore::new(patterns).map_err(Error::Invalid)?,
+        exclude: &Ignore::new(patterns).map_err(Error::Invalid)?,
+        threads: processors(),
     };
     // With --parents, only the directories after `/./` are kept.
     let (base, path) = match query.path.split_once("/./") {
@@ -99,7 +107,9 @@ fn missing(tree: &Tree, path: &str) -> Error {
 
 struct Selector<'a> {
     tree: &'a Tree,
-    exclude: Ignore,
+    exclude: &'a Ignore,
+    /// How many directories may be listed at once.
+    threads: usize,
 }
 
 impl Selector<'_> {
@@ -190,8 +200,28 @@ impl Selector<'_> {
     }
 
     fn walk(&self, path: &Path, name: &Path, entries: &mut Vec<Entry>) -> Result<()> {
-        for (child, stat) in self.tree.list(path)? {
-            self.add(path.join(&child), name.join(&child), stat, entries)?;
+        let children = self.tree.list(path)?;
+        let add = |selector: &Self, (child, stat): &(OsString, Stat), entries: &mut Vec<Entry>| {
+            selector.add(path.join(child), name.join(child), *stat, entries)
+        };
+        let alone = Selector {
+            threads: 1,
+            ..*self
+        };
+        for batch in children.chunks(BATCH) {
+            let directories = batch.iter().filter(|(_, stat)| stat.is_directory());
+            if self.threads == 1 || directories.count() < BATCH / 4 {
+                batch
+                    .iter()
+                    .try_for_each(|child| add(self, child, entries))?;
+                continue;
+            }
+            for found in at_most(self.threads, batch, |child| {
+                let mut found = Vec::new();
+                add(&alone, child, &mut found).map(|()| found)
+            }) {
+                entries.extend(found?);
+            }
         }
         Ok(())
     }
@@ -204,14 +234,14 @@ impl Selector<'_> {
         stat: Stat,
         entries: &mut Vec<Entry>,
     ) -> Result<()> {
-        let is_excluded = excludes(&self.tree.ignore, &path) || excludes(&self.exclude, &name);
+        let is_excluded = excludes(&self.tree.ignore, &path) || excludes(self.exclude, &name);
         if !stat.is_directory() {
             if !is_excluded && stat.kind() != libc::S_IFSOCK {
                 entries.push(Entry::new(path, name, stat));
             }
             return Ok(());
         }
-        if is_excluded && (is_closed(&self.tree.ignore, &path) || is_closed(&self.exclude, &name)) {
+        if is_excluded && (is_closed(&self.tree.ignore, &path) || is_closed(self.exclude, &name)) {
             return Ok(());
         }
         entries.push(Entry::new(path.clone(), name.clone(), stat));

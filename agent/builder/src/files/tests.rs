@@ -235,3 +235,20 @@ fn checksums_depend_on_content_and_modes_but_not_on_times() {
     fs::set_permissions(&file, PermissionsExt::from_mode(0o700)).unwrap();
     assert_ne!(checksum(), second);
 }
+
+#[test]
+fn many_directories_are_selected_in_the_order_of_their_names() {
+    let files = (10..90).map(|number| format!("{number}/a/kept {number}/b.log {number}x"));
+    let source = tree(&files.collect::<Vec<_>>().join(" "));
+    let query = Query {
+        path: ".",
+        exclude: &["**/*.log".to_owned()],
+        ..Query::default()
+    };
+    let selected = select(&Tree::of_directory(source.path()).unwrap(), query).unwrap();
+    let names = selected[0].entries().iter().map(|entry| entry.name.clone());
+    let expected = (10..90).flat_map(|number| {
+        ["", "/a", "/a/kept", "x"].map(|rest| PathBuf::from(format!("{number}{rest}")))
+    });
+    assert_eq!(names.collect::<Vec<_>>(), expected.collect::<Vec<_>>());
+}
