@@ -9,6 +9,7 @@ use std::str::FromStr;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
+use crate::any_case;
 use crate::error::{ApiError, Result};
 
 /// The fields of an object that have not been read yet.
@@ -43,7 +44,7 @@ impl Fields {
     pub(crate) fn get<T: DeserializeOwned + Default>(&mut self, name: &str) -> Result<T> {
         match self.take(name) {
             Value::Null => Ok(T::default()),
-            value => serde_json::from_value(value).map_err(|error| self.invalid(name, error)),
+            value => any_case::from_value(value).map_err(|error| self.invalid(name, error)),
         }
     }
 

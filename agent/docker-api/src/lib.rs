@@ -5,6 +5,7 @@
 //! One thread serves all connections. The engine blocks, so each call of it borrows a thread from a pool. Clients that follow a stream
 //! don't occupy a thread while they wait.
 
+mod any_case;
 mod build;
 mod client_input;
 mod cluster;

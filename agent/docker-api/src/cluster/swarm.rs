@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::managers::{Managers, ask, daemon, host, is_manager};
 use super::object::{number, object, read_map, read_ms, refuse, show_ns, some, version};
 use crate::error::{ApiError, Result};
-use crate::http::{Call, Response, Route, response};
+use crate::http::{Call, Response, Route, parse_json, response};
 use crate::state::State;
 
 /// The UDP port of VXLAN.
@@ -88,17 +88,15 @@ async fn inspect(call: Call) -> Result<Response> {
     Ok(response::json(&shown))
 }
 
-/// A request with the fields that the published schema lacks.
+/// The fields of a request to create or join a cluster that the published schema lacks.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Entry<T> {
-    #[serde(flatten)]
-    request: T,
+struct Entry {
     availability: Option<String>,
     auto_lock_managers: Option<bool>,
 }
 
-impl<T> Entry<T> {
+impl Entry {
     fn availability(&self) -> Result<i32> {
         let name = self
             .availability
@@ -113,9 +111,9 @@ impl<T> Entry<T> {
 }
 
 async fn init(mut call: Call) -> Result<Response> {
-    let entry: Entry<docker::SwarmInitRequest> = call.json().await?;
+    let body = call.bytes().await?;
+    let (init, entry): (docker::SwarmInitRequest, Entry) = (parse_json(&body)?, parse_json(&body)?);
     let availability = entry.availability()?;
-    let init = entry.request;
     let port = init.data_path_port.and_then(some);
     refuse(&[
         ("DataPathAddr", init.data_path_addr.and_then(some).is_some()),
@@ -146,9 +144,9 @@ async fn init(mut call: Call) -> Result<Response> {
 }
 
 async fn join(mut call: Call) -> Result<Response> {
-    let entry: Entry<docker::SwarmJoinRequest> = call.json().await?;
+    let body = call.bytes().await?;
+    let (join, entry): (docker::SwarmJoinRequest, Entry) = (parse_json(&body)?, parse_json(&body)?);
     let availability = entry.availability()?;
-    let join = entry.request;
     refuse(&[("DataPathAddr", join.data_path_addr.and_then(some).is_some())])?;
     let request = JoinRequest {
         token: join.join_token.unwrap_or_default(),

@@ -16,6 +16,7 @@ use tokio::sync::Semaphore;
 
 use super::api_version::ApiVersion;
 use super::query::Query;
+use crate::any_case;
 use crate::error::{ApiError, Result};
 use crate::state::State;
 
@@ -106,17 +107,16 @@ impl Call {
     }
 }
 
-fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+/// Reads a body as [`Call::json`] does.
+pub(crate) fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     let bytes = match bytes.trim_ascii() {
         b"" | b"null" => b"{}",
         bytes => bytes,
     };
-    let mut parser = serde_json::Deserializer::from_slice(bytes);
     let invalid =
         |error: &dyn Display| ApiError::invalid(format!("invalid JSON in the request: {error}"));
-    let parsed = serde_path_to_error::deserialize(&mut parser).map_err(|error| invalid(&error))?;
-    parser.end().map_err(|error| invalid(&error))?;
-    Ok(parsed)
+    let value = serde_json::from_slice(bytes).map_err(|error| invalid(&error))?;
+    any_case::from_value(value).map_err(|error| invalid(&error))
 }
 
 async fn next_chunk(body: &mut Body) -> io::Result<Option<Bytes>> {

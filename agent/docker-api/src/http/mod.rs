@@ -9,7 +9,7 @@ pub(crate) mod response;
 mod router;
 
 pub(crate) use api_version::ApiVersion;
-pub(crate) use call::{Call, Caller};
+pub(crate) use call::{Call, Caller, parse_json};
 pub(crate) use query::{Query, parse_time};
 pub(crate) use response::Response;
 pub(crate) use router::{Route, Router};
