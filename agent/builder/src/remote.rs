@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Blocks until it is done, so don't call it from async code.
 ///
 /// # Errors
-/// [`Error::External`] if the server can't be reached or refuses the request, or I/O errors.
+/// [`Error::Invalid`] if `url` is not one, [`Error::External`] if the server can't be reached or refuses the request, or I/O errors.
 pub fn download(url: &str, path: &Path) -> Result<()> {
     download_for(None, url, path)
 }
@@ -34,6 +34,12 @@ pub(crate) fn download_for(step: Option<&Running<'_>>, url: &str, path: &Path) -
         why,
     };
     let broken = |error: reqwest::Error| failed(sys::error::root(&error).to_string());
+    let url = reqwest::Url::parse(url).map_err(|error| {
+        Error::Invalid(format!(
+            "{} is not a URL: {error}",
+            dockerfile::without_password(url)
+        ))
+    })?;
     let mut options = File::options();
     let file = options.write(true).create_new(true).mode(0o600).open(path);
     let mut file = file.map_err(Error::io("create", path))?;

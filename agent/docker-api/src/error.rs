@@ -58,6 +58,7 @@ impl From<engine::Error> for ApiError {
         }
         let status = match error.kind() {
             _ if error.is_unauthorized() => StatusCode::UNAUTHORIZED,
+            _ if error.is_registry_unavailable() => StatusCode::BAD_GATEWAY,
             ErrorKind::NotFound => StatusCode::NOT_FOUND,
             ErrorKind::Conflict => StatusCode::CONFLICT,
             ErrorKind::Refused => StatusCode::FORBIDDEN,
@@ -84,6 +85,7 @@ impl From<builder::Error> for ApiError {
                 ApiError::invalid(format!("{message}\n{excerpt}").trim_end())
             }
             builder::Error::Invalid(_) => ApiError::invalid(message),
+            builder::Error::External { .. } => ApiError::new(StatusCode::BAD_GATEWAY, message),
             builder::Error::Engine(error) => error.into(),
             builder::Error::Images(error) => error.into(),
             _ => ApiError::internal(message),

@@ -189,6 +189,12 @@ impl Error {
         matches!(self, Error::Image(error) if error.kind() == images::ErrorKind::Unauthorized)
     }
 
+    /// Whether a registry can't be reached, or has no time for the request.
+    pub fn is_registry_unavailable(&self) -> bool {
+        use images::ErrorKind::{RateLimited, Unreachable};
+        matches!(self, Error::Image(error) if matches!(error.kind(), Unreachable | RateLimited))
+    }
+
     /// The error's kind.
     pub fn kind(&self) -> ErrorKind {
         match self {

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::error::Result;
-use crate::http::{Call, Response, response};
+use crate::http::{ApiVersion, Call, Response, response};
 
 pub(super) async fn list(call: Call) -> Result<Response> {
     let mut filters = call.query.filters(&ContainerFilter::KEYS)?;
@@ -44,7 +44,7 @@ pub(super) async fn list(call: Call) -> Result<Response> {
 }
 
 pub(super) async fn inspect(call: Call) -> Result<Response> {
-    let with_size = call.query.flag("size");
+    let (with_size, version) = (call.query.flag("size"), call.version);
     call.blocking(move |engine, name| {
         let container = engine.container(name)?;
         let mut object = inspect::object(&container, engine.config());
@@ -54,6 +54,21 @@ pub(super) async fn inspect(call: Call) -> Result<Response> {
         // docker-py only reads the logs of drivers that it knows.
         if !container.record.spec.discard_logs {
             object["HostConfig"]["LogConfig"]["Type"] = json!("json-file");
+        }
+        let networks = object["NetworkSettings"]["Networks"].as_object_mut();
+        for (name, endpoint) in networks.into_iter().flatten() {
+            // A container that doesn't run knows only the names of its networks.
+            if endpoint["NetworkID"] == ""
+                && let Ok(network) = engine.network(name)
+            {
+                endpoint["NetworkID"] = json!(network.id);
+            }
+            // From this version on, the short ID is only in `DNSNames`. Tools copy aliases when they recreate a container.
+            if let Some(aliases) = endpoint["Aliases"].as_array_mut()
+                && version >= ApiVersion(45)
+            {
+                aliases.retain(|alias| alias != container.short_id());
+            }
         }
         // Docker shows options that were not set as null.
         for section in ["Config", "HostConfig"] {
