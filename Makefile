@@ -134,7 +134,9 @@ lab-files: deb
 clients: dev
 	@command -v npm >/dev/null || tests/setup/packages 'the clients' nodejs npm
 	@tests/setup/packages 'the clients' $(TEST_PACKAGES) python3-venv tmux iptables
-	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' ENGINE='$(ENGINE)' tests/clients/run $(JOBS)
+	$(CARGO) build --manifest-path tests/clients/files/bollard/Cargo.toml --target-dir $(TARGET_DIR)/clients
+	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' ENGINE='$(ENGINE)' RANDOM_SECONDS='$(SECONDS)' \
+	    BOLLARD=$(abspath $(TARGET_DIR))/clients/debug/bollard-job tests/clients/run $(JOBS)
 
 # The measuring program is not a release build, which would abort on a panic before it stops Docker and removes its disk.
 bench: build
