@@ -102,6 +102,8 @@ fn run(mut arguments: Arguments) -> Result<(), Box<dyn Error>> {
     let mut open_files = getrlimit(Resource::Nofile);
     open_files.current = open_files.maximum;
     setrlimit(Resource::Nofile, open_files)?;
+    // Where the kernel uses huge pages unasked, as on Debian, each thread would take 2 MB. Containers don't inherit this.
+    nix::sys::prctl::set_thp_disable(true)?;
 
     let mut listeners = listeners::from_systemd()?;
     if !listeners.is_empty() {
