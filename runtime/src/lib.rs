@@ -16,6 +16,7 @@ pub mod seccomp;
 pub mod system_paths;
 
 mod capabilities;
+mod checkpoint;
 mod console;
 mod error;
 mod external;
@@ -41,7 +42,9 @@ pub use error::{Error, ErrorKind, Result};
 pub use id::ContainerId;
 pub use mounts::idmap::{can_map_ids, create_files_as};
 pub use mounts::{clone_mount, mount_detached};
-pub use options::{CgroupDriver, CreateOptions, ExecOptions, StartGate, Stdio, Terminal};
+pub use options::{
+    CgroupDriver, CheckpointOptions, CreateOptions, ExecOptions, StartGate, Stdio, Terminal,
+};
 pub use process::exec::ExecProcess;
 pub use process::start::Created;
 pub use runtime::Runtime;

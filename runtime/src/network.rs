@@ -53,13 +53,27 @@ pub(crate) fn set_loopback_up() -> Result<()> {
         .map_err(Error::sys("bring up", "the loopback interface"))
 }
 
+/// The same in the network namespace of process `pid`.
+pub(crate) fn set_loopback_up_for(pid: i32) -> Result<()> {
+    in_namespace_of(pid, |_| set_loopback_up())
+}
+
+/// Does `work` on a thread in the network namespace of a process. It gets that namespace.
+fn in_namespace_of(pid: i32, work: impl FnOnce(&File) -> Result<()> + Send) -> Result<()> {
+    let path = format!("/proc/{pid}/ns/net");
+    let namespace = File::open(&path).map_err(Error::sys("open", &path))?;
+    clone::in_thread(|| {
+        clone::enter(namespace.as_fd(), libc::CLONE_NEWNET)
+            .map_err(Error::sys("join the namespace", "net"))?;
+        work(&namespace)
+    })
+}
+
 /// Moves interfaces to the network namespace of process `pid`. They keep their permanent global addresses, and are brought up.
 pub(crate) fn move_devices(devices: &[NetDevice], pid: i32) -> Result<()> {
     if devices.is_empty() {
         return Ok(());
     }
-    let path = format!("/proc/{pid}/ns/net");
-    let namespace = File::open(&path).map_err(Error::sys("open", &path))?;
     let failed = |device: &NetDevice| {
         let NetDevice { host_name, name } = device;
         let what = format!("{host_name} into the container as {name}");
@@ -70,11 +84,9 @@ pub(crate) fn move_devices(devices: &[NetDevice], pid: i32) -> Result<()> {
         |device: &NetDevice| if_nametoindex(device.host_name.as_str()).map_err(failed(device));
     let indexes = devices.iter().map(find).collect::<Result<Vec<_>>>()?;
     let host = Netlink::open().map_err(Error::sys("open", "a netlink socket"))?;
-    clone::in_thread(|| {
-        clone::enter(namespace.as_fd(), libc::CLONE_NEWNET)
-            .map_err(Error::sys("join the namespace", "net"))?;
+    in_namespace_of(pid, |namespace| {
         for (device, index) in devices.iter().zip(indexes) {
-            move_here(&host, index, &namespace, &device.name).map_err(failed(device))?;
+            move_here(&host, index, namespace, &device.name).map_err(failed(device))?;
         }
         Ok(())
     })

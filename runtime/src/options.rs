@@ -36,6 +36,47 @@ pub struct CreateOptions {
     /// The program of another OCI runtime, which creates the container's processes. Of the other options, only `stdio` applies then, and the
     /// caller becomes a subreaper.
     pub external: Option<PathBuf>,
+    /// Restore the processes of this checkpoint instead of creating an init. They run at once, with the caller's streams.
+    pub checkpoint: Option<CheckpointOptions>,
+}
+
+/// Options for saving a checkpoint, and for restoring it. See criu(8).
+#[derive(Debug)]
+pub struct CheckpointOptions {
+    /// The directory of the checkpoint.
+    pub image_path: PathBuf,
+    /// The directory for CRIU's log, if it is another one.
+    pub work_path: Option<PathBuf>,
+    /// The container continues after it has been saved.
+    pub leave_running: bool,
+    /// Save only its memory. It continues.
+    pub pre_dump: bool,
+    /// Save only what has changed since this pre-dump, which is relative to `image_path`.
+    pub parent_path: Option<String>,
+    /// Allow open TCP connections.
+    pub tcp_established: bool,
+    /// Allow Unix sockets that are connected to other processes.
+    pub external_unix_sockets: bool,
+    /// Allow file locks.
+    pub file_locks: bool,
+    /// Allow a terminal or session that belongs to the caller's shell.
+    pub shell_job: bool,
+}
+
+impl Default for CheckpointOptions {
+    fn default() -> Self {
+        CheckpointOptions {
+            image_path: PathBuf::from("checkpoint"),
+            work_path: None,
+            leave_running: false,
+            pre_dump: false,
+            parent_path: None,
+            tcp_established: false,
+            external_unix_sockets: false,
+            file_locks: false,
+            shell_job: false,
+        }
+    }
 }
 
 /// Options for executing a process in a container.

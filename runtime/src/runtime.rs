@@ -8,15 +8,16 @@ use nix::errno::Errno;
 use oci_spec::runtime::{LinuxResources, Process, Spec};
 
 use crate::cgroup::{Cgroups, Stats};
+use crate::checkpoint;
 use crate::error::{Error, ErrorKind, Result};
 use crate::hooks::{self, HookState, Point};
 use crate::id::ContainerId;
-use crate::options::{CreateOptions, ExecOptions};
+use crate::options::{CheckpointOptions, CreateOptions, ExecOptions};
 use crate::process::exec::{self, ExecProcess};
 use crate::process::gate;
 use crate::process::spawn;
 use crate::process::start::{self, Created};
-use crate::spec;
+use crate::spec::{self, plan::Plan};
 use crate::state::{
     Init, OCI_VERSION, Record, State, StateDir, Status, is_locked, not_found, read_record,
 };
@@ -257,6 +258,30 @@ impl Runtime {
             ));
         }
         cgroups.thaw()
+    }
+
+    /// Saves the processes of a container with CRIU, and deletes it unless it is to continue. [`CreateOptions::checkpoint`] restores them.
+    ///
+    /// # Errors
+    /// [`ErrorKind::WrongStatus`] if it is not running or paused; [`ErrorKind::Unsupported`] if CRIU is missing. If CRIU fails, the
+    /// container continues.
+    pub fn checkpoint(&self, id: &ContainerId, options: &CheckpointOptions) -> Result<()> {
+        let (record, init) = self.running_init(id)?;
+        if self.state(id)?.status == Status::Created {
+            let message = format!("can't checkpoint container {id}: it has not been started");
+            return Err(Error::new(ErrorKind::WrongStatus, message));
+        }
+        let bundle = spec::Bundle {
+            directory: record.bundle.clone(),
+            ..spec::load(&self.directory(id))?
+        };
+        Plan::new(&bundle)
+            .and_then(|plan| checkpoint::save(&plan, &record, init.pid, options))
+            .map_err(|error| error.within(format!("checkpoint container {id}")))?;
+        match options.leave_running || options.pre_dump {
+            true => Ok(()),
+            false => self.delete(id, true),
+        }
     }
 
     /// Changes the limits in `resources`. Others do not change.

@@ -271,3 +271,21 @@ fn an_invalid_bundle_is_refused() {
         assert!(done.code != 0 && !done.stderr.is_empty(), "{id:?}: {done}");
     }
 }
+
+#[test]
+fn without_criu_a_container_keeps_running_and_none_is_restored() {
+    let host = tests::host!();
+    let bundle = Bundle::new(&host, "c1", "exec sleep 1000");
+    bundle.start();
+    let without_criu = |line: String| host.sh(&format!("PATH=/nonexistent {line}"));
+    let saved = host.path("saved").display().to_string();
+    let checkpoint = bundle.command_line("checkpoint");
+    let (minirun, _) = checkpoint.split_once(" checkpoint ").expect("a verb");
+    without_criu(format!("{minirun} checkpoint --image-path {saved} c1"))
+        .refused(1, &["criu", "installed"]);
+    bundle.verb("state", &[]).ok().has("running");
+    bundle.delete();
+    without_criu(bundle.command_line(&format!("restore --image-path {saved}")))
+        .refused(1, &["criu", "installed"]);
+    bundle.verb("state", &[]).refused(1, &["c1"]);
+}

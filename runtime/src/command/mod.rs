@@ -1,6 +1,7 @@
 //! The command line of `minirun`. It is compatible with runc. Each command has a file.
 
 mod arguments;
+mod checkpoint;
 mod create;
 mod delete;
 mod detach;
@@ -28,7 +29,7 @@ use std::process::ExitCode;
 
 use lexopt::prelude::*;
 
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, Result};
 use crate::logging::{self, Format, Log};
 use crate::options::CgroupDriver;
 use crate::runtime::Runtime;
@@ -42,24 +43,26 @@ Run OCI containers
 Usage: minirun [OPTIONS] COMMAND
 
 Commands:
-  create    Create a container from a bundle, without starting its program
-  start     Start the program of a created container
-  run       Create and start a container, wait until it exits, and delete it
-  exec      Run another process in a container
-  state     Show the state of a container as JSON
-  list      List containers
-  ps        List the processes of a container
-  kill      Send a signal to a container
-  delete    Delete a stopped container
-  pause     Pause all processes of a container
-  resume    Resume a paused container
-  update    Update the limits of a container
-  events    Show the resource usage of a container
-  spec      Create a config.json to start from
-  features  Print the features of minirun as JSON
-  monitor   Start a container and monitor it
-  init      Run a program as a child of a minimal init process
-  detach    Run a program in the background, independent of its caller
+  create      Create a container from a bundle, without starting its program
+  start       Start the program of a created container
+  run         Create and start a container, wait until it exits, and delete it
+  exec        Run another process in a container
+  state       Show the state of a container as JSON
+  list        List containers
+  ps          List the processes of a container
+  kill        Send a signal to a container
+  delete      Delete a stopped container
+  pause       Pause all processes of a container
+  resume      Resume a paused container
+  update      Update the limits of a container
+  events      Show the resource usage of a container
+  checkpoint  Save the processes of a container
+  restore     Create a container from saved processes
+  spec        Create a config.json to start from
+  features    Print the features of minirun as JSON
+  monitor     Start a container and monitor it
+  init        Run a program as a child of a minimal init process
+  detach      Run a program in the background, independent of its caller
 
 Options:
       --root DIR           Store the state of containers in this directory (default: /run/minirun;
@@ -88,7 +91,7 @@ pub fn main() -> ExitCode {
 type Verb = fn(&Global, &mut lexopt::Parser) -> Result<i32>;
 
 /// Name, function, help, and whether the process enters a container.
-const VERBS: [(&str, Verb, &str, bool); 18] = [
+const VERBS: [(&str, Verb, &str, bool); 20] = [
     ("create", create::run, create::HELP, true),
     ("start", start::run, start::HELP, false),
     ("run", run::run, run::HELP, true),
@@ -102,6 +105,8 @@ const VERBS: [(&str, Verb, &str, bool); 18] = [
     ("resume", resume::run, resume::HELP, false),
     ("update", update::run, update::HELP, false),
     ("events", events::run, events::HELP, false),
+    ("checkpoint", checkpoint::run, checkpoint::HELP, false),
+    ("restore", run::restore, run::RESTORE_HELP, false),
     ("spec", spec::run, spec::HELP, false),
     ("features", features::run, features::HELP, false),
     ("monitor", monitor::run, monitor::HELP, true),
@@ -138,12 +143,6 @@ fn dispatch() -> Result<i32> {
         }
     };
     logging::init(log);
-    if ["checkpoint", "restore"].contains(&verb.as_str()) {
-        return Err(Error::new(
-            ErrorKind::Unsupported,
-            format!("{verb} is not supported"),
-        ));
-    }
     let Some((_, run, help, enters)) = VERBS.iter().find(|(name, ..)| *name == verb) else {
         return Err(Error::invalid(format!(
             "unknown command {verb:?}; see `minirun --help`"

@@ -1,10 +1,11 @@
-//! `minirun run`
+//! `minirun run` and `minirun restore`
 
 use std::path::PathBuf;
 
 use lexopt::prelude::*;
 
 use super::arguments::{usage, value};
+use super::checkpoint::common_option;
 use super::create::Arguments;
 use super::foreground::Foreground;
 use super::global::Global;
@@ -12,7 +13,7 @@ use super::start;
 use super::stdio::StdioForwarder;
 use crate::error::Result;
 use crate::notify::Proxy;
-use crate::options::{CreateOptions, StartGate};
+use crate::options::{CheckpointOptions, CreateOptions, StartGate};
 
 pub(super) const HELP: &str = "\
 Create and start a container, wait until it exits, and delete it
@@ -26,7 +27,31 @@ Options:
 All options of 'minirun create' can be used too.
 ";
 
+pub(super) const RESTORE_HELP: &str = "\
+Create a container from a checkpoint, wait until it exits, and delete it
+
+Usage: minirun restore [OPTIONS] ID
+
+Options:
+      --image-path DIR  Read the checkpoint from this directory (default: ./checkpoint)
+      --work-path DIR   Write the log of CRIU to this directory (default: that of the checkpoint)
+
+Repeat the options of 'minirun checkpoint' that allow something. Those of 'minirun run' can be used too.
+";
+
 pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
+    run_from(None, global, parser)
+}
+
+pub(super) fn restore(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
+    run_from(Some(CheckpointOptions::default()), global, parser)
+}
+
+fn run_from(
+    mut checkpoint: Option<CheckpointOptions>,
+    global: &Global,
+    parser: &mut lexopt::Parser,
+) -> Result<i32> {
     let (mut arguments, mut detach, mut keep) = (Arguments::default(), false, false);
     while let Some(argument) = parser.next().map_err(usage)? {
         match argument {
@@ -35,19 +60,30 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
             Short('b') => arguments.bundle = PathBuf::from(value(parser)?),
             Long(name) => {
                 let name = name.to_owned();
+                if let Some(options) = &mut checkpoint
+                    && common_option(options, &name, parser)?
+                {
+                    continue;
+                }
                 arguments.option(&name, parser)?;
             }
             Value(given) => arguments.id.set(given)?,
             other => return Err(usage(other.unexpected())),
         }
     }
-    let (id, bundle, options) = arguments.finish(global)?;
+    let (id, bundle, mut options) = arguments.finish(global)?;
+    // Restored processes run already.
+    let is_restored = checkpoint.is_some();
+    options.checkpoint = checkpoint;
     if detach {
         let options = CreateOptions {
             start_gate: StartGate::Open,
             ..options
         };
         global.runtime.create(&id, &bundle, options)?;
+        if is_restored {
+            return Ok(0);
+        }
         return start::start(global, &id).map(|()| 0).or_else(|error| {
             // Remove the container if it did not start.
             global.runtime.delete(&id, true).and(Err(error))
@@ -61,7 +97,9 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
     };
     let mut created = global.runtime.create(&id, &bundle, options)?;
     let waited = Proxy::listen(&global.runtime.directory(&id), created.pid).and_then(|proxy| {
-        created.start()?;
+        if !is_restored {
+            created.start()?;
+        }
         if let Some(proxy) = proxy {
             proxy.forward_in_background();
         }

@@ -17,12 +17,7 @@ const UNIFIED: &str = "unified";
 /// Mounts the cgroups: v2 directly, v1 as a tmpfs with a directory for each hierarchy.
 pub(super) fn mount(root: &Root, planned: &MountPlan, context: &Context) -> Result<()> {
     let target = mount_point(root, planned, Create::Directory)?;
-    let v1: BTreeMap<&str, &Path> = context
-        .cgroups
-        .iter()
-        .filter(|(name, _)| *name != UNIFIED)
-        .map(|(name, path)| (name.as_str(), path.as_path()))
-        .collect();
+    let v1 = only_v1(&context.cgroups);
     let unified = context.cgroups.get(UNIFIED);
     match unified {
         Some(path) if v1.is_empty() => place(&cgroup2(planned, path, context)?, &target, planned),
@@ -66,6 +61,27 @@ pub(super) fn mount(root: &Root, planned: &MountPlan, context: &Context) -> Resu
             }
         }
     }
+}
+
+/// The destination and the source of each cgroup that [`mount`] may bind.
+pub(crate) fn binds(
+    planned: &MountPlan,
+    cgroups: &BTreeMap<String, PathBuf>,
+) -> Vec<(PathBuf, PathBuf)> {
+    let (v1, unified) = (only_v1(cgroups), cgroups.get(UNIFIED));
+    if let Some(path) = unified.filter(|_| v1.is_empty()) {
+        return vec![(planned.destination.clone(), path.clone())];
+    }
+    hierarchies(&v1, unified.map(PathBuf::as_path))
+        .into_iter()
+        .map(|(name, _, path)| (planned.destination.join(name), path.to_owned()))
+        .collect()
+}
+
+fn only_v1(cgroups: &BTreeMap<String, PathBuf>) -> BTreeMap<&str, &Path> {
+    let v1 = cgroups.iter().filter(|(name, _)| *name != UNIFIED);
+    v1.map(|(name, path)| (name.as_str(), path.as_path()))
+        .collect()
 }
 
 /// For each hierarchy: its directory, links to that, and the container's cgroup.

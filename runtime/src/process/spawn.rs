@@ -1,7 +1,7 @@
 //! Creates a container and its init. If something fails, everything is removed again.
 
 use std::os::fd::{AsFd, OwnedFd};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use oci_spec::runtime::Hooks;
@@ -13,6 +13,7 @@ use super::program;
 use super::start::{Created, Starter, WaitingInit, init_died};
 use super::sync::{Channel, Report};
 use crate::cgroup::{Cgroups, Entry, Scope};
+use crate::checkpoint::{self, Restoring};
 use crate::console;
 use crate::error::{Error, ErrorKind, Result};
 use crate::external::{self, External};
@@ -20,7 +21,7 @@ use crate::hooks::{self, HookState, Point};
 use crate::id::ContainerId;
 use crate::mounts::idmap::MappedMounts;
 use crate::mounts::{self, Context};
-use crate::options::{CgroupDriver, CreateOptions, StartGate, Stdio, Terminal};
+use crate::options::{CgroupDriver, CheckpointOptions, CreateOptions, StartGate, Stdio, Terminal};
 use crate::runtime::Runtime;
 use crate::safefs::{Proc, Root};
 use crate::spec::namespaces::Kind;
@@ -166,6 +167,17 @@ fn make(
         notify::prepare(directory.path(), &mut plan)?;
     }
     let mount_point = directory.mount_point();
+    if let Some(saved) = &options.checkpoint {
+        partial.cgroups.insert(cgroups).create()?;
+        return restore(
+            record,
+            &plan,
+            (&path, &mount_point),
+            saved,
+            &options,
+            partial,
+        );
+    }
     let gate = match options.start_gate {
         StartGate::Open => Some(gate::open(directory)?),
         StartGate::Held => None,
@@ -258,12 +270,7 @@ fn make(
             None => return Err(add_oom_cause(init_died(kept.as_fd()), partial)),
         }
     }
-    if let Some(path) = &options.pidfd_socket {
-        console::send(&console::connect_to(path)?, &kept)?;
-    }
-    if let Some(path) = &options.pid_file {
-        write_pid(path, pid)?;
-    }
+    announce(pid, &kept, &options.pid_file, &options.pidfd_socket)?;
     let waiting = WaitingInit {
         channel,
         agent: plan.process.seccomp_agent(),
@@ -316,6 +323,60 @@ fn make_external(
     })
 }
 
+/// Restores the processes of a container whose record is saved and whose cgroups exist. Hooks run as they do for `create` and `start`,
+/// except for those inside the container.
+fn restore(
+    mut record: Record,
+    plan: &Plan,
+    place: (&str, &Path),
+    saved: &CheckpointOptions,
+    options: &CreateOptions,
+    partial: &mut PartialContainer,
+) -> Result<Created> {
+    let mut terminal = None;
+    checkpoint::restore(
+        plan,
+        &record.clone(),
+        place,
+        saved,
+        &mut |event| match event {
+            Restoring::Created(pid) => {
+                partial.init = pidfd::open(pid).ok();
+                record.init = Some(Init::of(pid)?);
+                partial.directory()?.save(&record)?;
+                if plan.namespaces.is_new(Kind::Network) {
+                    network::set_loopback_up_for(pid)?;
+                }
+                let state = HookState::of(&record);
+                partial.poststop = Some((plan.hooks.clone(), state.clone()));
+                hooks::run(Point::Prestart, &plan.hooks, &state)?;
+                hooks::run(Point::CreateRuntime, &plan.hooks, &state)
+            }
+            Restoring::Terminal(master) => match &options.terminal {
+                Terminal::Socket(path) => console::send(&console::connect_to(path)?, &master),
+                Terminal::Caller | Terminal::Redirected => {
+                    terminal = Some(master);
+                    Ok(())
+                }
+            },
+        },
+    )?;
+    let init = record.init.zip(partial.init.as_ref());
+    let (init, pidfd) =
+        init.ok_or_else(|| Error::new(ErrorKind::Io, "criu has restored no init"))?;
+    let pidfd = pidfd
+        .try_clone()
+        .map_err(Error::sys("copy", "a descriptor"))?;
+    announce(init.pid, &pidfd, &options.pid_file, &options.pidfd_socket)?;
+    hooks::run(Point::Poststart, &plan.hooks, &HookState::of(&record))?;
+    Ok(Created {
+        pid: init.pid,
+        pidfd,
+        terminal,
+        starter: None,
+    })
+}
+
 /// Adds the cause if the OOM killer has killed a process of the container.
 fn add_oom_cause(error: Error, partial: &PartialContainer) -> Error {
     match &partial.cgroups {
@@ -339,6 +400,19 @@ fn prepare_user_namespace(pid: i32, plan: &Plan, stdio: &Stdio, proc: &Proc) -> 
         Stdio::Given(streams) => user_namespace::chown_pipes(pid, streams),
         Stdio::Inherit => Ok(()),
     }
+}
+
+/// Tells the caller which process is init, in the ways that it has asked for.
+fn announce(
+    pid: i32,
+    pidfd: &OwnedFd,
+    file: &Option<PathBuf>,
+    socket: &Option<PathBuf>,
+) -> Result<()> {
+    if let Some(path) = socket {
+        console::send(&console::connect_to(path)?, pidfd)?;
+    }
+    file.as_ref().map_or(Ok(()), |path| write_pid(path, pid))
 }
 
 /// Writes a process ID atomically.

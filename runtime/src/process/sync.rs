@@ -139,7 +139,8 @@ impl Channel {
         poll(&mut wanted, PollTimeout::ZERO).is_ok_and(|_| wanted[0].any() == Some(true))
     }
 
-    fn send(&self, packet: &[u8], descriptor: Option<i32>) -> Result<()> {
+    /// Sends a packet, and a descriptor with it.
+    pub(crate) fn send(&self, packet: &[u8], descriptor: Option<i32>) -> Result<()> {
         let descriptors: Vec<i32> = descriptor.into_iter().collect();
         let rights = [ControlMessage::ScmRights(&descriptors)];
         let control = if descriptors.is_empty() {
