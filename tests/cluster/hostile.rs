@@ -109,7 +109,7 @@ fn clients_without_a_certificate_cannot_use_up_connections() {
     assert!(grown < 30, "{grown} MiB more");
 }
 
-/// From five addresses, sends most of two large requests, or of a large TLS handshake, on each of 640 connections.
+/// From five addresses, sends most of two large requests, of two with hundreds of headers, or of a large TLS handshake, on each of 640 connections.
 const HALF_SENT: &str = r#"
 import socket, ssl, sys, time
 context = ssl.create_default_context()
@@ -119,10 +119,16 @@ def frame(kind, flags, stream, content):
     return len(content).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + content
 fields = {":method": "POST", ":scheme": "https", ":path": "/mini.v1.Authority/Issue", "content-type": "application/grpc"}
 head = b"".join(bytes([0, len(name)]) + name.encode() + bytes([len(value)]) + value.encode() for name, value in fields.items())
-def requests(connection):
+def http2(connection):
     connection = context.wrap_socket(connection)
     held.append(connection)
     connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b""))
+    return connection
+def headers(connection):
+    # 0x9b is the header `content-language` of HPACK's static table, without a value.
+    http2(connection).sendall(b"".join(frame(1, 4, stream, head + b"\x9b" * 300) for stream in (1, 3)))
+def requests(connection):
+    connection = http2(connection)
     for stream in 1, 3:
         start = b"\0" + (60000).to_bytes(4, "big") + bytes(16000)
         connection.sendall(frame(1, 4, stream, head) + frame(0, 0, stream, start) + frame(0, 0, stream, bytes(16000)))
@@ -133,6 +139,7 @@ def handshake(connection):
 held = []
 for number in range(640):
     connection = socket.create_connection((sys.argv[1], 2377), source_address=(f"127.0.0.{2 + number % 5}", 0))
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     try:
         globals()[sys.argv[2]](connection)
     except OSError:
@@ -143,12 +150,16 @@ sys.stdin.read()
 
 #[test]
 fn half_sent_requests_take_little_memory_and_a_node_joins_meanwhile() {
-    let Some(cluster) = Cluster::unjoined_hosts(3) else {
+    let Some(cluster) = Cluster::unjoined_hosts(4) else {
         return;
     };
     cluster.on("node1", "cluster init").ok();
     let before = peak(&cluster, "node1");
-    for (kind, node) in [("handshake", "node2"), ("requests", "node3")] {
+    for (kind, node) in [
+        ("handshake", "node2"),
+        ("requests", "node3"),
+        ("headers", "node4"),
+    ] {
         let (flood, held) = attack(&cluster, "node1", HALF_SENT, kind);
         assert_eq!(held, 640);
         join(&cluster, node, &token(&cluster, "worker"), "10.66.0.11").ok();

@@ -97,7 +97,7 @@ struct Settings {
     #[arg(long, value_name = "N")]
     snapshot_every: Option<u64>,
     /// Set the log level: error, warn, info, debug or trace, also for single modules: `info,server=debug`
-    /// [default: info,openraft=error]
+    /// [default: info,openraft=error,h2=error]
     #[arg(long, env = "MINID_LOG", value_name = "FILTER")]
     log: Option<String>,
     /// Store permanent data in this directory [default: /var/lib/mini]
@@ -333,7 +333,7 @@ fn complete(flags: Settings, file: Settings) -> Result<Options, String> {
         log: flags
             .log
             .or(file.log)
-            .unwrap_or_else(|| "info,openraft=error".to_owned()),
+            .unwrap_or_else(|| "info,openraft=error,h2=error".to_owned()),
     })
 }
 

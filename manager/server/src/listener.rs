@@ -89,9 +89,9 @@ impl Listening {
                 let (tls, nodes, queue) = (tls.clone(), nodes.clone(), queue.clone());
                 tokio::spawn(async move {
                     let mut incoming = shake_hands(socket, address, &tls).await?;
-                    incoming.socket().permit = None;
                     let peer = incoming.connection.peer.as_ref()?;
                     incoming._counted = Some(nodes.admit(peer.node_id.clone())?);
+                    incoming.socket().authenticated();
                     queue.send(Ok(incoming)).await.ok()
                 });
             }
@@ -124,7 +124,9 @@ impl Listening {
                     };
                     let role = incoming.role(&replica);
                     // A node does not count among the strangers.
-                    incoming.socket().permit.take_if(|_| role.is_some());
+                    if role.is_some() {
+                        incoming.socket().authenticated();
+                    }
                     if let (Some(Role::Worker), Some(peer)) = (role, &incoming.connection.peer) {
                         let Some(counted) = workers.admit(peer.node_id.clone()) else {
                             return;
@@ -200,6 +202,12 @@ struct Socket {
 }
 
 impl Socket {
+    fn authenticated(&mut self) {
+        if let Some(permit) = self.permit.take() {
+            permit.authenticated();
+        }
+    }
+
     fn count(&self, bytes: usize) -> io::Result<usize> {
         if let Some(permit) = &self.permit {
             permit.count(bytes)?;

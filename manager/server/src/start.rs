@@ -25,6 +25,8 @@ const MAX_RESETS: usize = 100_000;
 const UNAUTHENTICATED_TIMEOUT: Duration = Duration::from_secs(20);
 /// How many requests may be under way on it.
 const MAX_REQUESTS: u32 = 2;
+/// The maximum size of a request's headers on it, in bytes (RFC 9113, section 6.5.2). One byte on the wire can stand for a whole header.
+const MAX_HEADER_BYTES: u32 = 1536;
 /// The flow-control window of such a connection, in bytes. It can't be smaller (RFC 9113, section 6.9.2).
 const WINDOW_BYTES: u32 = 65_535;
 
@@ -78,6 +80,7 @@ fn for_nodes() -> Server {
 fn for_strangers() -> Server {
     Server::builder()
         .max_concurrent_streams(MAX_REQUESTS)
+        .http2_max_header_list_size(MAX_HEADER_BYTES)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
         .max_connection_age(UNAUTHENTICATED_TIMEOUT)

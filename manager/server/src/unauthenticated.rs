@@ -2,6 +2,7 @@
 //! of each worker.
 
 use std::cmp::Reverse;
+use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, Shutdown, TcpStream};
 use std::os::fd::OwnedFd;
@@ -22,8 +23,11 @@ const MAX_PER_ADDRESS: usize = 128;
 const MAX_TRAFFIC: usize = MAX_CONNECTIONS * (16 << 10);
 /// The minimum time before a connection may be closed to make room. A handshake takes some milliseconds, and some round trips.
 const MIN_TIME: Duration = Duration::from_secs(1);
-/// Connections of an address that has more than this get no minimum time. Otherwise a few addresses could keep all others waiting.
+/// An address that has opened more connections than this without showing a node's certificate gets no minimum time. Otherwise some
+/// hundred addresses could keep all others waiting.
 const MAX_PROTECTED: usize = 4;
+/// For how many addresses these attempts are counted. Then all are forgotten.
+const MAX_ADDRESSES: usize = 16_384;
 /// The maximum number of connections of one worker. It needs at most two, but broken ones count until they are noticed.
 const MAX_PER_WORKER: usize = 32;
 
@@ -34,6 +38,8 @@ pub(crate) struct UnauthenticatedConnections(Arc<Inner>);
 #[derive(Default)]
 struct Inner {
     all: Mutex<Connections<Client, Connection>>,
+    /// How many connections each address has opened since one of them showed a node's certificate. Locked after `all`.
+    attempts: Mutex<HashMap<Client, usize>>,
     /// One of them has gone.
     left: Notify,
 }
@@ -56,12 +62,13 @@ impl Connection {
 /// The permit of a connection, until it is dropped.
 pub(crate) struct Permit {
     connections: UnauthenticatedConnections,
+    client: Client,
     number: u64,
 }
 
 impl UnauthenticatedConnections {
     /// Waits for a permit for a connection. If an address has too many, its oldest one is closed. If there are too many in total, one
-    /// of an address with many is closed, or else the oldest of all after its minimum time.
+    /// of an address with many attempts is closed, or else the oldest of all after its minimum time.
     pub(crate) async fn admit(&self, address: IpAddr, connection: OwnedFd) -> Permit {
         let client = Client::from(address);
         while let Err(due) = self.make_room(client, Instant::now()) {
@@ -80,9 +87,10 @@ impl UnauthenticatedConnections {
             return Ok(());
         };
         if all.count(&client) < MAX_PER_ADDRESS {
-            let unprotected = all
-                .starting_at(0)
-                .find(|(_, holder, _)| all.count(holder) > MAX_PROTECTED);
+            let attempts = self.attempts();
+            let unprotected = all.starting_at(0).find(|(_, holder, _)| {
+                all.count(holder) > MAX_PROTECTED || attempts.get(holder) > Some(&MAX_PROTECTED)
+            });
             let due = all
                 .get(surplus)
                 .map_or(now, |oldest| oldest.since + MIN_TIME);
@@ -105,10 +113,23 @@ impl UnauthenticatedConnections {
             socket: connection.into(),
         };
         let number = self.all().add(client, connection);
+        let mut attempts = self.attempts();
+        if attempts.len() >= MAX_ADDRESSES {
+            attempts.clear();
+        }
+        *attempts.entry(client).or_default() += 1;
         Permit {
             connections: self.clone(),
+            client,
             number,
         }
+    }
+
+    fn attempts(&self) -> MutexGuard<'_, HashMap<Client, usize>> {
+        self.0
+            .attempts
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn all(&self) -> MutexGuard<'_, Connections<Client, Connection>> {
@@ -117,6 +138,11 @@ impl UnauthenticatedConnections {
 }
 
 impl Permit {
+    /// Returns the permit, because the peer has shown a node's certificate.
+    pub(crate) fn authenticated(self) {
+        self.connections.attempts().remove(&self.client);
+    }
+
     /// Counts bytes that were received or sent. If all connections together have too many, those with the most are closed.
     ///
     /// # Errors
@@ -280,6 +306,29 @@ mod tests {
         assert_eq!(connections.make_room(client("198.51.100.2"), now), Ok(()));
         assert_eq!(connections.all().len(), MAX_CONNECTIONS - 1);
         assert!(!has_ended(&its_end));
+    }
+
+    #[test]
+    fn many_addresses_that_keep_connecting_cannot_keep_others_waiting() {
+        let (connections, now) = (UnauthenticatedConnections::default(), Instant::now());
+        let from_each = |count: usize| -> Vec<Vec<Permit>> {
+            let addresses = (0..=255).map(|number| format!("192.0.2.{number}"));
+            addresses
+                .map(|address| crowd(&connections, &address, count, now))
+                .collect()
+        };
+        let new = client("198.51.100.1");
+        // Nodes may connect as often as they like.
+        from_each(MAX_PROTECTED)
+            .into_iter()
+            .flatten()
+            .for_each(Permit::authenticated);
+        let nodes = from_each(2);
+        assert_eq!(connections.make_room(new, now), Err(now + MIN_TIME));
+        drop(nodes);
+        drop(from_each(1));
+        let _strangers = from_each(2);
+        assert_eq!(connections.make_room(new, now), Ok(()));
     }
 
     #[test]
