@@ -187,6 +187,11 @@ fn a_worker_that_nobody_has_approved_gets_nothing() {
     on("service rm web").ok();
     on("node rm --force node2").ok();
     wait_for_state("error");
+    let log = cluster.log("node1");
+    for event in ["has joined", "was approved", "was removed"] {
+        let is_logged = |line: &str| line.contains(event) && line.contains("node2");
+        assert!(log.lines().any(is_logged), "{event}: {log}");
+    }
 }
 
 #[test]

@@ -39,7 +39,8 @@ impl Service for Authority {
     }
 
     async fn issue(&self, request: Request<IssueRequest>) -> Result<Response<IssueReply>, Status> {
-        let node_id = caller(&request)?.node.map(|(id, _)| id);
+        let caller = caller(&request)?;
+        let node_id = caller.node.map(|(id, _)| id);
         let request_id = request_id(&request)?;
         let mut request = request.into_inner();
         let mut reserved = None;
@@ -80,6 +81,16 @@ impl Service for Authority {
             return Err(Status::aborted(
                 "this request has already been answered; send a new one",
             ));
+        }
+        if node_id.is_none() {
+            tracing::info!(
+                node = reply.node_id,
+                name = request.description.map(|description| description.hostname),
+                from = caller.address,
+                role = %reply.role(),
+                pending = reply.pending,
+                "a node has joined"
+            );
         }
         self.0.sessions().expect(&reply.node_id, Instant::now());
         Ok(Response::new(reply))

@@ -59,7 +59,12 @@ impl Service for Dispatcher {
             .sessions()
             .open(&node_id, &from, term, Instant::now());
         let session_id = opened.id;
-        tracing::info!(node = node_id, session = session_id, "a node has come");
+        tracing::info!(
+            node = node_id,
+            session = session_id,
+            from,
+            "a node has connected"
+        );
         let (tx, rx) = mpsc::channel(4);
         self.0.counters().session_begun();
         tokio::spawn(send_session(

@@ -51,7 +51,7 @@ pub(crate) async fn update(
         .spec
         .ok_or_else(|| Status::invalid_argument("no spec given"))?;
     check_labels(spec.labels.iter())?;
-    let mut id = String::new();
+    let (mut id, mut is_approved) = (String::new(), false);
     manager
         .change(request_id, |view| {
             let known = find(view, &request.node)?;
@@ -67,6 +67,7 @@ pub(crate) async fn update(
             if was == NodeRole::Manager && becomes == NodeRole::Worker {
                 may_demote(&node, view, &manager.status())?;
             }
+            is_approved = node.pending && request.approve;
             node.pending &= !request.approve;
             if node.pending && becomes == NodeRole::Manager {
                 return Err(Status::failed_precondition(format!(
@@ -92,6 +93,10 @@ pub(crate) async fn update(
     } else {
         find(&view, &id)?
     };
+    if is_approved {
+        let name = &node.description.hostname;
+        tracing::info!(node = id, name, "a worker was approved");
+    }
     Ok(NodeReply {
         node: Some(show(node, &Problems::of(&view, manager), manager)),
     })
@@ -134,6 +139,8 @@ pub(crate) async fn remove(
         };
         manager.change(answered, take_step).await?;
         if gone {
+            let name = &node.description.hostname;
+            tracing::info!(node = id, name, "a node was removed");
             manager.sessions().close(&id);
             return Ok(RemoveNodeReply {});
         }
