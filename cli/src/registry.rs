@@ -99,7 +99,8 @@ impl RegistryArgs {
                         None if pin_in_cluster(spec, &lookups[&image], context)
                             .unwrap_or(false) => {}
                         None => warn(&format!(
-                            "can't look up image {image}; nodes may run different versions of it: {why}"
+                            "can't look up image {image}; nodes may run different versions of it: {why}\n\
+                             If you have built it, send it to the nodes with `minictl push --cluster {image}`."
                         )),
                     }
                 }

@@ -8,7 +8,7 @@ use crate::digest::{Digest, DigestError};
 /// The default registry.
 pub const DEFAULT_REGISTRY: &str = "docker.io";
 /// What stands in place of a registry in the names of images that a cluster keeps itself.
-const CLUSTER: &str = "cluster.local";
+pub(crate) const CLUSTER: &str = "cluster.local";
 /// The prefix of official images at the default registry.
 const OFFICIAL: &str = "library/";
 /// The tag if a name has neither tag nor digest.

@@ -262,6 +262,18 @@ fn a_small_blob_is_sent_with_the_request_that_completes_it() {
 }
 
 #[test]
+fn the_name_of_the_cluster_is_never_looked_up() {
+    let setup = Setup::new(|_, _| None);
+    let name = "cluster.local/web:1".parse().unwrap();
+    setup.store.tag(&setup.image, &name).unwrap();
+    let pushed = push(&setup.store, &name, &setup.options, &|_| {}).map(drop);
+    let pulled = crate::pull(&setup.store, &name, &setup.options, &NoProgress).map(drop);
+    for error in [pushed, pulled].map(Result::unwrap_err) {
+        assert!(error.to_string().contains("push --cluster"), "{error}");
+    }
+}
+
+#[test]
 fn a_layer_that_cannot_be_mounted_is_uploaded() {
     let setup = Setup::new(|request, _| with_tokens(request));
     for name in ["secret", "never-pushed"] {

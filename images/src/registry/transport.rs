@@ -19,6 +19,7 @@ use reqwest::{Certificate, Method, RequestBuilder, Response, Url, redirect};
 use super::endpoint::{Trust, authority, trust};
 use crate::error::{Error, Result};
 use crate::options::PullOptions;
+use crate::reference::CLUSTER;
 
 /// How many bytes of a file are read at once.
 const CHUNK: u64 = 256 << 10;
@@ -178,6 +179,13 @@ impl Transport {
     /// The client for a URL. It is created when it is first needed, since reading the system's certificates is slow.
     fn client(&self, url: &Url) -> Result<&reqwest::Client> {
         let host = authority(url);
+        // Anybody on the local network could answer for this name (RFC 6762).
+        if host == CLUSTER {
+            return Err(Error::Invalid {
+                object: host,
+                reason: "this is the name for images of the cluster, not a registry; send an image there with `minictl push --cluster`".to_owned(),
+            });
+        }
         let trust = trust(&host, &self.insecure);
         if url.scheme() != "https" && trust == Trust::Verified {
             return Err(Error::Configuration {
