@@ -44,9 +44,12 @@ struct Arguments {
     /// Listen on this Unix socket for tools that only look, such as Traefik and Prometheus
     #[arg(long, value_name = "PATH")]
     read_only_socket: Option<PathBuf>,
-    /// Let this group use the sockets; --socket gives it root access [default: mini, if the group exists]
+    /// Let this group use --socket, which gives it root access [default: mini, if the group exists]
     #[arg(long, value_name = "GROUP")]
     group: Option<String>,
+    /// Let this group use --read-only-socket [default: that of --socket]
+    #[arg(long, value_name = "GROUP", requires = "read_only_socket")]
+    read_only_group: Option<String>,
     /// Choose the containers that clients see
     #[arg(long, value_name = "VIEW", default_value = "host")]
     view: View,
@@ -121,13 +124,13 @@ fn run(mut arguments: Arguments) -> Result<(), Box<dyn Error>> {
         minid_socket,
         arguments.view == View::Cluster,
     );
-    for (path, read_only) in [
-        (&arguments.read_only_socket, true),
-        (&arguments.socket, false),
-    ] {
-        if let Some(path) = path {
-            listeners.push(Listener::open(path, arguments.group.as_deref(), read_only)?);
-        }
+    let group = arguments.group.as_deref();
+    if let Some(path) = &arguments.read_only_socket {
+        let group = arguments.read_only_group.as_deref().or(group);
+        listeners.push(Listener::open(path, group, true)?);
+    }
+    if let Some(path) = &arguments.socket {
+        listeners.push(Listener::open(path, group, false)?);
     }
 
     let runtime = tokio::runtime::Builder::new_current_thread()

@@ -14,12 +14,21 @@ use tests::wait::eventually;
 fn the_read_only_socket_changes_nothing_and_gives_no_files() {
     let host = tests::host!();
     let path = host.path("read-only.sock").display().to_string();
-    let socket =
-        DockerSocket::start_with(&host, &["--read-only-socket", &path, "--group", "daemon"]);
+    let socket = DockerSocket::start_with(
+        &host,
+        &[
+            "--read-only-socket",
+            &path,
+            "--group",
+            "daemon",
+            "--read-only-group",
+            "bin",
+        ],
+    );
     socket.docker("volume create data").ok();
-    for path in [socket.path(), path.as_ref()] {
+    for (path, group) in [(socket.path(), 1), (path.as_ref(), 2)] {
         let file = fs::metadata(path).unwrap();
-        assert_eq!((file.mode() & 0o777, file.gid()), (0o660, 1));
+        assert_eq!((file.mode() & 0o777, file.gid()), (0o660, group));
     }
     let look = |line: &str| socket.docker(format!("-H unix://{path} {line}"));
     look("volume ls -q").ok().prints("data");
@@ -35,6 +44,7 @@ fn the_read_only_socket_changes_nothing_and_gives_no_files() {
     for line in [
         r#"POST /volumes/create: 201"#,
         r#"DELETE /volumes/data: 403"#,
+        r#"GET /swarm/unlockkey: 403"#,
     ] {
         eventually("the log says who has asked", || {
             let log = socket.server.stderr().replace("/v1.45", "");

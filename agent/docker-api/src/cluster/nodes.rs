@@ -133,7 +133,7 @@ fn show(node: &Node, view: &NodeView, roots_pem: &str) -> Value {
         },
         "Status": without_nulls(json!({
             "State": node.status.state().to_string(),
-            "Message": some(node.status.message.as_str()),
+            "Message": node.pending.then_some("waiting for approval").or(some(node.status.message.as_str())),
             "Addr": node.status.address,
         })),
         "ManagerStatus": manager,

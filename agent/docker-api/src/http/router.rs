@@ -99,7 +99,7 @@ impl Router {
         let (method, uri) = (request.method().clone(), request.uri().clone());
         let answered = self.dispatch(caller, request).await;
         let mut response = answered.unwrap_or_else(|error| response::error(&error));
-        if !method.is_safe() {
+        if !method.is_safe() || response.status() == StatusCode::FORBIDDEN {
             let status = response.status().as_u16();
             let names = names(&Query::parse(uri.query().unwrap_or_default()));
             tracing::info!("{}: {method} {}{names}: {status}", caller.name, uri.path());
