@@ -36,7 +36,8 @@ pub struct CreateOptions {
     /// The program of another OCI runtime, which creates the container's processes. Of the other options, only `stdio` applies then, and the
     /// caller becomes a subreaper.
     pub external: Option<PathBuf>,
-    /// Restore the processes of this checkpoint instead of creating an init. They run at once, with the caller's streams.
+    /// Restore the processes of this checkpoint instead of creating an init. They run at once, with the caller's streams, and
+    /// `die_with_parent` has no effect.
     pub checkpoint: Option<CheckpointOptions>,
 }
 

@@ -3,15 +3,18 @@
 use std::fs::{self, DirBuilder, File};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
+use nix::sys::stat::{Mode, umask};
 use nix::unistd::dup;
 use prost::Message;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::options::CheckpointOptions;
 use crate::process::sync::Channel;
+use crate::sys::process;
 
 /// `criu_req_type`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +27,8 @@ pub(super) enum Action {
 const NOTIFY: i32 = 6;
 /// `criu_cg_mode`: cgroups that exist are used as they are, with the limits that we have set.
 const SOFT: i32 = 3;
-const DEBUG: i32 = 4;
+/// The log level for errors and warnings.
+const WARNINGS: i32 = 2;
 
 /// The fields of `criu_opts` that we use.
 #[derive(Clone, Message)]
@@ -149,11 +153,14 @@ pub(super) fn run(
         Action::Restore => "restore.log",
         Action::Dump | Action::PreDump => "dump.log",
     };
+    // That of an earlier run would be taken for this one's.
+    let log_path = work_path.join(log);
+    File::create(&log_path).map_err(Error::sys("create", log_path.display()))?;
     let options = Options {
         images_dir_fd: images.as_raw_fd(),
         work_dir_fd: Some(work.as_raw_fd()),
         log_file: log.to_owned(),
-        log_level: DEBUG,
+        log_level: WARNINGS,
         leave_running: asked.leave_running,
         ext_unix_sk: asked.external_unix_sockets,
         tcp_established: asked.tcp_established,
@@ -178,7 +185,19 @@ pub(super) fn run(
     let (channel, theirs) = Channel::pair()?;
     let inherited = dup(&theirs).map_err(Error::sys("copy", "a socket"))?;
     let mut criu = Command::new("criu");
-    let criu = criu.arg("swrk").arg(inherited.as_raw_fd().to_string());
+    criu.arg("swrk").arg(inherited.as_raw_fd().to_string());
+    // SAFETY: each branch makes one system call, and allocates nothing.
+    unsafe {
+        criu.pre_exec(move || match action {
+            // It must not create anything after the container has been deleted. A dump has to clean up inside the processes.
+            Action::Restore => Ok(process::die_with_parent(true)?),
+            // The files have the container's memory.
+            Action::Dump | Action::PreDump => {
+                umask(Mode::S_IRWXG | Mode::S_IRWXO);
+                Ok(())
+            }
+        })
+    };
     let mut criu = criu.spawn().map_err(|error| {
         Error::caused(ErrorKind::Unsupported, "run criu (is it installed?)", error)
     })?;
@@ -187,7 +206,7 @@ pub(super) fn run(
     criu.wait().map_err(Error::sys("wait for", "criu"))?;
     match succeeded? {
         true => Ok(()),
-        false => Err(failure(&work_path.join(log))),
+        false => Err(failure(&log_path)),
     }
 }
 
@@ -223,15 +242,15 @@ pub(super) fn directory(path: &Path) -> Result<File> {
         .map_err(Error::sys("create", path.display()))
 }
 
-/// An error with the last errors of CRIU's log.
+/// An error with the first errors of CRIU's log. The later ones follow from them.
 fn failure(log: &Path) -> Error {
     let text = fs::read(log).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let errors = text.lines().filter_map(|line| line.split_once("Error ("));
-    let errors: Vec<&str> = errors
-        .filter_map(|(_, error)| Some(error.split_once("): ")?.1))
-        .collect();
-    let last = errors[errors.len().saturating_sub(3)..].join("; ");
-    let message = format!("criu has failed ({last}); see {}", log.display());
+    let errors = errors.filter_map(|(_, error)| Some(error.split_once("): ")?.1));
+    // It goes on if it can't raise its own limit.
+    let errors = errors.filter(|error| !error.starts_with("rlimit:"));
+    let first: String = errors.take(2).map(|error| format!(": {error}")).collect();
+    let message = format!("criu has failed{first}; see {}", log.display());
     Error::new(ErrorKind::Io, message)
 }
