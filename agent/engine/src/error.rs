@@ -17,7 +17,7 @@ pub enum ErrorKind {
     NotFound,
     /// The object, its name or its port is taken, or it is in the wrong state.
     Conflict,
-    /// The request is invalid.
+    /// The request is invalid, or asks for a limit that this host can't set.
     Invalid,
     /// The machine or the network did not allow it: no permission, no space, no connection.
     Environment,
@@ -288,7 +288,7 @@ impl From<runtime::ErrorKind> for ErrorKind {
             runtime::ErrorKind::AlreadyExists | runtime::ErrorKind::WrongStatus => {
                 ErrorKind::Conflict
             }
-            runtime::ErrorKind::InvalidSpec => ErrorKind::Invalid,
+            runtime::ErrorKind::InvalidSpec | runtime::ErrorKind::Limit => ErrorKind::Invalid,
             runtime::ErrorKind::CommandNotFound => ErrorKind::CommandNotFound,
             runtime::ErrorKind::CommandNotExecutable => ErrorKind::CommandNotExecutable,
             _ => ErrorKind::Environment,

@@ -89,6 +89,10 @@ fn answers_have_dockers_shapes() {
     );
     assert_eq!(updated.is(200).json(), json!({ "Warnings": null }));
     assert_eq!(inspect("/HostConfig/PidsLimit"), 50);
+    let refused_by_the_kernel = json!({ "CpusetMems": "63" });
+    socket
+        .post("/containers/web/update", &refused_by_the_kernel)
+        .is(400);
 
     host.wait_for_log("web", "ready");
     act(&socket, "web/stop", 204);
