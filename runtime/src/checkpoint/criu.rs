@@ -234,7 +234,7 @@ fn converse(
     }
 }
 
-/// Opens a directory, and creates it if it is missing. It will have the container's memory, so nobody else may enter it.
+/// Opens a directory. A missing one is created with mode 0700, because a checkpoint contains the container's memory.
 pub(super) fn directory(path: &Path) -> Result<File> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
     created
