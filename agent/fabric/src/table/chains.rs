@@ -299,13 +299,18 @@ fn drop_to_departed() -> Vec<Clause> {
     vec![Clause::New, Clause::DestinationIn(DEPARTED), Clause::Drop]
 }
 
+/// Several CPUs run these rules at once. The sets are read in the opposite order of writing, so a port that one CPU is adding to both
+/// never looks to another like a port whose shield is over.
 fn shield() -> Chain {
     let rules = vec![
-        vec![Clause::TcpSourceIn(SHIELDED), Clause::Drop],
-        vec![Clause::TcpSourceIn(REFUSING), Clause::Return],
         vec![
-            Clause::RememberTcpSource(REFUSING),
+            Clause::TcpSourceIn(REFUSING),
+            Clause::TcpSourceNotIn(SHIELDED),
+            Clause::Return,
+        ],
+        vec![
             Clause::RememberTcpSource(SHIELDED),
+            Clause::RememberTcpSource(REFUSING),
             Clause::Drop,
         ],
     ];

@@ -41,6 +41,8 @@ pub enum Clause {
     SourceAndDestinationIn(&'static str),
     /// Source and port of a TCP packet are in a set.
     TcpSourceIn(&'static str),
+    /// Source and port of a TCP packet are not in a set.
+    TcpSourceNotIn(&'static str),
     /// Puts source and port of a TCP packet into a set that forgets, unless they are there.
     RememberTcpSource(&'static str),
     /// The destination address lies in a subnet.
@@ -155,6 +157,7 @@ impl fmt::Display for Clause {
             Clause::SourceTwiceIn(set) => write!(f, "ip saddr . ip saddr @{set}"),
             Clause::SourceAndDestinationIn(set) => write!(f, "ip saddr . ip daddr @{set}"),
             Clause::TcpSourceIn(set) => write!(f, "ip saddr . tcp sport @{set}"),
+            Clause::TcpSourceNotIn(set) => write!(f, "ip saddr . tcp sport != @{set}"),
             Clause::RememberTcpSource(set) => write!(f, "add @{set} {{ ip saddr . tcp sport }}"),
             Clause::Destination(net) => write!(f, "ip daddr {}", Range(net)),
             Clause::DestinationNot(net) => write!(f, "ip daddr != {}", Range(net)),
@@ -263,6 +266,9 @@ impl Clause {
                 rule.source(0).destination(next).lookup(set, None)
             }
             Clause::TcpSourceIn(set) => rule.is_tcp().source(0).source_port(next).lookup(set, None),
+            Clause::TcpSourceNotIn(set) => {
+                rule.is_tcp().source(0).source_port(next).lookup_none(set)
+            }
             Clause::RememberTcpSource(set) => {
                 rule.is_tcp().source(0).source_port(next).remember(set)
             }

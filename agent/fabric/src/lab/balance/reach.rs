@@ -377,3 +377,37 @@ fn vxlan_of_others_passes() {
     drop(server);
     cluster.end(&[]);
 }
+
+/// The first refusal of a port starts its shield. A second one, on another CPU at the same moment, must not slip through.
+#[test]
+fn simultaneous_refusals_are_all_hidden() {
+    const PORTS: u16 = 600;
+    let Some(mut cluster) = Cluster::new("simultaneous_refusals_are_all_hidden") else {
+        return;
+    };
+    let (_closed, address) = cluster.endpoint(1, "closed", "front");
+    let (client, _) = cluster.endpoint(1, "client", "front");
+    cluster.web(&[("closed", 1, &address, true)]);
+    let arrived = std::sync::atomic::AtomicUsize::new(0);
+    let refused_ports = || {
+        let is_refused = |port: &u16| {
+            let to = format!("{address}:{port}").parse().unwrap();
+            // A barrier that sleeps would wake the threads too far apart.
+            arrived.fetch_add(1, Ordering::SeqCst);
+            while arrived.load(Ordering::SeqCst) < 2 * usize::from(*port) {
+                std::thread::yield_now();
+            }
+            let connected = TcpStream::connect_timeout(&to, Duration::from_millis(1));
+            connected.unwrap_err().kind() != ErrorKind::TimedOut
+        };
+        inside(&client, || {
+            (1..=PORTS).filter(is_refused).collect::<Vec<_>>()
+        })
+    };
+    let refused = std::thread::scope(|scope| {
+        let threads = [scope.spawn(refused_ports), scope.spawn(refused_ports)];
+        threads.map(|thread| thread.join().unwrap()).concat()
+    });
+    assert_eq!(refused, Vec::<u16>::new());
+    cluster.end(&["closed", "client"]);
+}
