@@ -1,6 +1,8 @@
 //! Malicious bundles and containers. The numbers are those of the CVEs.
 
 use std::fs;
+use std::io::{ErrorKind, Write};
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::symlink;
 
 use serde_json::json;
@@ -24,44 +26,56 @@ fn untouched(prey: &str) {
     assert!(found.is_empty(), "written on the host: {found:?}");
 }
 
-/// 2019-5736: the runtime's program can't be overwritten through /proc.
+/// 2019-5736: a container could keep `/proc/PID/exe` of the runtime's processes open, and open it again for writing when they have ended.
 #[test]
 fn the_runtimes_program_cannot_be_overwritten() {
     let host = tests::host!();
     let copy = host.path("minirun");
-    fs::copy(tests::host::binary("minirun"), &copy).expect("a copy to attack");
-    let before = fs::read(&copy).expect("the program");
-    let script = "for i in $(seq 200); do for p in /proc/[0-9]*; do (echo bad > $p/exe) 2>/dev/null; done; done; echo tried";
-    let bundle = Bundle::new(&host, "c1", script);
+    fs::copy(tests::host::binary("minirun"), &copy).expect("a copy of the program");
+    let bundle = Bundle::new(&host, "c1", "sleep 1000");
     bundle.write();
     let root = host.run_root().join("runtime");
     let line = format!("{} --root {}", copy.display(), root.display());
+    let directory = bundle.directory().display().to_string();
     host.sh(&format!(
-        "{line} create --bundle {} c1 </dev/null >{}/out 2>&1",
-        bundle.directory().display(),
-        bundle.directory().display()
+        "{line} create --bundle {directory} c1 </dev/null >{directory}/out 2>&1"
     ))
     .ok();
-    host.sh(&format!("{line} start c1")).ok();
-    for _ in 0..20 {
-        host.sh(&format!("{line} exec c1 /bin/true || true"));
-    }
-    bundle.verb_with("delete", &["--force"], &[]).ok();
-    // `/proc/self/exe` would make the runtime execute itself in the container.
-    let reexec =
-        Bundle::new(&host, "c2", "").set("/process/args", json!(["/proc/self/exe", "--version"]));
-    reexec.write();
-    host.sh(&format!(
-        "{line} run --bundle {} c2 || true",
-        reexec.directory().display()
-    ));
-    assert!(
-        fs::read(&copy).expect("the program") == before,
-        "the program was changed"
+    let program_of = |pid: i64| fs::File::open(format!("/proc/{pid}/exe")).expect("the program");
+    let of_init = program_of(
+        bundle.verb("state", &[]).ok().json()["pid"]
+            .as_i64()
+            .expect("a PID"),
     );
+    bundle.verb("start", &[]).ok();
+    let mut exec = host.command("/bin/sh");
+    exec.args([
+        "-c",
+        &format!("exec {line} exec c1 sh -c 'echo in; sleep 1000'"),
+    ]);
+    let exec = tests::Running::start(exec);
+    tests::eventually("the command runs", || {
+        exec.stdout().contains("in").then_some(())
+    });
+    let of_exec = program_of(exec.pid().into());
+    bundle.verb_with("delete", &["--force"], &[]).ok();
+    exec.wait();
+    for program in [of_init, of_exec] {
+        let path = format!("/proc/self/fd/{}", program.as_raw_fd());
+        // A sealed copy in memory can be opened, but not written.
+        let written = fs::File::options()
+            .append(true)
+            .open(path)
+            .and_then(|mut file| file.write(b"\0"));
+        let error = written.expect_err("the program can't be written").kind();
+        assert!(
+            [ErrorKind::ReadOnlyFilesystem, ErrorKind::PermissionDenied].contains(&error),
+            "{error}"
+        );
+    }
 }
 
-/// 2019-16884, 2023-27561: /proc or /sys of the root file system is a link.
+/// 2019-16884, 2019-19921, 2023-27561, 2023-28642: /proc or /sys of the root file system is a link.
 #[test]
 fn a_proc_that_is_a_link_is_refused() {
     let host = tests::host!();
@@ -74,15 +88,12 @@ fn a_proc_that_is_a_link_is_refused() {
         fs::remove_dir(&path).expect("an empty directory");
         symlink(&prey, &path).expect("a link");
         let done = bundle.run();
-        assert!(!done.stderr.contains("panicked"), "{done}");
-        if name == "proc" {
-            assert!(done.code != 0, "{done}");
-        }
+        done.refused(1, &[name, "symbolic link"]);
         untouched(&prey);
     }
 }
 
-/// 2021-30465, 2024-45310: a mount target is a link out of the root file system.
+/// 2019-18837, 2021-30465, 2024-45310: a mount target is a link out of the root file system.
 #[test]
 fn mount_targets_cannot_leave_the_root_file_system() {
     let host = tests::host!();
@@ -142,24 +153,20 @@ fn a_mount_target_that_is_replaced_by_a_link_cannot_leave_the_root_file_system()
 #[test]
 fn a_working_directory_outside_is_refused() {
     let host = tests::host!();
-    for number in 3..12 {
-        let bundle = Bundle::new(
-            &host,
-            "c1",
-            "cat etc/shadow 2>/dev/null || cat ../../../../etc/hostname",
-        )
-        .set("/process/cwd", json!(format!("/proc/self/fd/{number}")));
+    for number in 3..20 {
+        let bundle = Bundle::new(&host, "c1", "echo entered")
+            .set("/process/cwd", json!(format!("/proc/self/fd/{number}")));
         let done = bundle.run();
         assert!(done.code != 0 && done.stdout.is_empty(), "{number}: {done}");
     }
     let bundle = Bundle::new(&host, "c2", "sleep 1000");
     bundle.create().ok();
     bundle.verb("start", &[]).ok();
-    for number in 3..12 {
+    for number in 3..20 {
         let done = bundle.verb_with(
             "exec",
             &["--cwd", &format!("/proc/self/fd/{number}")],
-            &["ls"],
+            &["echo", "entered"],
         );
         assert!(done.code != 0 && done.stdout.is_empty(), "{number}: {done}");
     }
@@ -236,6 +243,30 @@ fn invalid_users_are_refused() {
         );
     }
     bundle.verb_with("delete", &["--force"], &[]).ok();
+}
+
+/// 2022-27650, 2022-29162: with inheritable capabilities, a program with file capabilities could get more than its user has.
+#[test]
+fn no_capabilities_are_inheritable_unless_they_are_asked_for() {
+    let host = tests::host!();
+    let kill = json!(["CAP_KILL"]);
+    let sets = json!({"bounding": kill, "permitted": kill, "effective": kill});
+    let bundle = Bundle::new(&host, "c1", "sleep 1000").set("/process/capabilities", sets);
+    bundle.create().ok();
+    bundle.verb("start", &[]).ok();
+    let done = bundle.verb_with(
+        "exec",
+        &["--cap", "CAP_CHOWN"],
+        &[
+            "grep",
+            "-h",
+            "CapInh",
+            "/proc/1/status",
+            "/proc/self/status",
+        ],
+    );
+    bundle.verb_with("delete", &["--force"], &[]).ok();
+    assert_eq!(done.ok().lines(), ["CapInh:\t0000000000000000"; 2]);
 }
 
 /// Containers can be deleted if their process, bundle or creator is gone.
