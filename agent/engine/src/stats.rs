@@ -74,7 +74,7 @@ pub(crate) fn stats(engine: &Engine, name: &str) -> Result<Stats> {
         taken_at_nanoseconds: std::time::Duration::from(since_boot).as_nanos() as u64,
         cpus: engine.host()?.cpus,
         memory: used.memory.working_set(),
-        memory_limit: limit(used.memory.limit, host_memory(&read("/proc/meminfo"))),
+        memory_limit: limit(used.memory.limit, crate::system::memory()),
         network_received: interfaces.values().map(|one| one.received[0]).sum(),
         network_sent: interfaces.values().map(|one| one.sent[0]).sum(),
         block_read: used.io.iter().map(|device| device.read_bytes).sum(),
@@ -110,15 +110,6 @@ fn interfaces(text: &str) -> BTreeMap<String, InterfaceStats> {
         }
     }
     interfaces
-}
-
-/// Bytes of memory, from /proc/meminfo.
-fn host_memory(meminfo: &str) -> u64 {
-    meminfo
-        .lines()
-        .find_map(|line| line.strip_prefix("MemTotal:"))
-        .and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok())
-        .map_or(0, |kib| kib * 1024)
 }
 
 /// The processes of a container, as the host sees them.
@@ -264,10 +255,6 @@ mod tests {
         assert_eq!(
             (limit(None, 9), limit(Some(5), 9), limit(Some(99), 9)),
             (9, 5, 9)
-        );
-        assert_eq!(
-            host_memory("MemFree: 1 kB\nMemTotal:       2048 kB\n"),
-            2 << 20
         );
     }
 

@@ -56,13 +56,21 @@ pub fn minirun_version(minirun: &Path) -> Result<String, String> {
 
 /// Bytes of memory.
 pub fn memory() -> u64 {
-    let meminfo = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let kilobytes = meminfo
+    meminfo(&read("/proc/meminfo"), "MemTotal")
+}
+
+/// Bytes of memory that programs could still get without swapping.
+pub fn available_memory() -> u64 {
+    meminfo(&read("/proc/meminfo"), "MemAvailable")
+}
+
+/// A field of /proc/meminfo, in bytes; 0 if it is missing (proc_meminfo(5)).
+fn meminfo(text: &str, field: &str) -> u64 {
+    let value = text
         .lines()
-        .find_map(|line| line.strip_prefix("MemTotal:"));
-    kilobytes
-        .and_then(|text| text.trim().trim_end_matches(" kB").parse::<u64>().ok())
-        .map_or(0, |kilobytes| kilobytes * 1024)
+        .find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
+    let kib = value.and_then(|value| value.split_whitespace().next()?.parse::<u64>().ok());
+    kib.map_or(0, |kib| kib * 1024)
 }
 
 /// How many processors we may run on.
@@ -77,4 +85,14 @@ pub fn name() -> String {
 
 fn read(path: &str) -> String {
     fs::read_to_string(path).map_or_else(|_| "unknown".to_owned(), |text| text.trim().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn meminfo_is_read_in_bytes() {
+        let text = "MemFree: 1 kB\nMemTotal:       2048 kB\nCached: much\n";
+        let read = ["MemTotal", "Cached", "Mem"].map(|field| super::meminfo(text, field));
+        assert_eq!(read, [2 << 20, 0, 0]);
+    }
 }

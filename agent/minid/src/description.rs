@@ -1,5 +1,6 @@
 //! The description of this host for the managers.
 
+use engine::system;
 use model::{AddressRange, FEATURE_LEVEL, NodeDescription, Platform, Resources};
 
 use crate::options::Options;
@@ -10,14 +11,11 @@ pub(crate) fn describe(options: &Options) -> NodeDescription {
         hostname: hostname(options),
         platform: Platform {
             os: "linux".to_owned(),
-            architecture: architecture().to_owned(),
+            architecture: system::architecture().to_owned(),
         },
         resources: Resources {
             nano_cpus: i64::try_from(cpus).unwrap_or(1) * 1_000_000_000,
-            memory_bytes: std::fs::read_to_string("/proc/meminfo")
-                .ok()
-                .and_then(|text| memory(&text))
-                .unwrap_or(0),
+            memory_bytes: i64::try_from(system::memory()).unwrap_or(i64::MAX),
         },
         version: env!("CARGO_PKG_VERSION").to_owned(),
         labels: options.node.names().labels,
@@ -25,10 +23,7 @@ pub(crate) fn describe(options: &Options) -> NodeDescription {
         // The error was logged when the daemon started.
         tunnel_key: options.tunnel().public_key().unwrap_or_default(),
         used_ranges: used_ranges(options),
-        kernel: std::fs::read_to_string("/proc/sys/kernel/osrelease")
-            .unwrap_or_default()
-            .trim()
-            .to_owned(),
+        kernel: system::kernel(),
     }
 }
 
@@ -51,33 +46,4 @@ pub(crate) fn hostname(options: &Options) -> String {
         .name
         .or_else(of_host)
         .unwrap_or_else(|| "localhost".to_owned())
-}
-
-/// As the OCI image specification names it.
-fn architecture() -> &'static str {
-    match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        other => other,
-    }
-}
-
-fn memory(meminfo: &str) -> Option<i64> {
-    let line = meminfo
-        .lines()
-        .find_map(|line| line.strip_prefix("MemTotal:"))?;
-    let kib: i64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
-    Some(kib * 1024)
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn memory_is_read_in_bytes() {
-        assert_eq!(
-            super::memory("MemTotal:       24689284 kB\nMemFree: 1 kB"),
-            Some(24_689_284 * 1024)
-        );
-        assert_eq!(super::memory("MemTotal: much"), None);
-    }
 }
