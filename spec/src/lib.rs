@@ -29,6 +29,7 @@ pub mod shell_words;
 pub mod signal;
 pub mod size;
 pub mod suggest;
+pub mod units;
 pub mod user;
 pub mod volume;
 

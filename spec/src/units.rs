@@ -1,12 +1,12 @@
 //! Sizes in words: decimal units where Docker uses them (images, downloads), binary ones for memory.
 
 /// `bytes` in decimal units with three figures: `7.38MB`, `132MB`, `0B`.
-pub(crate) fn decimal(bytes: u64) -> String {
+pub fn decimal(bytes: u64) -> String {
     with_units(bytes, 1000.0, &["B", "kB", "MB", "GB", "TB", "PB", "EB"], 3)
 }
 
 /// `bytes` in binary units with four figures: `1.953GiB`, `640KiB`.
-pub(crate) fn binary(bytes: u64) -> String {
+pub fn binary(bytes: u64) -> String {
     with_units(
         bytes,
         1024.0,

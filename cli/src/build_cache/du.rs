@@ -1,8 +1,9 @@
 //! `minictl builder du`: lists the build cache.
 
+use spec::units::decimal;
+
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
-use crate::output::size::decimal;
 
 /// Show the disk usage of the build cache
 #[derive(Debug, clap::Args)]

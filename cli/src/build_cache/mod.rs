@@ -6,11 +6,11 @@ mod prune;
 use builder::{CacheItem, CacheKind};
 use clap::Subcommand;
 use jiff::Timestamp;
+use spec::units::decimal;
 
 use crate::context::Context;
 use crate::failure::Outcome;
 use crate::image::build;
-use crate::output::size::decimal;
 use crate::output::table::Table;
 use crate::output::{age, ellipsis, short_id};
 

@@ -3,10 +3,10 @@
 use builder::PruneSpec;
 use jiff::Timestamp;
 use spec::size::ByteSize;
+use spec::units::decimal;
 
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
-use crate::output::size::decimal;
 use crate::output::{age, filter};
 use crate::terminal::confirmed;
 

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use engine::{Container, ImageSummary, Reference};
 use serde_json::{Value, json};
+use spec::units;
 
 use super::source::ProjectArgs;
 use crate::context::Context;
 use crate::failure::{Outcome, print};
 use crate::output::format::{Columns, listing};
-use crate::output::{short_id, size};
+use crate::output::short_id;
 
 /// List the images of the project's containers
 #[derive(Debug, clap::Args)]
@@ -70,6 +71,6 @@ fn row(container: &Container, images: &[ImageSummary]) -> Value {
         "Repository": name.as_ref().map(Reference::familiar_name),
         "Tag": name.as_ref().and_then(Reference::tag).unwrap_or("<none>"),
         "ID": short_id(image_id(container), false),
-        "Size": image.map(|image| size::decimal(image.size)),
+        "Size": image.map(|image| units::decimal(image.size)),
     })
 }

@@ -7,11 +7,11 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use engine::{CopyOptions, Engine};
+use spec::units;
 
 use crate::archive_file;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print_stderr};
-use crate::output::size;
 
 /// Copy files between a container and this host
 ///
@@ -92,7 +92,7 @@ impl CopyArgs {
             }
         };
         if !self.quiet && io::stderr().is_terminal() {
-            print_stderr(&format!("Copied {} to {target}\n", size::decimal(copied)));
+            print_stderr(&format!("Copied {} to {target}\n", units::decimal(copied)));
         }
         Ok(())
     }

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use engine::{Container, Engine, Stats};
 use serde_json::{Value, json};
+use spec::units::{binary, decimal};
 
 use crate::container::suggest::explain;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print_error, refresh};
 use crate::output::format::{Columns, listing};
 use crate::output::short_id;
-use crate::output::size::{binary, decimal};
 
 /// Show a live stream of the resource usage of containers on this host
 #[derive(Debug, clap::Args)]

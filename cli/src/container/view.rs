@@ -4,9 +4,9 @@ use engine::docker::status::{networks, status};
 use engine::{Container, ContainerSize, MountKind, PortMapping};
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use spec::units::decimal;
 
 use crate::output::format::Columns;
-use crate::output::size::decimal;
 use crate::output::{age, ellipsis, joined, short_id};
 
 /// The fields of a row of `ps`.

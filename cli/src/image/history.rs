@@ -3,11 +3,11 @@
 use engine::HistoryEntry;
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use spec::units::decimal;
 
 use crate::context::Context;
 use crate::failure::{Outcome, print};
 use crate::output::format::{Columns, listing};
-use crate::output::size::decimal;
 use crate::output::{age, ellipsis, one_line, short_id};
 
 /// Show the history of an image

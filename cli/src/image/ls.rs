@@ -4,6 +4,7 @@ use api::v1::ImageView;
 use engine::{ImageSummary, matches_reference};
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use spec::units::decimal;
 
 use crate::cluster_images;
 use crate::container::view::moment;
@@ -11,7 +12,6 @@ use crate::context::Context;
 use crate::failure::{Outcome, print};
 use crate::output::filter;
 use crate::output::format::{Columns, listing};
-use crate::output::size::decimal;
 use crate::output::{age, short_id};
 use crate::remote::Client;
 

@@ -3,10 +3,10 @@
 use engine::{Container, ImagePrune, PruneCondition, PruneReport};
 use jiff::Timestamp;
 use spec::size::ByteSize;
+use spec::units::decimal;
 
 use crate::context::Context;
 use crate::failure::{Outcome, print};
-use crate::output::size::decimal;
 use crate::output::table::Table;
 use crate::output::{age, filter};
 use crate::system::prune::summary;

@@ -4,12 +4,12 @@ use api::v1::NodeView;
 use jiff::Timestamp;
 use model::{Node, NodeRole};
 use serde_json::{Value, json};
+use spec::units::binary;
 
 use super::requests::{get, membership};
 use crate::container::inspect::several;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, for_each, print};
-use crate::output::size::binary;
 use crate::output::table::Table;
 use crate::remote::Client;
 

@@ -1,10 +1,9 @@
-//! Formatting of sizes, ages, tables, JSON and templates. Pure.
+//! Formatting of ages, tables, JSON and templates. Pure.
 
 use std::collections::BTreeMap;
 
 pub(crate) mod age;
 pub(crate) mod format;
-pub(crate) mod size;
 pub(crate) mod table;
 pub(crate) mod template;
 

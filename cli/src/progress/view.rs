@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::output::size::decimal;
+use spec::units::decimal;
 
 /// How far one layer is.
 #[derive(Debug, Clone, PartialEq)]

@@ -9,11 +9,11 @@ use std::path::Path;
 
 use engine::{Container, DiskUsage, Engine, GcKind, ImageSummary, MountKind, StoredObject};
 use serde_json::{Value, json};
+use spec::units::decimal;
 
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
 use crate::output::format::{Columns, listing};
-use crate::output::size::decimal;
 use crate::output::table::Table;
 
 /// Show disk usage

@@ -3,10 +3,10 @@
 use engine::system::{self, architecture};
 use engine::{Status, rootless};
 use serde_json::json;
+use spec::units::binary;
 
 use crate::context::Context;
 use crate::failure::{Outcome, print};
-use crate::output::size::binary;
 use crate::output::table::Table;
 use crate::output::template::Template;
 use crate::system::cluster;

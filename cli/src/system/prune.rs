@@ -1,11 +1,11 @@
 //! `minictl system prune`: removes unused objects.
 
 use engine::{PruneReport, PruneSpec};
+use spec::units::decimal;
 
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
 use crate::network::cluster;
-use crate::output::size::decimal;
 use crate::terminal::confirmed;
 
 /// Remove unused data

@@ -7,12 +7,12 @@ use std::time::Duration;
 use api::v1::{ListNodesRequest, ListServicesRequest, TaskView};
 use model::{Node, Task};
 use serde_json::{Value, json};
+use spec::units::binary;
 
 use super::view::tasks;
 use crate::failure::{Failure, Outcome, refresh};
 use crate::output::format::{Columns, listing};
 use crate::output::short_id;
-use crate::output::size::binary;
 use crate::remote::Client;
 
 /// Nodes report every few seconds, so asking more often shows nothing new.

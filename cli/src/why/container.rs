@@ -5,11 +5,11 @@ use engine::{Container, ExitStatus, HealthStatus, Status};
 use jiff::Timestamp;
 use project::labels::{self, DEPENDS_ON};
 use spec::restart::RestartPolicy;
+use spec::units::binary;
 
 use super::listeners::{Listener, check_port, reachable_ports};
 use super::report::{Finding, Report, exit_meaning};
 use crate::output::age;
-use crate::output::size::binary;
 
 /// A container that was restarted less than this many seconds ago is not known to be stable.
 const RECENT_RESTART: i64 = 10;

@@ -12,9 +12,9 @@ use std::time::Instant;
 use builder::{Event, Outcome};
 use clap::ValueEnum;
 use engine::{Image, Platform};
+use spec::units::decimal;
 
 use crate::failure::print_stderr;
-use crate::output::size::decimal;
 use crate::output::{ellipsis, short_id};
 use crate::progress::screen::Screen;
 

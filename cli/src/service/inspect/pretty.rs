@@ -3,13 +3,13 @@
 use api::v1::ServiceView;
 use model::notation::{self, duration};
 use model::{ContainerSpec, MountKind, Network, PublishMode, Service, ServiceMode, UpdateConfig};
+use spec::units::binary;
 
 use super::super::spec::port;
 use super::super::spec::settings::restart::word as restart;
 use super::super::spec::settings::rollout::{action_word, order_word};
 use super::super::view::mode;
 use crate::output::age::{moment_of, words};
-use crate::output::size::binary;
 
 /// The text; networks give ids their names.
 pub(super) fn text(service: &Service, view: &ServiceView, networks: &[Network]) -> String {

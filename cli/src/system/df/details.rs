@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use engine::{Container, DiskUsage, GcKind, ImageSummary, StoredObject};
 use jiff::Timestamp;
+use spec::units::decimal;
 
 use crate::image::ls::split;
-use crate::output::size::decimal;
 use crate::output::table::Table;
 use crate::output::{age, short_id};
 

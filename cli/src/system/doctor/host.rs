@@ -5,12 +5,12 @@ use std::path::Path;
 use engine::apparmor_problem;
 use engine::system::minirun_version;
 use nix::sys::statvfs::statvfs;
+use spec::units::binary;
 
 use super::containers::{self, BootUnit};
 use super::finding::Finding;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::size::binary;
 
 /// Less room than this, and images cannot be pulled any more.
 const ROOM: u64 = 512 * 1024 * 1024;
