@@ -29,6 +29,7 @@ use crate::service::{self, ServiceCommand};
 use crate::stack::{self, StackCommand};
 use crate::system::{self, SystemCommand};
 use crate::task::{self, TaskCommand};
+use crate::ui;
 use crate::volume::{self, VolumeCommand};
 use crate::why;
 
@@ -99,6 +100,7 @@ Management commands (see minictl network --help):
   container   image   builder   manifest   network   volume   system
 
 Diagnosis and installation:
+  ui          Show a live dashboard of the cluster, or of this host's containers
   why         Explain why a container, service or project is not running or not answering
   events      Show events of this host and, on a manager, of the cluster
   info        Show information about this host
@@ -216,6 +218,7 @@ pub(crate) enum Command {
     Secret(Noun<SecretCommand>),
     Config(Noun<ConfigCommand>),
     Events(events::Args),
+    Ui(ui::Args),
     Why(why::Args),
     Context(Noun<ContextCommand>),
     Lab(Noun<LabCommand>),
@@ -299,6 +302,7 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Secret(Noun { verb }) => return secret::perform(verb, context),
         Command::Config(Noun { verb }) => return config::perform(verb, context),
         Command::Events(args) => return events::events(&args, context),
+        Command::Ui(args) => return ui::ui(args, context),
         Command::Why(args) => return why::why(&args, context),
         Command::Context(Noun { verb }) => return contexts::perform(verb),
         Command::Lab(Noun { verb }) => return lab::perform(verb, &lab::cluster::Daemons),

@@ -1,5 +1,6 @@
 //! Where the containers of this command line live: the global flags, and the engine opened from them when a verb needs it.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -102,6 +103,22 @@ impl Context {
             Some(name) if name == DEFAULT => Ok(self.own_endpoint()),
             Some(name) => Endpoint::from_saved(contexts.get(name)?),
         }
+    }
+
+    /// The global options that were given, for another `minictl` that is to use the same daemon and the same containers.
+    pub(crate) fn options(&self) -> Vec<OsString> {
+        let global = self.global.clone();
+        let values = [
+            ("--data-root", global.data_root.map(OsString::from)),
+            ("--run-root", global.run_root.map(OsString::from)),
+            ("--cgroup-parent", global.cgroup_parent.map(OsString::from)),
+            ("--host", global.host.map(OsString::from)),
+            ("--context", global.context.map(OsString::from)),
+        ];
+        let given = values
+            .into_iter()
+            .filter_map(|(name, value)| Some([name.into(), value?]));
+        given.flatten().collect()
     }
 
     /// Whether commands are meant for this host, and not for the daemon of another one.

@@ -39,6 +39,7 @@ mod stored_file;
 mod system;
 mod task;
 mod terminal;
+mod ui;
 mod volume;
 mod wait;
 mod why;

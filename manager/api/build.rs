@@ -2,12 +2,42 @@
 
 use std::path::Path;
 
+/// The messages that the dashboard sends to its page.
+const AS_JSON: [&str; 12] = [
+    "Overview",
+    "NodeSummary",
+    "NodeUsage",
+    "ServiceSummary",
+    "UpdateSummary",
+    "RequestCount",
+    "TaskSummary",
+    "SubjectRef",
+    "Fact",
+    "Link",
+    "HealthResult",
+    "DeploymentDiff",
+];
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let names = ["control.proto", "nodes.proto", "images.proto", "host.proto"];
     let files = names.map(|name| Path::new("proto").join(name));
     println!("cargo:rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;
-    tonic_prost_build::configure()
+    let mut builder = tonic_prost_build::configure();
+    for name in AS_JSON {
+        builder =
+            builder.message_attribute(format!("mini.v1.{name}"), "#[derive(serde::Serialize)]");
+    }
+    builder
+        .message_attribute("mini.v1.SubjectRef", "#[serde(transparent)]")
+        .enum_attribute(
+            "mini.v1.SubjectRef.subject",
+            r#"#[derive(serde::Serialize, serde::Deserialize)] #[serde(rename_all = "snake_case")]"#,
+        )
+        .field_attribute(
+            "mini.v1.TaskSummary.phase",
+            r#"#[serde(serialize_with = "crate::overview::serialize_phase")]"#,
+        )
         .bytes(".")
         .codec_path("crate::codec::SmallCodec")
         .extern_path(".mini.objects.v1", "::model")

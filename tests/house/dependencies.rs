@@ -31,6 +31,7 @@ const DOUBLED: &[&str] = &[
     "rand_core",
     "sha2",
     "syn",
+    "unicode-width",
 ];
 
 #[test]

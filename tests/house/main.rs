@@ -35,6 +35,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "api", "engine", "fabric", "ingress", "model", "network", "spec",
         ],
     ),
+    (
+        "dashboard",
+        &["api", "connections", "engine", "model", "spec"],
+    ),
     ("lab", &["network"]),
     ("model", &["spec"]),
     ("wal", &[]),
@@ -61,7 +65,16 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "minid",
         &[
-            "api", "engine", "gossip", "identity", "model", "server", "spec", "store", "worker",
+            "api",
+            "dashboard",
+            "engine",
+            "gossip",
+            "identity",
+            "model",
+            "server",
+            "spec",
+            "store",
+            "worker",
         ],
     ),
     (
@@ -81,6 +94,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "api",
             "builder",
             "compose",
+            "dashboard",
             "dockerfile",
             "engine",
             "identity",

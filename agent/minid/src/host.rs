@@ -17,12 +17,25 @@ use crate::description::{describe, hostname};
 use crate::files::NodeState;
 use crate::member::{Admission, Member};
 use crate::session::join_group;
+use crate::ui::Ui;
 use crate::{addresses, join};
 
 /// The maximum size of a backup.
 const LARGEST_BACKUP: usize = 1 << 30;
 
 pub(crate) struct Host(pub(crate) Daemon);
+
+/// The gRPC service.
+pub(crate) struct HostService {
+    pub(crate) host: Host,
+    pub(crate) ui: Option<Ui>,
+}
+
+impl HostService {
+    fn ui(&self) -> Result<&Ui, Status> {
+        self.ui.as_ref().ok_or_else(|| Status::failed_precondition("this minid serves no dashboard: start it with --ui ADDRESS, or use `minictl ui --web`"))
+    }
+}
 
 type RpcResult<T> = Result<Response<T>, Status>;
 
@@ -31,13 +44,13 @@ fn internal(error: impl std::fmt::Display) -> Status {
 }
 
 #[tonic::async_trait]
-impl Service for Host {
+impl Service for HostService {
     async fn get_host(&self, _: Request<GetHostRequest>) -> RpcResult<HostReply> {
-        Ok(Response::new(self.describe()))
+        Ok(Response::new(self.host.describe()))
     }
 
     async fn init(&self, request: Request<InitRequest>) -> RpcResult<InitReply> {
-        let daemon = self.0.clone();
+        let daemon = self.host.0.clone();
         // If the client disconnects, finish anyway: a cluster must not be half created.
         let made = tokio::spawn(async move {
             let made = Host(daemon.clone())
@@ -50,7 +63,7 @@ impl Service for Host {
     }
 
     async fn join(&self, request: Request<JoinRequest>) -> RpcResult<JoinReply> {
-        let daemon = self.0.clone();
+        let daemon = self.host.0.clone();
         let joined = tokio::spawn(async move {
             let joined = Host(daemon.clone())
                 .join_cluster(request.into_inner())
@@ -62,7 +75,7 @@ impl Service for Host {
     }
 
     async fn leave(&self, request: Request<LeaveRequest>) -> RpcResult<LeaveReply> {
-        let (daemon, force) = (self.0.clone(), request.get_ref().force);
+        let (daemon, force) = (self.host.0.clone(), request.get_ref().force);
         let left_running = tokio::spawn(async move { Host(daemon).leave_cluster(force).await })
             .await
             .map_err(internal)??;
@@ -70,8 +83,8 @@ impl Service for Host {
     }
 
     async fn unlock(&self, request: Request<UnlockRequest>) -> RpcResult<UnlockReply> {
-        let _changing = self.0.lock().await;
-        let Phase::Locked(locked) = self.0.phase() else {
+        let _changing = self.host.0.lock().await;
+        let Phase::Locked(locked) = self.host.0.phase() else {
             return Err(Status::failed_precondition("this node is not locked"));
         };
         let key: UnlockKey =
@@ -85,10 +98,10 @@ impl Service for Host {
         let identity = locked
             .unlock(&key)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
-        match self.0.activate(identity, Some(key)).await {
+        match self.host.0.activate(identity, Some(key)).await {
             Phase::Failed(reason) => Err(Status::failed_precondition(reason)),
             phase => {
-                self.0.set_phase(phase);
+                self.host.0.set_phase(phase);
                 Ok(Response::new(UnlockReply {}))
             }
         }
@@ -107,13 +120,30 @@ impl Service for Host {
             }
             data.extend_from_slice(&message.data);
         }
-        let (daemon, init) = (self.0.clone(), init.unwrap_or_default());
+        let (daemon, init) = (self.host.0.clone(), init.unwrap_or_default());
         let restored = tokio::spawn(async move {
             let restored = Host(daemon.clone()).restore_cluster(init, data).await?;
             daemon.wait_ready().await;
             Ok(Response::new(restored))
         });
         restored.await.map_err(internal)?
+    }
+
+    async fn create_ui_token(
+        &self,
+        request: Request<CreateUiTokenRequest>,
+    ) -> RpcResult<UiTokenReply> {
+        self.ui()?
+            .create_token(request.get_ref().valid_ms)
+            .map(Response::new)
+    }
+
+    async fn revoke_ui_tokens(
+        &self,
+        _: Request<RevokeUiTokensRequest>,
+    ) -> RpcResult<RevokeUiTokensReply> {
+        self.ui()?.revoke_tokens()?;
+        Ok(Response::new(RevokeUiTokensReply {}))
     }
 }
 

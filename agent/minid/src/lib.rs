@@ -21,6 +21,7 @@ mod options;
 mod repair;
 mod session;
 mod socket;
+mod ui;
 mod work;
 
 use std::process::ExitCode;
@@ -101,9 +102,10 @@ async fn run(options: Options) -> Result<(), String> {
     // The socket comes last: when it exists, everything else is ready.
     let metrics = metrics::MetricsListener::on(options.metrics_address).await?;
     let socket = socket::Socket::take(&options)?;
+    let ui = ui::Ui::start(&options).await?;
     let daemon = Daemon::start(options).await;
     tokio::spawn(metrics.serve(daemon.clone()));
-    let serving = tokio::spawn(socket.serve(daemon.clone()));
+    let serving = tokio::spawn(socket.serve(daemon.clone(), ui));
     docker_socket::keep_serving(daemon.options());
     notify::ready();
     tokio::select! {

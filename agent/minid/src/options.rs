@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use clap::{CommandFactory, Parser};
+use dashboard::Access;
 use serde::Deserialize;
 use spec::size::ByteSize;
 use worker::Tunnel;
@@ -59,6 +60,7 @@ fn version_and_level() -> &'static str {
 
 /// The heading for options that are rarely needed.
 const PATHS: &str = "Paths";
+const DASHBOARD: &str = "Dashboard";
 
 /// The settings, from flags or from the file.
 #[derive(Clone, Debug, Default, Deserialize, clap::Args)]
@@ -100,6 +102,19 @@ struct Settings {
     /// [default: info,openraft=error,h2=error]
     #[arg(long, env = "MINID_LOG", value_name = "FILTER")]
     log: Option<String>,
+    /// Serve the dashboard on this address, IP:PORT; log in with `minictl ui token` [default: not served]
+    #[arg(long, value_name = "ADDR", help_heading = DASHBOARD)]
+    ui: Option<SocketAddr>,
+    /// Let its viewers run actions and open shells [default: read-only]
+    #[arg(long, help_heading = DASHBOARD)]
+    #[serde(default)]
+    ui_actions: bool,
+    /// Serve it over TLS, with the certificate chain in this PEM file
+    #[arg(long, value_name = "FILE", help_heading = DASHBOARD)]
+    ui_cert: Option<PathBuf>,
+    /// Read the private key of that certificate from this PEM file
+    #[arg(long, value_name = "FILE", help_heading = DASHBOARD)]
+    ui_key: Option<PathBuf>,
     /// Store permanent data in this directory [default: /var/lib/mini]
     #[arg(long, env = "MINI_DATA_ROOT", value_name = "DIR", help_heading = PATHS)]
     data_root: Option<PathBuf>,
@@ -143,7 +158,17 @@ pub(crate) struct Options {
     pub(crate) image_bandwidth: Option<NonZeroU64>,
     pub(crate) snapshot_every: Option<u64>,
     pub(crate) metrics_address: Option<SocketAddr>,
+    pub(crate) ui: Option<UiOptions>,
     pub(crate) log: String,
+}
+
+/// How the dashboard is served.
+#[derive(Clone, Debug)]
+pub(crate) struct UiOptions {
+    pub(crate) address: SocketAddr,
+    pub(crate) access: Access,
+    /// The files of the certificate chain and of its key.
+    pub(crate) tls: Option<(PathBuf, PathBuf)>,
 }
 
 /// A command line that starts no daemon.
@@ -272,6 +297,7 @@ fn read(path: &Path) -> Result<Settings, String> {
 
 fn complete(flags: Settings, file: Settings) -> Result<Options, String> {
     let names = names(&flags, &file)?;
+    let ui = ui(&flags, &file)?;
     let run_root = flags
         .run_root
         .or(file.run_root)
@@ -330,11 +356,35 @@ fn complete(flags: Settings, file: Settings) -> Result<Options, String> {
         image_bandwidth: image_bandwidth(flags.image_bandwidth.or(file.image_bandwidth))?,
         snapshot_every,
         metrics_address: flags.metrics_address.or(file.metrics_address),
+        ui,
         log: flags
             .log
             .or(file.log)
             .unwrap_or_else(|| "info,openraft=error,h2=error".to_owned()),
     })
+}
+
+fn ui(flags: &Settings, file: &Settings) -> Result<Option<UiOptions>, String> {
+    let certificate = flags.ui_cert.clone().or(file.ui_cert.clone());
+    let key = flags.ui_key.clone().or(file.ui_key.clone());
+    if certificate.is_some() != key.is_some() {
+        return Err("--ui-cert and --ui-key must be given together".to_owned());
+    }
+    let has_actions = flags.ui_actions || file.ui_actions;
+    match flags.ui.or(file.ui) {
+        None if has_actions || key.is_some() => {
+            Err("--ui-actions, --ui-cert and --ui-key need --ui".to_owned())
+        }
+        address => Ok(address.map(|address| UiOptions {
+            address,
+            access: if has_actions {
+                Access::Full
+            } else {
+                Access::ReadOnly
+            },
+            tls: certificate.zip(key),
+        })),
+    }
 }
 
 fn image_bandwidth(given: Option<String>) -> Result<Option<NonZeroU64>, String> {

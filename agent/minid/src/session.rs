@@ -198,6 +198,7 @@ async fn run_one(
     let mut renewal = Renewal::of(member);
     let mut streams = WorkerStreams::default();
     let addresses = AddressChanges::watch();
+    let mut host_meter = dashboard::HostMeter::default();
     loop {
         if renewal.serial != member.peer().serial {
             // Connections from now on use the new certificate.
@@ -253,9 +254,12 @@ async fn run_one(
                     return address_changed();
                 }
                 let has_changed = now.has_changed_since(&reported);
+                let measured = member.worker().usage();
                 let request = HeartbeatRequest {
                     session_id: session_id.clone(),
-                    usage: member.worker().usage(),
+                    usage: measured.tasks,
+                    requests: measured.requests,
+                    host: host_meter.read(&daemon.options().data_root),
                     changed: has_changed.then(|| now.to_request()),
                 };
                 // Another manager can still be found before the leader has missed too many.

@@ -15,8 +15,9 @@ use tonic::service::Routes;
 use tower::{Service, ServiceExt};
 
 use crate::daemon::Daemon;
-use crate::host::Host;
+use crate::host::{Host, HostService};
 use crate::options::Options;
+use crate::ui::Ui;
 
 pub(crate) struct Socket {
     listener: UnixListener,
@@ -33,10 +34,13 @@ impl Socket {
         Ok(Socket { listener, file })
     }
 
-    pub(crate) async fn serve(self, daemon: Daemon) -> Result<(), String> {
+    pub(crate) async fn serve(self, daemon: Daemon, ui: Option<Ui>) -> Result<(), String> {
         let _gone_at_the_end = self.file;
-        let host =
-            HostServer::new(Host(daemon.clone())).max_decoding_message_size(api::MAX_MESSAGE_BYTES);
+        let host = HostServer::new(HostService {
+            host: Host(daemon.clone()),
+            ui,
+        })
+        .max_decoding_message_size(api::MAX_MESSAGE_BYTES);
         let to_manager = tower::layer::layer_fn(move |routes: Routes| ManagerOrHost {
             daemon: daemon.clone(),
             routes,

@@ -21,7 +21,8 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How often to check meanwhile.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-fn config(options: &Options) -> Config {
+/// The settings of the engine.
+pub(crate) fn config(options: &Options) -> Config {
     Config {
         data_root: options.data_root.clone(),
         run_root: options.run_root.clone(),

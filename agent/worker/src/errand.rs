@@ -1,4 +1,4 @@
-//! One-off requests from a manager: read a log, run a process in a container, or dial the Docker Engine API.
+//! One-off requests from a manager: read a log or health results, run a process in a container, or dial the Docker Engine API.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,7 +6,11 @@ use std::time::Duration;
 
 use api::v1::dispatcher_client::DispatcherClient;
 use api::v1::errand::What;
-use api::v1::{Errand, ExecInput, ExecOutput, LogsErrand, NodeExec, NodeLogLine, NodeLogs};
+use api::v1::{
+    Errand, ExecInput, ExecOutput, HealthResult, HealthResults, LogsErrand, NodeExec, NodeLogLine,
+    NodeLogs,
+};
+use prost::Message;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
@@ -82,6 +86,16 @@ impl Errands {
                     errand
                 })
             }
+            Some(What::Health(task)) => {
+                let container = container(&task);
+                let errand = id.clone();
+                self.jobs.spawn(async move {
+                    let run =
+                        |_, output| async move { health(&*executor, &container?, output).await };
+                    call_back(dispatcher, &errand, run).await;
+                    errand
+                })
+            }
             Some(What::Docker(_)) => {
                 let errand = id.clone();
                 self.jobs.spawn(async move {
@@ -103,6 +117,30 @@ impl Errands {
             None => std::future::pending().await,
         }
     }
+}
+
+async fn health(
+    executor: &dyn Executor,
+    container: &str,
+    output: mpsc::Sender<ExecOutput>,
+) -> Result<(), Failure> {
+    let checks = executor.health_results(container).await?;
+    let results = checks.into_iter().map(|check| HealthResult {
+        at_ms: check.end.as_millisecond(),
+        exit_code: check.exit_code,
+        output: check.output,
+    });
+    let results = HealthResults {
+        results: results.collect(),
+    };
+    let message = ExecOutput {
+        stdout: results.encode_to_vec().into(),
+        exit_code: Some(0),
+        ..ExecOutput::default()
+    };
+    // The caller may have gone.
+    let _ = output.send(message).await;
+    Ok(())
 }
 
 async fn logs(

@@ -56,6 +56,11 @@ pub trait Executor: Send + Sync + 'static {
     /// The usage of running containers; those that cannot be measured are left out.
     async fn usage(&self, containers: Vec<String>) -> BTreeMap<String, Reading>;
 
+    /// The last results of a container's health check, the oldest first.
+    async fn health_results(&self, _container: &str) -> Result<Vec<engine::HealthLog>, Failure> {
+        Ok(Vec::new())
+    }
+
     /// The statistics of this node's proxy since it started; `None` while it serves nothing.
     async fn served(&self) -> Option<ingress::Stats> {
         None
@@ -144,6 +149,19 @@ pub struct Reading {
     pub at_nanoseconds: u64,
     /// Bytes of memory.
     pub memory_bytes: u64,
+    /// Bytes received and sent since its start.
+    pub network_bytes: u64,
+}
+
+impl From<&engine::Stats> for Reading {
+    fn from(stats: &engine::Stats) -> Self {
+        Reading {
+            cpu_nanoseconds: stats.cpu_nanoseconds,
+            at_nanoseconds: stats.taken_at_nanoseconds,
+            memory_bytes: stats.memory,
+            network_bytes: stats.network_received + stats.network_sent,
+        }
+    }
 }
 
 /// Options for reading a log.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::v1::{AssignmentsMessage, TaskUsage};
+use api::v1::{AssignmentsMessage, ServiceRequests};
 use model::TaskState;
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -14,7 +14,7 @@ use crate::distribution::Distribution;
 use crate::event::Event;
 use crate::executor::{Executor, Pulled};
 use crate::state::WorkerState;
-use crate::usage::Meter;
+use crate::usage::{Measurement, Meter};
 
 /// The timeout for counting tasks.
 const COUNTING: Duration = Duration::from_secs(1);
@@ -59,18 +59,15 @@ impl Worker {
     }
 
     /// Returns the last measured usage of running tasks, and starts a new measurement. Never blocks.
-    pub fn usage(&self) -> Vec<TaskUsage> {
+    pub fn usage(&self) -> Measurement {
         let (executor, state) = (self.0.executor.clone(), self.0.state.clone());
         if let Ok(mut meter) = self.0.meter.clone().try_lock_owned() {
             tokio::spawn(async move {
                 let living = state.living();
                 let containers = living.values().cloned().collect();
                 let readings = executor.usage(containers).await;
-                let mut requests = executor
-                    .served()
-                    .await
-                    .map(|served| served.requests_per_second())
-                    .unwrap_or_default();
+                let served = executor.served().await.unwrap_or_default();
+                let mut requests = served.requests_per_second();
                 let mut by_task = BTreeMap::new();
                 for (task, container) in living {
                     match readings.get(&container) {
@@ -79,7 +76,15 @@ impl Worker {
                         None => drop(requests.remove(&task)),
                     }
                 }
-                state.measured(meter.read(&by_task, &requests));
+                let counts = served.services.into_iter().map(|stats| ServiceRequests {
+                    service: stats.service,
+                    total: stats.requests,
+                    failed: stats.errors,
+                });
+                state.measured(Measurement {
+                    tasks: meter.read(&by_task, &requests),
+                    requests: counts.collect(),
+                });
             });
         }
         self.0.state.take_measured()

@@ -5,6 +5,7 @@ pub mod chunks;
 pub mod codec;
 pub mod connect;
 pub mod metadata;
+pub mod overview;
 pub mod refusal;
 pub mod retry;
 

@@ -24,7 +24,7 @@ mod tests;
 mod waves;
 
 pub use error::StackError;
-pub use history::{running, trouble};
+pub use history::{changes, running, trouble};
 pub use implicit::join;
 pub use plan::{ChangeKind, DeploymentPlan, PlannedChange};
 

@@ -138,15 +138,17 @@ pub fn waiting(view: &View, task: &Task, now_ms: i64) -> String {
     if task.status.state() <= TaskState::Pending {
         return task.status.message.clone();
     }
-    let wait = view
-        .services()
+    let wait = gate_wait(view, task);
+    wait.map_or_else(String::new, |wait| gate_line(wait, now_ms))
+}
+
+/// The wait of the gate that holds a task back, if there is one.
+pub fn gate_wait<'a>(view: &'a View, task: &Task) -> Option<&'a model::GateWait> {
+    view.services()
         .get(&task.service_id)
         .filter(|service| service.revision == task.revision || service.spec.gate.always)
-        .and_then(|service| service.waiting.as_ref());
-    match wait {
-        Some(wait) if task.desired_state() < TaskState::Running => gate_line(wait, now_ms),
-        _ => String::new(),
-    }
+        .filter(|_| task.desired_state() < TaskState::Running)
+        .and_then(|service| service.waiting.as_ref())
 }
 
 /// The newest task of each slot that should run, including ended ones without a successor. For a job, only tasks of the current run count,
@@ -324,7 +326,8 @@ fn reasons(
     reasons
 }
 
-fn progress_of(state: RolloutState) -> &'static str {
+/// The state of a rollout in words: `update paused`.
+pub fn progress_of(state: RolloutState) -> &'static str {
     match state {
         RolloutState::Updating => "updating",
         RolloutState::Paused => "update paused",

@@ -8,6 +8,7 @@ mod acks;
 mod assignments;
 mod notify;
 mod progress;
+mod requests;
 mod session_streams;
 mod statuses;
 mod streams;
@@ -18,10 +19,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use api::overview::Histories;
 use tokio::sync::watch;
 
 pub(crate) use acks::covered;
 pub(crate) use notify::{notify_streams, publish_cluster_info, rebuild_topology};
+pub(crate) use requests::RequestCounts;
 pub(crate) use session_streams::SessionStreams;
 pub(crate) use statuses::{Claim, Report, StatusReports, check_report, write};
 pub(crate) use streams::{held_role, send_assignments, send_session};
@@ -34,6 +37,8 @@ pub(crate) struct DispatcherState {
     cluster_info: watch::Sender<Arc<ClusterInfo>>,
     reports: Arc<StatusReports>,
     usages: Mutex<Usages>,
+    histories: Mutex<Histories>,
+    requests: Mutex<RequestCounts>,
     topology: RwLock<Topology>,
     /// All events up to this version have been processed, and the affected streams are awake.
     looked: AtomicU64,
@@ -97,6 +102,18 @@ impl DispatcherState {
     /// What tasks use.
     pub(crate) fn usages(&self) -> std::sync::MutexGuard<'_, Usages> {
         self.usages.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// What tasks, services, stacks and nodes have used in the last hour.
+    pub(crate) fn histories(&self) -> std::sync::MutexGuard<'_, Histories> {
+        self.histories
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// What the HTTP proxies have answered.
+    pub(crate) fn requests(&self) -> std::sync::MutexGuard<'_, RequestCounts> {
+        self.requests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// What nodes have to know of each other.

@@ -438,17 +438,17 @@ impl Executor for EngineExecutor {
             // One that has ended meanwhile is left out.
             let measured = containers.into_iter().filter_map(|container| {
                 let stats = inner.engine.stats(&container).ok()?;
-                let reading = Reading {
-                    cpu_nanoseconds: stats.cpu_nanoseconds,
-                    at_nanoseconds: stats.taken_at_nanoseconds,
-                    memory_bytes: stats.memory,
-                };
-                Some((container, reading))
+                Some((container, Reading::from(&stats)))
             });
             Ok(measured.collect())
         };
         let measured = self.blocking("measuring containers", measure).await;
         measured.unwrap_or_default()
+    }
+
+    async fn health_results(&self, container: &str) -> Result<Vec<engine::HealthLog>, Failure> {
+        let health = self.0.engine.container(container)?.state.health;
+        Ok(health.map(|health| health.log).unwrap_or_default())
     }
 
     async fn served(&self) -> Option<ingress::Stats> {

@@ -17,8 +17,8 @@ pub(super) fn of_new(spec: &ServiceSpec) -> Vec<String> {
     vec![format!("image: {}", spec.task.container.image), mode(spec)]
 }
 
-/// The changes to a service.
-pub(super) fn of_change(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
+/// The changes to a service, one line each: `image: blog:v1 -> blog:v2`.
+pub fn of_change(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
     let mut lines = Lines(Vec::new());
     lines.value("name", &old.name, &new.name);
     if old.mode != new.mode {

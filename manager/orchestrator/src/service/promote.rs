@@ -29,7 +29,7 @@ pub fn promote(service: &Service) -> Result<Vec<Change>, String> {
 }
 
 /// The canaries that the rollout waits for.
-pub(super) fn holding(service: &Service) -> Option<Canary> {
+pub fn holding(service: &Service) -> Option<Canary> {
     let rollout = service.rollout.as_ref()?;
     let is_held = rollout.state() == RolloutState::Updating && !rollout.promoted;
     service

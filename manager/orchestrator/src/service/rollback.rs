@@ -88,7 +88,7 @@ pub(super) fn roll_back_failed(draft: &mut Draft<'_, '_>, failed: &Rollout, reas
 }
 
 /// The rollout of an update that has not ended.
-pub(super) fn unfinished(service: &Service) -> Option<&Rollout> {
+pub fn unfinished(service: &Service) -> Option<&Rollout> {
     service.rollout.as_ref().filter(|rollout| {
         matches!(
             rollout.state(),

@@ -10,6 +10,22 @@ use crate::{service, status};
 const FAILED: &str = "failed";
 const ROLLED_BACK: &str = "rolled back";
 
+/// What a deployment has changed in the services of the one before, one line each: `web: image: blog:v1 -> blog:v2`.
+pub fn changes(before: &[ServiceSpec], after: &[ServiceSpec]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for new in after {
+        let changes = match before.iter().find(|old| old.name == new.name) {
+            Some(old) => service::changes(old, new),
+            None => vec![format!("added, with image {}", new.task.container.image)],
+        };
+        lines.extend(changes.iter().map(|line| format!("{}: {line}", new.name)));
+    }
+    let is_gone = |old: &&ServiceSpec| after.iter().all(|new| new.name != old.name);
+    let gone = before.iter().filter(is_gone);
+    lines.extend(gone.map(|old| format!("{}: no longer listed", old.name)));
+    lines
+}
+
 /// The newest deployment that matches the running services; `None` if a service was changed since.
 pub fn running(view: &View, stack: &Stack) -> Option<u64> {
     let runs = |deployment: &&Arc<Deployment>| {

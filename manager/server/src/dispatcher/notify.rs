@@ -81,6 +81,9 @@ fn wake(manager: &Manager, event: &Event) {
     let removed = event.kind == store::EventKind::Removed;
     match &event.object {
         EventObject::Node(node) => {
+            if removed {
+                manager.dispatcher().usages().forget(&node.id);
+            }
             if let Some(streams) = manager.sessions().streams(&node.id) {
                 streams.wake_session();
             }

@@ -1,24 +1,27 @@
-//! Resource usage of tasks, which nodes report with their heartbeats. Kept in memory only, for the autoscaler and for people.
+//! Resource usage of tasks and hosts, which nodes report with their heartbeats. Kept in memory only, for the autoscaler and for people.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use api::v1::TaskUsage;
+use api::v1::{NodeUsage, TaskUsage};
 use orchestrator::autoscale::Usage;
 use store::View;
 
 /// Older reports are ignored.
 const MAX_AGE: Duration = Duration::from_secs(30);
 
-/// What tasks use, by task id.
+/// What tasks and nodes use, by ID.
 #[derive(Default)]
-pub(crate) struct Usages(BTreeMap<String, TaskReports>);
+pub(crate) struct Usages {
+    tasks: BTreeMap<String, TaskReports>,
+    nodes: BTreeMap<String, (NodeUsage, Instant)>,
+}
 
 /// What was reported of a task, and when.
 #[derive(Default)]
 struct TaskReports {
-    /// By its own node; without requests.
-    own: Option<(Usage, Instant)>,
+    /// By its own node.
+    own: Option<(TaskUsage, Instant)>,
     /// Requests per second that the nodes' proxies send to the task.
     requests: BTreeMap<String, (f64, Instant)>,
 }
@@ -30,14 +33,9 @@ impl Usages {
             let Some(task) = view.tasks().get(&usage.task_id) else {
                 continue;
             };
-            let known = self.0.entry(task.id.clone()).or_default();
+            let known = self.tasks.entry(task.id.clone()).or_default();
             if task.node_id == node_id {
-                let own = Usage {
-                    cpus: usage.cpus,
-                    memory_bytes: usage.memory_bytes,
-                    requests_per_second: 0.0,
-                };
-                known.own = Some((own, now));
+                known.own = Some((usage.clone(), now));
             }
             let rate = usage.requests_per_second;
             match rate.is_finite() && rate > 0.0 {
@@ -55,30 +53,56 @@ impl Usages {
         now: Instant,
     ) -> BTreeMap<String, Usage> {
         view.tasks_of(service_id)
-            .filter_map(|task| Some((task.id.clone(), self.of_task(&task.id, now)?)))
+            .filter_map(|task| self.of_task(&task.id, now))
+            .map(|reported| {
+                let usage = Usage {
+                    cpus: reported.cpus,
+                    memory_bytes: reported.memory_bytes,
+                    requests_per_second: reported.requests_per_second,
+                };
+                (reported.task_id, usage)
+            })
             .collect()
     }
 
     /// The current usage of a task; `None` if its node hasn't reported it recently.
-    pub(crate) fn of_task(&self, task_id: &str, now: Instant) -> Option<Usage> {
-        let reported = self.0.get(task_id)?;
+    pub(crate) fn of_task(&self, task_id: &str, now: Instant) -> Option<TaskUsage> {
+        let reported = self.tasks.get(task_id)?;
         let is_fresh = |at: &Instant| now.duration_since(*at) < MAX_AGE;
-        let (own, _) = reported.own.filter(|(_, at)| is_fresh(at))?;
+        let (own, _) = reported.own.as_ref().filter(|(_, at)| is_fresh(at))?;
         let requests = reported.requests.values().filter(|(_, at)| is_fresh(at));
-        Some(Usage {
+        Some(TaskUsage {
             requests_per_second: requests.map(|(rate, _)| rate).sum(),
-            ..own
+            ..own.clone()
         })
     }
 
-    /// A task is gone.
-    pub(crate) fn forget(&mut self, task_id: &str) {
-        self.0.remove(task_id);
+    /// The current usage of all tasks that have one.
+    pub(crate) fn of_tasks(&self, now: Instant) -> Vec<TaskUsage> {
+        let ids = self.tasks.keys();
+        ids.filter_map(|id| self.of_task(id, now)).collect()
+    }
+
+    /// Stores the usage of a node's host.
+    pub(crate) fn put_node(&mut self, node_id: &str, usage: NodeUsage, now: Instant) {
+        self.nodes.insert(node_id.to_owned(), (usage, now));
+    }
+
+    /// The current usage of a node's host; `None` if it hasn't reported it recently.
+    pub(crate) fn of_node(&self, node_id: &str, now: Instant) -> Option<NodeUsage> {
+        let (usage, at) = self.nodes.get(node_id)?;
+        (now.duration_since(*at) < MAX_AGE).then_some(*usage)
+    }
+
+    /// A task or a node is gone.
+    pub(crate) fn forget(&mut self, id: &str) {
+        self.tasks.remove(id);
+        self.nodes.remove(id);
     }
 
     /// Another leader begins.
     pub(crate) fn clear(&mut self) {
-        self.0.clear();
+        *self = Usages::default();
     }
 }
 
@@ -95,6 +119,7 @@ mod tests {
             cpus,
             memory_bytes: 1,
             requests_per_second: rate,
+            ..TaskUsage::default()
         }
     }
 

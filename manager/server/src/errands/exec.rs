@@ -3,8 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::v1::{DockerErrand, ExecErrand, ExecInput, ExecOutput, ExecSpec, errand};
+use api::v1::{
+    DockerErrand, ExecErrand, ExecInput, ExecOutput, ExecSpec, HealthResult, HealthResults, errand,
+};
 use model::{Node, NodeState, Task};
+use prost::Message;
 use store::View;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
@@ -17,6 +20,8 @@ use crate::services::{find, nodes};
 
 /// How long a node may take to call back.
 const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a node may take to send health results. One of an earlier version never does.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Messages that wait, each way.
 const CHANNEL_SIZE: usize = 16;
 
@@ -56,6 +61,19 @@ pub(crate) async fn dial_docker(
     let node = nodes::find(&view, &first.node)?;
     connect(manager, node, errand::What::Docker(DockerErrand {}), sent)
         .ok_or_else(|| Status::unavailable(format!("node {} is down", node.description.hostname)))
+}
+
+/// Asks a task's node for the last results of its health check; `None` if the node doesn't answer.
+pub(crate) async fn health_results(
+    manager: &Manager,
+    node: &Node,
+    task: &Task,
+) -> Option<Vec<HealthResult>> {
+    let what = errand::What::Health(task.id.clone());
+    let mut output = connect(manager, node, what, tokio_stream::pending())?;
+    let answer = tokio::time::timeout(HEALTH_TIMEOUT, output.next()).await;
+    let decoded = HealthResults::decode(answer.ok()??.ok()?.stdout);
+    Some(decoded.ok()?.results)
 }
 
 /// Gives a node the errand, and returns its output; `None` if the node is down.

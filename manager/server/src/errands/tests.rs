@@ -23,6 +23,7 @@ fn heard(streams: &SessionStreams) -> Vec<&'static str> {
             Some(errand::What::Exec(_)) => "exec",
             Some(errand::What::Docker(_)) => "docker",
             Some(errand::What::Cancel(_)) => "cancel",
+            Some(errand::What::Health(_)) => "health",
             None => "nothing",
         })
         .collect()

@@ -2,6 +2,7 @@
 //! longer leads. Proposals carry the term, so that late ones are void.
 
 mod gossip;
+mod history;
 mod images;
 mod membership;
 mod nodes;
@@ -12,8 +13,10 @@ mod suspicion;
 
 use std::time::{Duration, Instant};
 
+use api::overview::Histories;
+
 use crate::background::Background;
-use crate::dispatcher;
+use crate::dispatcher::{self, RequestCounts};
 use crate::manager::Manager;
 
 pub(crate) use gossip::draw_next as draw_next_gossip_key;
@@ -39,6 +42,7 @@ pub(crate) async fn lead(manager: Manager) {
                 works.spawn(dispatcher::write(manager.clone(), now.term));
                 works.spawn(orchestrate::orchestrate(manager.clone(), now.term));
                 works.spawn(images::keep(manager.clone()));
+                works.spawn(history::record(manager.clone()));
                 let mut silence = silence::SilentManagers::default();
                 let mut key_rotation = gossip::KeyRotation::default();
                 manager.ready_term().send_replace(now.term);
@@ -125,6 +129,8 @@ fn forget(manager: &Manager) {
     manager.peers().forget_moves();
     manager.dispatcher().reports().clear();
     manager.dispatcher().usages().clear();
+    *manager.dispatcher().histories() = Histories::default();
+    *manager.dispatcher().requests() = RequestCounts::default();
     manager.images().inventories().clear();
 }
 

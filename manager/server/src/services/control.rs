@@ -8,7 +8,9 @@ use tokio_stream::Stream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::request::request_id;
-use super::{cluster, configs, images, networks, nodes, secrets, services, stacks, tasks, watch};
+use super::{
+    cluster, configs, images, networks, nodes, overview, secrets, services, stacks, tasks, watch,
+};
 use crate::errands::{exec, logs};
 use crate::manager::Manager;
 
@@ -20,6 +22,7 @@ type Answer<T> = Result<Response<T>, Status>;
 impl Service for Control {
     type BackupStream = Pin<Box<dyn Stream<Item = Result<BackupChunk, Status>> + Send>>;
     type WatchStream = Pin<Box<dyn Stream<Item = Result<WatchEvent, Status>> + Send>>;
+    type WatchOverviewStream = Pin<Box<dyn Stream<Item = Result<Overview, Status>> + Send>>;
     type LogsStream = Pin<Box<dyn Stream<Item = Result<LogsReply, Status>> + Send>>;
     type ExecStream = Pin<Box<dyn Stream<Item = Result<ExecOutput, Status>> + Send>>;
     type DialDockerStream = Self::ExecStream;
@@ -325,6 +328,19 @@ impl Service for Control {
     ) -> Answer<RemoveConfigReply> {
         let id = request_id(&request)?;
         configs::remove(&self.0, &id, &request.get_ref().config)
+            .await
+            .map(Response::new)
+    }
+
+    async fn watch_overview(
+        &self,
+        _: Request<WatchOverviewRequest>,
+    ) -> Answer<Self::WatchOverviewStream> {
+        Ok(Response::new(Box::pin(overview::watch(&self.0).await?)))
+    }
+
+    async fn get_details(&self, request: Request<SubjectRef>) -> Answer<Details> {
+        overview::details(&self.0, request.into_inner())
             .await
             .map(Response::new)
     }

@@ -92,11 +92,14 @@ impl Service for Dispatcher {
             }
             sessions.period()
         };
-        if !info.usage.is_empty() {
-            let view = self.0.replica().view();
-            let mut usages = self.0.dispatcher().usages();
-            usages.put(&view, &node_id, &info.usage, now);
+        let (view, state) = (self.0.replica().view(), self.0.dispatcher());
+        state.usages().put(&view, &node_id, &info.usage, now);
+        if let Some(host) = info.host {
+            state.usages().put_node(&node_id, host, now);
         }
+        state
+            .requests()
+            .put(&view, &node_id, &info.requests, crate::clock::now_ms());
         if let Some(changed) = info.changed.clone() {
             self.note(&node_id, &from, changed, false).await?;
         }

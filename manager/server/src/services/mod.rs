@@ -14,6 +14,7 @@ mod images;
 mod membership;
 mod networks;
 pub(crate) mod nodes;
+mod overview;
 mod problems;
 mod raft;
 mod request;

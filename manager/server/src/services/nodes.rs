@@ -200,7 +200,7 @@ fn is_suspected(node: &Node, manager: &Manager) -> bool {
     node.status.state() == NodeState::Ready && manager.suspected().contains(&node.id)
 }
 
-fn show(node: &Node, problems: &Problems, manager: &Manager) -> NodeView {
+pub(super) fn show(node: &Node, problems: &Problems, manager: &Manager) -> NodeView {
     let status = manager.status();
     let place = node.member.as_ref().and_then(|member| {
         status

@@ -66,11 +66,12 @@ impl Problems {
         own.map(|known| known.problem.clone()).collect()
     }
 
-    /// The problems that affect a service, one line each.
+    /// The problems that affect a service, one line each; none if it is being removed.
     pub(super) fn of_service(&self, service: &Service) -> Vec<String> {
         let concerns = |known: &&OfNode| {
             let problem = &known.problem;
-            problem.about.is_empty() || problem.services.contains(&service.spec.name)
+            !service.removing
+                && (problem.about.is_empty() || problem.services.contains(&service.spec.name))
         };
         let own = self.0.iter().filter(concerns);
         own.map(|known| format!("{}: {}", known.hostname, known.problem.text))

@@ -171,6 +171,24 @@ pub(super) fn keep_auth(known: &Service, spec: &mut ServiceSpec) {
     }
 }
 
+/// How far a service has come, including the problems that nodes report for it.
+pub(super) fn status_of(
+    view: &View,
+    service: &Service,
+    now_ms: i64,
+    problems: &Problems,
+) -> status::ServiceStatus {
+    let mut status = status::of(view, service, now_ms);
+    let problems = problems.of_service(service);
+    if !problems.is_empty() {
+        // Nothing else is missing, so a person has to repair the node.
+        status.failed |= status.converged;
+        status.converged = false;
+        status.reasons.extend(problems);
+    }
+    status
+}
+
 /// A service, and how far it has come.
 pub(super) fn show(
     view: &View,
@@ -178,17 +196,7 @@ pub(super) fn show(
     now_ms: i64,
     problems: &Problems,
 ) -> ServiceView {
-    let mut status = status::of(view, service, now_ms);
-    let problems = match service.removing {
-        true => Vec::new(),
-        false => problems.of_service(service),
-    };
-    if !problems.is_empty() {
-        // Nothing else is missing, so a person has to repair the node.
-        status.failed |= status.converged;
-        status.converged = false;
-        status.reasons.extend(problems.iter().cloned());
-    }
+    let status = status_of(view, service, now_ms, problems);
     ServiceView {
         service: Some(strip::service(service)),
         running: status.running,
@@ -199,7 +207,7 @@ pub(super) fn show(
         reasons: status.reasons,
         failed: status.failed,
         node_names: node_names(view, service),
-        problems,
+        problems: problems.of_service(service),
         failing: status.failing,
         unproven_ms: status.unproven_ms,
         progress: status.progress,

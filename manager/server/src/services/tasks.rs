@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
-use api::v1::{GetTaskRequest, ListTasksReply, ListTasksRequest, TaskUsage, TaskView};
+use api::v1::{GetTaskRequest, ListTasksReply, ListTasksRequest, TaskView};
 use model::{NodeState, Task};
 use orchestrator::status;
 use store::View;
@@ -35,12 +35,7 @@ pub(crate) async fn list(
     // The lock is only held for this, because heartbeats need it too.
     let usages = manager.dispatcher().usages();
     for (shown, task) in tasks.iter_mut().zip(chosen) {
-        shown.usage = usages.of_task(&task.id, instant).map(|usage| TaskUsage {
-            task_id: task.id.clone(),
-            cpus: usage.cpus,
-            memory_bytes: usage.memory_bytes,
-            requests_per_second: usage.requests_per_second,
-        });
+        shown.usage = usages.of_task(&task.id, instant);
     }
     drop(usages);
     Ok(ListTasksReply {

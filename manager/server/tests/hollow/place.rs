@@ -365,9 +365,8 @@ impl Pretended {
                     self.told().session = message;
                     if speaks {
                         let asked = HeartbeatRequest {
-                            changed: None,
                             session_id: self.session_id.clone(),
-                            usage: Vec::new(),
+                            ..HeartbeatRequest::default()
                         };
                         self.client.heartbeat(asked).await.expect("heard");
                     }

@@ -140,9 +140,8 @@ impl Node {
                     self.fail();
                     self.tell(&mut dispatcher, &session_id).await?;
                     let asked = HeartbeatRequest {
-                        changed: None,
                         session_id: session_id.clone(),
-                        usage: Vec::new(),
+                        ..HeartbeatRequest::default()
                     };
                     dispatcher.heartbeat(asked).await?;
                 }

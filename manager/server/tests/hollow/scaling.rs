@@ -25,9 +25,9 @@ fn busy(node: &Hollow, cpus: f64) -> tokio::task::JoinHandle<()> {
                 ..TaskUsage::default()
             });
             let asked = HeartbeatRequest {
-                changed: None,
                 session_id: session_id.clone(),
                 usage: usage.collect(),
+                ..HeartbeatRequest::default()
             };
             dispatcher.heartbeat(asked).await.expect("heard");
             tokio::time::sleep(Duration::from_millis(300)).await;

@@ -218,9 +218,8 @@ impl Agent {
                 () = &mut speak, if !speaking => {
                     speaking = true;
                     let asked = HeartbeatRequest {
-                        changed: None,
                         session_id: first.session_id.clone(),
-                        usage: Vec::new(),
+                        ..HeartbeatRequest::default()
                     };
                     let mut dispatcher = dispatcher.clone();
                     calls.push(Box::pin(async move {

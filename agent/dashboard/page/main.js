@@ -1,0 +1,74 @@
+// Logging in, the state of the connection, and the keys of the whole page.
+
+import "./board.js";
+import { connect, on } from "./connection.js";
+import { $, setText } from "./dom.js";
+import { openFromAddress } from "./panel.js";
+
+const sentence = (text) => text && `${text[0].toUpperCase()}${text.slice(1)}.`;
+
+function logIn(token) {
+  // Unlike a cookie, this is kept apart from the other ports of the host.
+  sessionStorage.setItem("token", token);
+  $("#login").hidden = true;
+  connect(token);
+}
+
+/** Loads the page again, so that nothing of the cluster stays in it. */
+function logOut(reason) {
+  sessionStorage.removeItem("token");
+  sessionStorage.setItem("reason", reason);
+  location.reload();
+}
+
+function showStale(text) {
+  setText($("#stale"), text);
+  document.body.classList.toggle("stale", Boolean(text));
+}
+
+/** A link can have a token in its fragment, which browsers send to no server. */
+function followAddress() {
+  const token = location.hash.match(/^#token=(.+)/)?.[1];
+  if (token) {
+    history.replaceState(null, "", location.pathname);
+    logIn(token);
+  }
+  openFromAddress();
+  return token;
+}
+
+on("refused", logOut);
+on("lost", (reason) => showStale(`${sentence(reason) || "The connection is lost."} What you see is out of date. Connecting again…`));
+on("board", ({ stale, may_act }) => {
+  showStale(stale && `${sentence(stale)} What you see is out of date. Trying again…`);
+  $("#read-only").hidden = may_act;
+  $("#log-out").hidden = false;
+});
+
+$("#log-out").onclick = () => logOut("");
+$("#login").onsubmit = (event) => {
+  event.preventDefault();
+  logIn($("#token").value.trim().replace(/.*#token=/, ""));
+  $("#token").value = "";
+};
+addEventListener("hashchange", followAddress);
+addEventListener("keydown", (event) => {
+  if ($("dialog[open]") || event.target.matches("input") && event.target.value) return;
+  if (event.key === "Escape" && !$("#panel").hidden) location.hash = "";
+  if (event.key === "/" && !event.target.matches("input")) {
+    event.preventDefault();
+    $($("#panel").hidden || $("#logs").hidden ? "#filter" : "#search").focus();
+  }
+});
+
+const saved = sessionStorage.getItem("token");
+if (!followAddress()) {
+  if (saved) {
+    logIn(saved);
+  } else {
+    $("#login").hidden = false;
+    setText($("#login-error"), sentence(sessionStorage.getItem("reason") ?? ""));
+    sessionStorage.removeItem("reason");
+    $("#token").focus();
+  }
+}

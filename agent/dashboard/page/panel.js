@@ -1,0 +1,120 @@
+// The details and the logs of the subject that the address names, such as #task/ID.
+
+import { ask } from "./actions.js";
+import { on, send } from "./connection.js";
+import { $, el, href, link, redraw, setText, time } from "./dom.js";
+import { openShell } from "./shell.js";
+
+const MAX_LINES = 1000;
+const SEARCH_DELAY_MS = 250;
+const EMPTY = { title: "Loading…", offers: [], facts: [], links: [], plots: [], health: [], deployments: [] };
+
+let subject = null, opener, searchTimer;
+/** Lines that have not been drawn yet. */
+let pending = [];
+
+const isOpen = (other) => subject && href(other) === href(subject);
+
+export function openFromAddress() {
+  const [, kind, id] = location.hash.match(/^#(node|stack|service|task)\/(.+)/) ?? [];
+  if (kind && !subject) opener = document.activeElement;
+  try {
+    subject = kind ? { [kind]: decodeURIComponent(id) } : null;
+  } catch {
+    subject = null;
+  }
+  $("#panel").hidden = !subject || !sessionStorage.getItem("token");
+  $("#logs").hidden = kind === "node";
+  $("#search").value = "";
+  setText($("#panel-error"), "");
+  draw(EMPTY);
+  clearLines();
+  subscribe();
+  (subject ? $("#panel-title") : opener)?.focus();
+}
+
+function subscribe() {
+  send({ type: "select", subject });
+  subscribeToLogs();
+}
+
+const subscribeToLogs = () => send({ type: "logs", subject: subject?.node ? null : subject, search: $("#search").value });
+
+on("open", () => {
+  $("#panel").hidden = !subject;
+  subscribe();
+});
+on("panel", (panel) => {
+  if (!isOpen(panel.subject)) return;
+  setText($("#panel-error"), "");
+  draw(panel);
+});
+on("no_panel", (reply) => {
+  if (!isOpen(reply.subject)) return;
+  setText($("#panel-error"), `No current details: ${reply.reason}.`);
+  if ($("#panel-title").textContent === EMPTY.title) setText($("#panel-title"), "Not available");
+  redraw($("#offers"), [], () => []);
+});
+
+function draw(panel) {
+  setText($("#panel-title"), panel.title);
+  redraw($("#offers"), [panel.subject, panel.offers, panel.shell], () => [
+    ...panel.offers.map(({ label, action }) => el("button", { onclick: () => ask(panel.subject, action) }, label)),
+    panel.shell && el("button", { onclick: () => openShell(panel) }, "Shell"),
+  ]);
+  const fact = ({ name, value, at_ms }) => [el("dt", {}, name), el("dd", {}, value, at_ms && ` since ${time(at_ms)}`)];
+  redraw($("#facts"), panel.facts, (facts) => facts.flatMap(fact));
+  redraw($("#links"), panel.links, (links) => links.map((it) => el("li", {}, link(it.to, it.label))));
+  redraw($("#plots"), panel.plots, (plots) => plots.map(plot));
+  const result = ({ at_ms, exit_code, output }) =>
+    el("li", {}, `${time(at_ms)} ${exit_code ? `✕ exit code ${exit_code}` : "✓ passed"} `, el("samp", {}, output));
+  redraw($("#health"), panel.health, (all) => (all.length ? [el("h3", {}, "Health checks"), el("ul", {}, ...all.map(result))] : []));
+  const deployment = ({ title, at_ms, changes }) => [
+    el("h3", {}, title, at_ms && el("small", {}, ` ${time(at_ms)}`)),
+    el("ul", {}, ...(changes.length ? changes : ["no service has changed"]).map((line) => el("li", {}, el("samp", {}, line)))),
+  ];
+  redraw($("#deployments"), panel.deployments, (all) => [
+    ...all.slice(0, 1).flatMap(deployment),
+    all.length > 1 && el("details", {}, el("summary", {}, "Earlier deployments"), ...all.slice(1).flatMap(deployment)),
+  ]);
+}
+
+function plot({ title, summary, points }) {
+  const [picture, area] = ["svg", "polygon"].map((tag) => document.createElementNS("http://www.w3.org/2000/svg", tag));
+  const line = points.length > 1 ? points : [0, 1].map((x) => [x, points[0][1]]);
+  area.setAttribute("points", [[0, 0], ...line, [1, 0]].map(([x, y]) => `${x},${1 - 0.95 * y}`).join(" "));
+  picture.setAttribute("viewBox", "0 0 1 1");
+  picture.setAttribute("preserveAspectRatio", "none");
+  picture.ariaHidden = true;
+  picture.append(area);
+  return el("figure", {}, el("figcaption", {}, el("b", {}, title), ` ${summary}`), picture);
+}
+
+function clearLines() {
+  pending = [];
+  $("#lines").replaceChildren();
+}
+
+on("logs", (reply) => {
+  if (!isOpen(reply.subject)) return;
+  if (reply.reset) clearLines();
+  if (!pending.length) requestAnimationFrame(drawLines);
+  pending = [...pending, ...reply.lines].slice(-MAX_LINES);
+});
+
+/** While the viewer has scrolled up to read, new lines wait. */
+function drawLines() {
+  const lines = $("#lines");
+  if (!pending.length || lines.scrollHeight - lines.scrollTop - lines.clientHeight > 30) return;
+  const line = ({ at_ms, source, text }) =>
+    source ? el("div", {}, el("span", {}, `${time(at_ms)} ${subject?.task ? "" : `${source} `}`), text) : el("div.notice", {}, text);
+  lines.append(...pending.splice(0).map(line));
+  for (let surplus = lines.childElementCount - MAX_LINES; surplus > 0; surplus--) lines.firstChild.remove();
+  lines.scrollTop = lines.scrollHeight;
+}
+
+$("#lines").onscroll = drawLines;
+$("#search").oninput = () => {
+  clearTimeout(searchTimer);
+  searchTimer = setTimeout(subscribeToLogs, SEARCH_DELAY_MS);
+};

@@ -1,0 +1,239 @@
+//! Keeps the board current, from the leader or from this host's containers, for as long as there are viewers.
+
+use std::ffi::OsString;
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::overview::Subject;
+use api::retry::{connection_error, message};
+use api::v1::host_client::HostClient;
+use api::v1::host_reply::State as HostState;
+use api::v1::{Details, GetHostRequest, Overview, SubjectRef, WatchOverviewRequest};
+use engine::Engine;
+use model::NodeRole;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+use tonic::transport::Channel;
+use tonic::{Code, Status};
+
+use crate::board::Board;
+use crate::headline::Headline;
+use crate::host::Host;
+use crate::now_ms;
+
+/// A leader that sends nothing for this long is taken for lost. It sends something every two seconds.
+const SILENCE: Duration = Duration::from_secs(8);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// How often a host checks whether it has become a manager.
+const ROLE_INTERVAL: Duration = Duration::from_secs(3);
+/// How long the board is kept current after its last viewer has left.
+const LINGER: Duration = Duration::from_secs(600);
+
+/// Where a dashboard gets its data, and how it acts.
+#[derive(Debug)]
+pub struct Setup {
+    /// The connection to a `minid`. If that is a manager, the dashboard shows its cluster.
+    pub daemon: Channel,
+    /// The containers to show otherwise.
+    pub engine: Option<Engine>,
+    /// The path of `minictl`, and the options that make it use the same daemon and the same containers.
+    pub minictl: Vec<OsString>,
+}
+
+/// The live model; clones share it.
+#[derive(Clone, Debug)]
+pub struct Dashboard(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    daemon: Channel,
+    host: Option<Host>,
+    minictl: Vec<OsString>,
+    state: watch::Sender<State>,
+    viewers: watch::Sender<usize>,
+}
+
+/// What all viewers see.
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    pub(crate) board: Board,
+    /// `None` before the first overview.
+    pub(crate) headline: Option<Headline>,
+    /// Why the board is out of date; empty while it is live.
+    pub(crate) stale: String,
+    /// How far the clock of the overview's sender is ahead of ours.
+    pub(crate) clock_offset_ms: i64,
+}
+
+/// Keeps the board current until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Viewer(Dashboard);
+
+impl Drop for Viewer {
+    fn drop(&mut self) {
+        self.0.0.viewers.send_modify(|count| *count -= 1);
+    }
+}
+
+impl Dashboard {
+    /// Starts a task that does nothing until there is a viewer. Must be called within a tokio runtime.
+    pub fn start(setup: Setup) -> Dashboard {
+        let dashboard = Dashboard(Arc::new(Inner {
+            daemon: setup.daemon,
+            host: setup.engine.map(Host::new),
+            minictl: setup.minictl,
+            state: watch::Sender::default(),
+            viewers: watch::Sender::default(),
+        }));
+        tokio::spawn(dashboard.clone().follow_while_viewed());
+        dashboard
+    }
+
+    /// The command that runs `minictl` with these arguments.
+    pub fn minictl(&self, arguments: &[String]) -> Command {
+        let mut words = self.0.minictl.iter();
+        let mut command =
+            Command::new(words.next().map_or("minictl".as_ref(), OsString::as_os_str));
+        command
+            .args(words)
+            .args(arguments)
+            .env_remove("NOTIFY_SOCKET");
+        command
+    }
+
+    pub(crate) fn add_viewer(&self) -> Viewer {
+        self.0.viewers.send_modify(|count| *count += 1);
+        Viewer(self.clone())
+    }
+
+    pub(crate) fn state(&self) -> watch::Receiver<State> {
+        self.0.state.subscribe()
+    }
+
+    pub(crate) fn daemon(&self) -> Channel {
+        self.0.daemon.clone()
+    }
+
+    /// This host, if the board shows its containers.
+    pub(crate) fn shown_host(&self) -> Option<&Host> {
+        self.0
+            .host
+            .as_ref()
+            .filter(|_| self.0.state.borrow().board.objects.is_host())
+    }
+
+    /// The details of a subject, or why there are none.
+    pub(crate) async fn details(&self, subject: &Subject) -> Result<Details, String> {
+        if let Some(host) = self.shown_host() {
+            return host.details(subject);
+        }
+        let mut control = api::control(self.daemon());
+        let reply = answer(control.get_details(SubjectRef::from(subject.clone()))).await;
+        reply.map(tonic::Response::into_inner)
+    }
+
+    async fn follow_while_viewed(self) {
+        let mut viewers = self.0.viewers.subscribe();
+        while viewers.wait_for(|count| *count > 0).await.is_ok() {
+            let unviewed = async {
+                while viewers.wait_for(|count| *count == 0).await.is_ok()
+                    && timeout(LINGER, viewers.changed()).await.is_ok()
+                {}
+            };
+            tokio::select! {
+                () = self.follow() => {}
+                () = unviewed => {}
+            }
+            self.0.state.send_replace(State::default());
+        }
+    }
+
+    /// Follows the cluster or the host, and starts again after each failure.
+    async fn follow(&self) {
+        let mut was_manager = false;
+        loop {
+            let started = Instant::now();
+            // A manager whose daemon is restarting is still a manager.
+            was_manager = self.is_manager().await.unwrap_or(was_manager);
+            let followed = match &self.0.host {
+                Some(host) if !was_manager => self.follow_host(host).await,
+                _ => self.follow_cluster().await,
+            };
+            if let Err(reason) = followed {
+                self.0
+                    .state
+                    .send_modify(|state| state.stale = crate::printable(&reason));
+            }
+            tokio::time::sleep_until(started + RETRY_PAUSE).await;
+        }
+    }
+
+    /// `None` if the daemon doesn't answer.
+    async fn is_manager(&self) -> Option<bool> {
+        let mut client = HostClient::new(self.daemon());
+        let host = answer(client.get_host(GetHostRequest {}))
+            .await
+            .ok()?
+            .into_inner();
+        Some(
+            host.state() == HostState::Locked
+                || (host.state() != HostState::Inactive && host.role() == NodeRole::Manager),
+        )
+    }
+
+    /// Returns without an error when the host has become a manager.
+    async fn follow_host(&self, host: &Host) -> Result<(), String> {
+        let promoted = async {
+            loop {
+                sleep(ROLE_INTERVAL).await;
+                if self.is_manager().await == Some(true) {
+                    break;
+                }
+            }
+        };
+        tokio::select! {
+            followed = host.follow(|overview| self.publish(overview)) => followed,
+            () = promoted => Ok(()),
+        }
+    }
+
+    async fn follow_cluster(&self) -> Result<(), String> {
+        let mut control = api::control(self.daemon());
+        let mut stream = answer(control.watch_overview(WatchOverviewRequest {}))
+            .await?
+            .into_inner();
+        while let Some(overview) = answer(stream.message()).await? {
+            self.publish(overview);
+        }
+        Err("the leader has stopped".to_owned())
+    }
+
+    fn publish(&self, overview: Overview) {
+        self.0.state.send_modify(|state| {
+            let sent_ms = overview.now_ms;
+            state.clock_offset_ms = sent_ms - now_ms();
+            state.board.apply(overview);
+            state.headline = Some(Headline::of(&state.board.objects, sent_ms));
+            state.stale.clear();
+        });
+    }
+}
+
+/// Waits for an answer of the daemon. An error is a sentence for the viewer.
+async fn answer<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T, String> {
+    let answered = timeout(SILENCE, call)
+        .await
+        .map_err(|_| "the managers don't answer")?;
+    answered.map_err(|status| explain(&status))
+}
+
+pub(crate) fn explain(status: &Status) -> String {
+    match connection_error(status) {
+        Some(kind) => format!("can't connect to minid: {kind}"),
+        None if status.code() == Code::Unimplemented => {
+            "the leader's version has no dashboard: upgrade the managers".to_owned()
+        }
+        None => message(status),
+    }
+}

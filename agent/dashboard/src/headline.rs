@@ -1,0 +1,207 @@
+//! The line that answers "is all well?", and what needs a person. Pure.
+
+use api::overview::{Phase, Subject};
+use api::v1::{RequestCount, ServiceSummary};
+use serde::Serialize;
+
+use crate::board::Objects;
+
+/// The maximum number of problems, and of updates, that are named.
+const MAX_PROBLEMS: usize = 20;
+const MAX_UPDATES: usize = 2;
+
+/// The top of the first screen.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Headline {
+    /// `3 of 3 managers · 5 nodes · 41 of 42 tasks · blog updates 2/3 · 0 failed requests in 5 min`
+    pub text: String,
+    /// The first 20 things that need a person.
+    pub problems: Vec<Problem>,
+    /// How many there are in all.
+    pub problem_count: usize,
+}
+
+/// Something that won't get better by itself.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Problem {
+    /// Where to look.
+    pub subject: Subject,
+    /// The name of the subject and the reason.
+    pub text: String,
+}
+
+impl Headline {
+    pub(crate) fn of(objects: &Objects, now_ms: i64) -> Headline {
+        let mut problems = problems(objects);
+        let problem_count = problems.len();
+        problems.truncate(MAX_PROBLEMS);
+        let parts = match objects.is_host() {
+            true => host_parts(objects),
+            false => cluster_parts(objects, now_ms),
+        };
+        Headline {
+            text: parts.join(" · "),
+            problems,
+            problem_count,
+        }
+    }
+}
+
+fn host_parts(objects: &Objects) -> Vec<String> {
+    let running = objects
+        .tasks
+        .values()
+        .filter(|task| task.phase() == Phase::Running);
+    let containers = plural(objects.tasks.len() as u64, "container");
+    vec![
+        format!("{} of {containers} running", running.count()),
+        "this host only".to_owned(),
+    ]
+}
+
+fn cluster_parts(objects: &Objects, now_ms: i64) -> Vec<String> {
+    let (nodes, services) = (objects.nodes.values(), objects.services.values());
+    let managers = nodes.clone().filter(|node| node.role != "worker");
+    let reachable = managers.clone().filter(|node| node.reachable).count();
+    let all_nodes = plural(nodes.len() as u64, "node");
+    let lasting = services.clone().filter(|service| !service.is_job);
+    let running: u64 = lasting.clone().map(|service| service.running).sum();
+    let mut parts = vec![
+        format!(
+            "{reachable} of {}",
+            plural(managers.count() as u64, "manager")
+        ),
+        match nodes.filter(|node| node.reachable).count() {
+            up if up == objects.nodes.len() => all_nodes,
+            up => format!("{up} of {all_nodes}"),
+        },
+        format!(
+            "{running} of {}",
+            plural(lasting.map(|it| it.wanted).sum(), "task")
+        ),
+    ];
+    let updates: Vec<String> = services.filter_map(progress).collect();
+    match updates.len() {
+        ..=MAX_UPDATES => parts.extend(updates),
+        count => parts.push(format!("{count} updates")),
+    }
+    parts.extend(objects.requests.map(|count| failed_requests(count, now_ms)));
+    parts
+}
+
+/// `blog updating 2/3`
+fn progress(service: &ServiceSummary) -> Option<String> {
+    let update = service
+        .update
+        .as_ref()
+        .filter(|update| update.in_progress)?;
+    Some(format!(
+        "{} {} {}/{}",
+        service.name, update.state, update.updated, service.wanted
+    ))
+}
+
+/// Names the time that was really counted, which is shorter after a change of the leader.
+fn failed_requests(count: RequestCount, now_ms: i64) -> String {
+    let failed = plural(count.failed, "failed request");
+    match ((now_ms - count.since_ms) / 1000).max(0) {
+        seconds @ ..60 => format!("{failed} in {} s", seconds / 10 * 10 + 10),
+        seconds => format!("{failed} in {} min", (seconds + 30) / 60),
+    }
+}
+
+fn problems(objects: &Objects) -> Vec<Problem> {
+    let problem = |subject: fn(String) -> Subject, id: &str, name: &str, reason: &str| {
+        (!reason.is_empty()).then(|| Problem {
+            subject: subject(id.to_owned()),
+            text: format!("{name}: {reason}"),
+        })
+    };
+    let nodes = objects.nodes.values();
+    let mut problems: Vec<Problem> = nodes
+        .filter_map(|it| problem(Subject::Node, &it.id, &it.name, &it.problem))
+        .collect();
+    let services = objects.services.values();
+    problems
+        .extend(services.filter_map(|it| problem(Subject::Service, &it.id, &it.name, &it.problem)));
+    if objects.is_host() {
+        // In a cluster, a failed task is replaced, and its service says if that doesn't help.
+        let failed = objects
+            .tasks
+            .values()
+            .filter(|task| task.phase() == Phase::Failed);
+        problems
+            .extend(failed.filter_map(|it| problem(Subject::Task, &it.id, &it.name, &it.detail)));
+    }
+    problems
+}
+
+/// `1 task`, `2 tasks`
+pub(crate) fn plural(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests {
+    use api::v1::{NodeSummary, Overview, UpdateSummary};
+
+    use super::*;
+
+    #[test]
+    fn an_update_is_no_problem_and_a_lost_manager_is_one() {
+        let node = |id: &str, role: &str, problem: &str| NodeSummary {
+            id: id.to_owned(),
+            name: id.to_owned(),
+            role: role.to_owned(),
+            reachable: problem.is_empty(),
+            problem: problem.to_owned(),
+            ..NodeSummary::default()
+        };
+        let blog = ServiceSummary {
+            id: "blog".to_owned(),
+            name: "blog".to_owned(),
+            running: 2,
+            wanted: 3,
+            update: Some(UpdateSummary {
+                state: "updating".to_owned(),
+                updated: 1,
+                in_progress: true,
+                ..UpdateSummary::default()
+            }),
+            ..ServiceSummary::default()
+        };
+        let job = ServiceSummary {
+            is_job: true,
+            wanted: 9,
+            ..ServiceSummary::default()
+        };
+        let mut objects = Objects::default();
+        objects.apply(Overview {
+            nodes: vec![
+                node("a", "leader", ""),
+                node("b", "manager", ""),
+                node("c", "worker", ""),
+            ],
+            services: vec![blog, job],
+            requests: Some(RequestCount::default()),
+            ..Overview::default()
+        });
+        let well = Headline::of(&objects, 298_000);
+        assert_eq!(
+            well.text,
+            "2 of 2 managers · 3 nodes · 2 of 3 tasks · blog updating 1/3 · 0 failed requests in 5 min"
+        );
+        assert_eq!(well.problems, []);
+
+        objects.apply(Overview {
+            nodes: vec![node("b", "manager", "the node is down")],
+            ..Overview::default()
+        });
+        let unwell = Headline::of(&objects, 0);
+        assert_eq!(
+            unwell.text,
+            "1 of 2 managers · 2 of 3 nodes · 2 of 3 tasks · blog updating 1/3"
+        );
+        assert_eq!(unwell.problems[0].text, "b: the node is down");
+    }
+}

@@ -1,0 +1,160 @@
+//! A host without a cluster: its containers take the place of tasks, and its compose projects that of stacks.
+
+mod logs;
+mod summaries;
+
+use std::collections::HashMap;
+use std::os::fd::AsFd;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use api::overview::{Histories, Subject};
+use api::v1::{Details, NodeUsage, Overview, UsageSample};
+use engine::{Container, Engine, Stats};
+use sys::error::chain;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::host_meter::HostMeter;
+use crate::{lock, now_ms};
+
+/// How often usage is measured.
+const MEASURE_INTERVAL: Duration = Duration::from_secs(3);
+/// The minimum pause between two lists of the containers. Events of that time are shown together.
+const MIN_PAUSE: Duration = Duration::from_millis(50);
+
+/// The containers of this host; clones share them.
+#[derive(Clone, Debug)]
+pub(crate) struct Host(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    engine: Engine,
+    /// As they were listed last.
+    containers: Mutex<Arc<[Container]>>,
+    histories: Mutex<Histories>,
+    meters: Mutex<Meters>,
+}
+
+/// The last readings.
+#[derive(Debug, Default)]
+struct Meters {
+    host: HostMeter,
+    usage: Option<NodeUsage>,
+    containers: HashMap<String, Stats>,
+}
+
+impl Host {
+    pub(crate) fn new(engine: Engine) -> Host {
+        Host(Arc::new(Inner {
+            engine,
+            containers: Mutex::default(),
+            histories: Mutex::default(),
+            meters: Mutex::default(),
+        }))
+    }
+
+    /// Publishes a complete overview now, after each event, and after each measurement. Returns only with an error.
+    pub(crate) async fn follow(&self, publish: impl Fn(Overview)) -> Result<(), String> {
+        let failed = |error: std::io::Error| format!("follow the events of this host: {error}");
+        let mut events = self.0.engine.events(false).map_err(|error| chain(&error))?;
+        let descriptor = events.as_fd().try_clone_to_owned().map_err(failed)?;
+        let written = crate::register(descriptor).map_err(failed)?;
+        let mut measurement = Instant::now();
+        loop {
+            let (host, is_due) = (self.clone(), measurement <= Instant::now());
+            if is_due {
+                measurement = Instant::now() + MEASURE_INTERVAL;
+            }
+            let listed = tokio::task::spawn_blocking(move || host.overview(is_due)).await;
+            publish(
+                listed
+                    .map_err(|error| error.to_string())?
+                    .map_err(|error| chain(&error))?,
+            );
+            sleep(MIN_PAUSE).await;
+            tokio::select! {
+                ready = written.readable() => ready.map_err(failed)?.clear_ready(),
+                () = sleep_until(measurement) => {}
+            }
+            events.read::<engine::Event>().map_err(failed)?;
+        }
+    }
+
+    fn overview(&self, should_measure: bool) -> engine::Result<Overview> {
+        let containers: Arc<[Container]> = self.0.engine.containers(true)?.into();
+        if should_measure {
+            self.measure(&containers);
+        }
+        let usage = lock(&self.0.meters).usage;
+        let overview = summaries::overview(&engine::system::name(), usage, &containers, now_ms());
+        *lock(&self.0.containers) = containers;
+        Ok(overview)
+    }
+
+    fn measure(&self, containers: &[Container]) {
+        let (engine, mut meters) = (&self.0.engine, lock(&self.0.meters));
+        meters.usage = meters.host.read(&engine.config().data_root);
+        let host = Subject::Node(summaries::HOST_ID.to_owned());
+        let mut samples = Vec::from_iter(meters.usage.map(|usage| {
+            let sample = UsageSample {
+                cpus: engine::system::processors() as f32 * usage.cpu_percent as f32 / 100.0,
+                memory_bytes: usage.memory_bytes as f32,
+                ..UsageSample::default()
+            };
+            (host.clone(), sample)
+        }));
+        let earlier = std::mem::take(&mut meters.containers);
+        for container in containers.iter().filter(|it| it.state.pid.is_some()) {
+            let id = &container.record.id;
+            // It may have ended meanwhile.
+            let Ok(now) = engine.stats(id) else { continue };
+            if let Some(sample) = earlier.get(id).map(|before| sample(before, &now)) {
+                samples.extend(summaries::subjects(container).map(|it| (it, sample)));
+                let network = UsageSample {
+                    network_bytes_per_second: sample.network_bytes_per_second,
+                    ..UsageSample::default()
+                };
+                samples.push((host.clone(), network));
+            }
+            meters.containers.insert(id.clone(), now);
+        }
+        let existing: std::collections::HashSet<Subject> = containers
+            .iter()
+            .flat_map(summaries::subjects)
+            .chain([host])
+            .collect();
+        lock(&self.0.histories).record(now_ms(), samples, |it| existing.contains(it));
+    }
+
+    /// The containers of a subject, as they were listed last.
+    fn containers_of(&self, subject: &Subject) -> Vec<Container> {
+        let containers = lock(&self.0.containers).clone();
+        let is_part =
+            |container: &&Container| summaries::subjects(container).any(|it| it == *subject);
+        containers.iter().filter(is_part).cloned().collect()
+    }
+
+    /// The details of a subject, or why there are none.
+    pub(crate) fn details(&self, subject: &Subject) -> Result<Details, String> {
+        let details = summaries::details(subject, &self.containers_of(subject));
+        Ok(Details {
+            usage: lock(&self.0.histories).of(subject),
+            ..details.ok_or("it no longer exists")?
+        })
+    }
+}
+
+fn sample(before: &Stats, now: &Stats) -> UsageSample {
+    let nanoseconds = now
+        .taken_at_nanoseconds
+        .saturating_sub(before.taken_at_nanoseconds)
+        .max(1) as f32;
+    let network = |stats: &Stats| stats.network_received + stats.network_sent;
+    UsageSample {
+        cpus: now.cpu_nanoseconds.saturating_sub(before.cpu_nanoseconds) as f32 / nanoseconds,
+        memory_bytes: now.memory as f32,
+        network_bytes_per_second: network(now).saturating_sub(network(before)) as f32 * 1e9
+            / nanoseconds,
+        ..UsageSample::default()
+    }
+}

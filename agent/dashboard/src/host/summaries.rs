@@ -1,0 +1,207 @@
+//! Describes containers as the leader of a cluster describes tasks. Pure.
+
+use std::collections::BTreeMap;
+
+use api::overview::{Phase, Subject};
+use api::v1::{
+    Details, Fact, HealthResult, Link, NodeSummary, NodeUsage, Overview, ServiceSummary,
+    TaskSummary,
+};
+use engine::{Container, HealthStatus, State, Status};
+
+/// The ID of the only node.
+pub(super) const HOST_ID: &str = "host";
+/// The labels of Docker Compose, which `minictl up` sets too.
+const PROJECT: &str = "com.docker.compose.project";
+const SERVICE: &str = "com.docker.compose.service";
+
+/// The project and the service of a container.
+fn compose_names(container: &Container) -> Option<(&String, &String)> {
+    let labels = &container.record.labels;
+    Some((labels.get(PROJECT)?, labels.get(SERVICE)?))
+}
+
+fn service_id((project, service): (&String, &String)) -> String {
+    format!("{project}/{service}")
+}
+
+/// The container, and its service and project if it has them.
+pub(super) fn subjects(container: &Container) -> impl Iterator<Item = Subject> + use<> {
+    let names = compose_names(container);
+    let groups = names.map(|names| {
+        [
+            Subject::Service(service_id(names)),
+            Subject::Stack(crate::printable(names.0)),
+        ]
+    });
+    [Subject::Task(container.record.id.clone())]
+        .into_iter()
+        .chain(groups.into_iter().flatten())
+}
+
+pub(super) fn overview(
+    hostname: &str,
+    usage: Option<NodeUsage>,
+    containers: &[Container],
+    now_ms: i64,
+) -> Overview {
+    let mut services = BTreeMap::new();
+    for container in containers {
+        if let Some(names) = compose_names(container) {
+            let service = services.entry(names).or_insert_with(|| ServiceSummary {
+                id: service_id(names),
+                name: names.1.clone(),
+                stack: names.0.clone(),
+                ..ServiceSummary::default()
+            });
+            service.wanted += 1;
+            service.running += u64::from(container.state.status == Status::Running);
+        }
+    }
+    let node = NodeSummary {
+        id: HOST_ID.to_owned(),
+        name: hostname.to_owned(),
+        role: "host".to_owned(),
+        reachable: true,
+        availability: "active".to_owned(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        usage,
+        problem: String::new(),
+    };
+    Overview {
+        complete: true,
+        now_ms,
+        nodes: vec![node],
+        services: services.into_values().collect(),
+        tasks: containers.iter().map(summary).collect(),
+        ..Overview::default()
+    }
+}
+
+fn summary(container: &Container) -> TaskSummary {
+    let (record, state) = (&container.record, &container.state);
+    let (phase, detail) = phase(state);
+    let since = state
+        .finished_at
+        .max(state.started_at)
+        .unwrap_or(record.created);
+    TaskSummary {
+        id: record.id.clone(),
+        name: record.name.clone(),
+        service: compose_names(container).map(service_id).unwrap_or_default(),
+        node: HOST_ID.to_owned(),
+        phase: phase.into(),
+        detail,
+        since_ms: since.as_millisecond(),
+        ..TaskSummary::default()
+    }
+}
+
+fn phase(state: &State) -> (Phase, String) {
+    let exit = || {
+        let cause = state
+            .error
+            .as_deref()
+            .or(state.oom_killed.then_some("out of memory"));
+        let code = state
+            .exit_code
+            .map_or_else(|| "unknown".to_owned(), |it| it.to_string());
+        format!(
+            "exit code {code}{}",
+            cause.map(|it| format!(": {it}")).unwrap_or_default()
+        )
+    };
+    match (
+        state.status,
+        state.health.as_ref().map(|health| health.status),
+    ) {
+        (Status::Running, Some(HealthStatus::Starting)) => (Phase::Starting, String::new()),
+        (Status::Running, Some(HealthStatus::Unhealthy)) => (Phase::Failed, "unhealthy".to_owned()),
+        (Status::Running, _) => (Phase::Running, String::new()),
+        (Status::Paused, _) => (Phase::Waiting, "paused".to_owned()),
+        (Status::Restarting, _) if state.exit_code == Some(0) => {
+            (Phase::Waiting, "waits to restart".to_owned())
+        }
+        (Status::Restarting, _) => (Phase::Failed, format!("restarting after {}", exit())),
+        (Status::Created, _) if state.error.is_none() => {
+            (Phase::Stopped, "never started".to_owned())
+        }
+        (Status::Exited, _) if state.stopped => (Phase::Stopped, String::new()),
+        (Status::Exited, _) if state.exit_code == Some(0) => (Phase::Done, String::new()),
+        (Status::Created | Status::Exited, _) => (Phase::Failed, exit()),
+    }
+}
+
+/// The details of a subject with these containers; `None` if it doesn't exist.
+pub(super) fn details(subject: &Subject, containers: &[Container]) -> Option<Details> {
+    let group = |title: &String| Details {
+        title: title.clone(),
+        links: containers
+            .iter()
+            .map(|it| {
+                Link::new(
+                    Subject::Task(it.record.id.clone()),
+                    format!("Container {}", it.record.name),
+                )
+            })
+            .collect(),
+        ..Details::default()
+    };
+    Some(match subject {
+        Subject::Task(_) => of_container(containers.first()?),
+        Subject::Stack(_) => group(compose_names(containers.first()?)?.0),
+        Subject::Service(_) => group(compose_names(containers.first()?)?.1),
+        Subject::Node(_) => Details {
+            title: engine::system::name(),
+            facts: vec![
+                Fact::new(
+                    "Cluster",
+                    "This host is not a manager. To see a cluster, open the dashboard on one of its managers.",
+                ),
+                Fact::new("Kernel", engine::system::kernel()),
+                Fact::new("CPUs", engine::system::processors()),
+            ],
+            ..Details::default()
+        },
+    })
+}
+
+fn of_container(container: &Container) -> Details {
+    let (record, state, summary) = (&container.record, &container.state, summary(container));
+    let ports = container
+        .endpoints
+        .iter()
+        .flat_map(|endpoint| &endpoint.ports);
+    let ports = ports.map(|port| format!("{} -> {}", port.host_port, port.container_port));
+    let mut facts = vec![
+        Fact::at("State", summary.phase().name(), summary.since_ms),
+        Fact::new("Reason", &summary.detail),
+        Fact::new("Image", &record.image),
+        Fact::new("Ports", ports.collect::<Vec<_>>().join(", ")),
+        Fact::new("Restarts", state.restart_count()),
+        Fact::new("ID", &record.id),
+    ];
+    facts.retain(|fact| !fact.value.is_empty());
+    let links = compose_names(container)
+        .into_iter()
+        .flat_map(|(project, service)| {
+            let labels = [format!("Service {service}"), format!("Project {project}")];
+            subjects(container)
+                .skip(1)
+                .zip(labels)
+                .map(|(to, label)| Link::new(to, label))
+        });
+    let checks = state.health.iter().flat_map(|health| &health.log);
+    let health = checks.map(|check| HealthResult {
+        at_ms: check.end.as_millisecond(),
+        exit_code: check.exit_code,
+        output: check.output.clone(),
+    });
+    Details {
+        title: summary.name,
+        facts,
+        links: links.collect(),
+        health: health.collect(),
+        ..Details::default()
+    }
+}

@@ -1,0 +1,62 @@
+#![forbid(unsafe_code)]
+//! The dashboard of a cluster, or of a host without one: one model for the terminal and for the browser.
+//!
+//! ```text
+//! the leader's WatchOverview ─┐                       ┌─ session ── the terminal of `minictl ui`
+//!                             ├─ Dashboard: a Board ──┤
+//! this host's containers ─────┘                       └─ session ── web ── WebSocket ── the page
+//! ```
+//!
+//! A [`Dashboard`] follows one stream of changes, however many viewers it has. Each viewer has a session, which answers [`Request`]s
+//! with [`Reply`]s. The views only draw: what is shown, what needs a person, and which actions there are is decided here and by the
+//! leader. Actions and shells run `minictl`, so the command line that a viewer is shown is the one that runs.
+
+mod actions;
+mod board;
+mod feed;
+mod headline;
+mod host;
+mod host_meter;
+mod logs;
+mod panel;
+mod protocol;
+mod session;
+mod shell;
+mod text;
+pub mod web;
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tokio::io::unix::AsyncFd;
+
+pub use actions::{Action, Offer, Plan, shell_arguments};
+pub use api::overview::{Phase, Subject};
+pub use board::Objects;
+pub use feed::{Dashboard, Setup};
+pub use headline::{Headline, Problem};
+pub use host_meter::HostMeter;
+pub use logs::LogLine;
+pub use panel::{Panel, Plot};
+pub use protocol::{Reply, Request};
+pub use session::{Access, Session};
+pub use text::printable;
+
+fn now_ms() -> i64 {
+    jiff::Timestamp::now().as_millisecond()
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Registers a descriptor with the current tokio runtime, to wait until it is readable or writable.
+///
+/// # Errors
+/// It is of a kind that epoll(7) doesn't support, such as a regular file.
+pub fn register(descriptor: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
+    // The replacement is unsafe only for types that may close their descriptor early, which `OwnedFd` can't.
+    #[expect(deprecated)]
+    AsyncFd::new(descriptor)
+}

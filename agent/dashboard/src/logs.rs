@@ -1,0 +1,258 @@
+//! The merged log of a task, a service or a stack. However fast it grows, a viewer gets a bounded number of lines at a time, and is
+//! told how many were skipped.
+
+use std::collections::{HashMap, VecDeque};
+use std::time::Duration;
+
+use api::overview::Subject;
+use api::v1::{LogsReply, LogsRequest};
+use serde::Serialize;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::feed::{Dashboard, explain};
+use crate::headline::plural;
+use crate::protocol::Reply;
+use crate::text::{MAX_CHARS, printable};
+
+/// The maximum number of lines in one message, and of their bytes.
+const MAX_LINES: usize = 300;
+const MAX_BYTES: usize = 64 << 10;
+/// The pause between two messages.
+const PAUSE: Duration = Duration::from_millis(150);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How many earlier lines of each task are read, without and with a search.
+const TAIL: u64 = 100;
+const SEARCH_TAIL: u64 = 10_000;
+
+/// One line of a log, or a notice about the log.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct LogLine {
+    /// Milliseconds since 1970 (UTC); 0 for a notice.
+    pub at_ms: i64,
+    /// `web.1@node2`; empty for a notice.
+    pub source: String,
+    /// [Printable](crate::printable) text.
+    pub text: String,
+}
+
+/// Sends the log of a subject until the future is dropped. When its source fails or changes, it starts again with the last lines.
+pub(crate) async fn follow(
+    dashboard: Dashboard,
+    subject: Subject,
+    search: String,
+    replies: mpsc::Sender<Reply>,
+) {
+    let tail = if search.is_empty() { TAIL } else { SEARCH_TAIL };
+    loop {
+        let (sender, pieces) = mpsc::channel(16);
+        let read = async {
+            let read = match dashboard.shown_host() {
+                Some(host) => host
+                    .logs(&subject, tail, sender.clone())
+                    .await
+                    .map_err(|error| error.to_string()),
+                None => read_cluster(&dashboard, &subject, tail, &sender).await,
+            };
+            if let Err(warning) = read {
+                let _ = sender
+                    .send(LogsReply {
+                        warning,
+                        ..LogsReply::default()
+                    })
+                    .await;
+                sleep(RETRY_PAUSE).await;
+            }
+        };
+        tokio::select! {
+            () = read => {}
+            () = forward(&subject, &search, pieces, &replies) => return,
+        }
+    }
+}
+
+/// Returns only with an error.
+async fn read_cluster(
+    dashboard: &Dashboard,
+    subject: &Subject,
+    tail: u64,
+    pieces: &mpsc::Sender<LogsReply>,
+) -> Result<(), String> {
+    let mut request = LogsRequest {
+        follow: true,
+        tail: Some(tail),
+        ..LogsRequest::default()
+    };
+    match subject.clone() {
+        Subject::Task(id) => request.task = id,
+        Subject::Service(id) => request.service = id,
+        Subject::Stack(name) => request.stack = name,
+        Subject::Node(_) => {
+            return Err("a node has no log here: see `journalctl -u minid` on it".to_owned());
+        }
+    }
+    let stream = api::control(dashboard.daemon()).logs(request).await;
+    let mut stream = stream.map_err(|status| explain(&status))?.into_inner();
+    while let Some(reply) = stream.message().await.map_err(|status| explain(&status))? {
+        let _ = pieces.send(reply).await;
+    }
+    // The task has ended, and its log is complete.
+    std::future::pending().await
+}
+
+/// Keeps reading while the viewer is slow, so that it gets the newest lines. Returns when the viewer has left.
+async fn forward(
+    subject: &Subject,
+    search: &str,
+    mut pieces: mpsc::Receiver<LogsReply>,
+    replies: &mpsc::Sender<Reply>,
+) {
+    let mut batch = Batch::new(search);
+    let (mut reset, mut next) = (true, Instant::now() + PAUSE);
+    loop {
+        let room = async {
+            sleep_until(next).await;
+            replies.reserve().await
+        };
+        tokio::select! {
+            biased;
+            room = room, if reset || !batch.lines.is_empty() => {
+                let Ok(room) = room else { return };
+                room.send(Reply::Logs { subject: subject.clone(), reset, lines: batch.take() });
+                (reset, next) = (false, Instant::now() + PAUSE);
+            }
+            Some(reply) = pieces.recv() => batch.add(reply),
+            else => return,
+        }
+    }
+}
+
+/// The lines that wait for a viewer.
+#[derive(Debug, Default)]
+struct Batch {
+    /// In lower case.
+    search: String,
+    /// The beginnings of unfinished lines, by task and stream.
+    unfinished: HashMap<(String, bool), Vec<u8>>,
+    lines: VecDeque<LogLine>,
+    bytes: usize,
+    skipped: u64,
+}
+
+impl Batch {
+    fn new(search: &str) -> Batch {
+        Batch {
+            search: search.to_lowercase(),
+            ..Batch::default()
+        }
+    }
+
+    fn add(&mut self, reply: LogsReply) {
+        // A character has at most four bytes, so a line that is cut here gets its ellipsis.
+        const KEPT_BYTES: usize = 4 * (MAX_CHARS + 1);
+        for piece in reply.lines {
+            let key = (piece.task_id, piece.stderr);
+            let mut bytes = self.unfinished.remove(&key).unwrap_or_default();
+            bytes.extend(piece.data.iter().take(KEPT_BYTES - bytes.len()));
+            if !piece.data.ends_with(b"\n") {
+                self.unfinished.insert(key, bytes);
+                continue;
+            }
+            let text = printable(&String::from_utf8_lossy(&bytes));
+            if self.search.is_empty() || text.to_lowercase().contains(&self.search) {
+                let source = format!("{}@{}", piece.task_name, piece.node_name);
+                self.push(LogLine {
+                    at_ms: piece.at_ns / 1_000_000,
+                    source: printable(source.trim_end_matches('@')),
+                    text,
+                });
+            }
+        }
+        if !reply.warning.is_empty() {
+            self.push(notice(&reply.warning));
+        }
+    }
+
+    fn push(&mut self, line: LogLine) {
+        self.bytes += line.text.len();
+        // The logs of a host's containers arrive one after the other.
+        let is_earlier = |other: &LogLine| line.at_ms == 0 || other.at_ms <= line.at_ms;
+        let place = self
+            .lines
+            .iter()
+            .rposition(is_earlier)
+            .map_or(0, |index| index + 1);
+        self.lines.insert(place, line);
+        while (self.lines.len() > MAX_LINES || self.bytes > MAX_BYTES)
+            && let Some(oldest) = self.lines.pop_front()
+        {
+            self.bytes -= oldest.text.len();
+            self.skipped += 1;
+        }
+    }
+
+    fn take(&mut self) -> Vec<LogLine> {
+        self.bytes = 0;
+        let skipped = Some(std::mem::take(&mut self.skipped)).filter(|count| *count > 0);
+        let skipped = skipped.map(|count| {
+            notice(&format!(
+                "{} skipped; search to see fewer",
+                plural(count, "line")
+            ))
+        });
+        skipped.into_iter().chain(self.lines.drain(..)).collect()
+    }
+}
+
+fn notice(text: &str) -> LogLine {
+    LogLine {
+        text: printable(text),
+        ..LogLine::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn add(batch: &mut Batch, task: &str, at_ms: i64, data: &str) {
+        let line = api::v1::LogLine {
+            task_id: task.to_owned(),
+            at_ns: at_ms * 1_000_000,
+            data: data.to_owned().into(),
+            ..api::v1::LogLine::default()
+        };
+        batch.add(LogsReply {
+            lines: vec![line],
+            ..LogsReply::default()
+        });
+    }
+
+    fn texts(batch: &mut Batch) -> Vec<String> {
+        batch.take().into_iter().map(|line| line.text).collect()
+    }
+
+    #[test]
+    fn pieces_are_joined_sorted_and_searched() {
+        let mut batch = Batch::new("ErroR");
+        add(&mut batch, "a", 5, "an err");
+        add(&mut batch, "b", 6, "fine\n");
+        add(&mut batch, "a", 7, "or\n");
+        add(&mut batch, "b", 3, "ERROR\n");
+        assert_eq!(texts(&mut batch), ["ERROR", "an error"]);
+    }
+
+    #[test]
+    fn a_flood_and_a_huge_line_are_bounded() {
+        let mut batch = Batch::new("");
+        (1..=10_000).for_each(|number| add(&mut batch, "a", number, &format!("{number}\n")));
+        let lines = texts(&mut batch);
+        assert_eq!(
+            (lines[0].as_str(), lines[300].as_str()),
+            ("9700 lines skipped; search to see fewer", "10000")
+        );
+        (0..64).for_each(|_| add(&mut batch, "a", 1, &"x".repeat(16 << 10)));
+        add(&mut batch, "a", 1, "\n");
+        assert_eq!(texts(&mut batch), ["x".repeat(MAX_CHARS) + "…"]);
+    }
+}

@@ -1,0 +1,110 @@
+//! The messages between a view and its session. The page sends and receives them as JSON over a WebSocket.
+
+use api::overview::Subject;
+use api::v1::Overview;
+use serde::{Deserialize, Serialize};
+
+use crate::actions::{Action, Plan};
+use crate::headline::Headline;
+use crate::logs::LogLine;
+use crate::panel::Panel;
+use crate::shell::Screen;
+
+/// What a view asks for.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum Request {
+    /// Send the panel of this subject, now and when it changes.
+    Select {
+        /// `None` stops that.
+        subject: Option<Subject>,
+    },
+    /// Send the last lines of a log, and all later ones.
+    Logs {
+        /// `None` stops that.
+        subject: Option<Subject>,
+        /// Only lines that contain this, in either case.
+        search: String,
+    },
+    /// Say what an action would do.
+    Plan {
+        /// What it would change.
+        subject: Subject,
+        /// The action.
+        action: Action,
+    },
+    /// Run an action.
+    Run {
+        /// What it changes.
+        subject: Subject,
+        /// The action.
+        action: Action,
+        /// The command that the viewer has confirmed. Nothing is run if the action has another one by now.
+        command: String,
+    },
+    /// Open a shell in a task, in place of the last one.
+    Shell {
+        /// `None` only closes the last one.
+        subject: Option<Subject>,
+        /// The width of the terminal, in characters.
+        columns: u16,
+        /// Its height.
+        rows: u16,
+    },
+    /// Type into the shell.
+    Input {
+        /// What a terminal would send.
+        text: String,
+    },
+}
+
+/// What a view is sent.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum Reply {
+    /// Changes of nodes, services and tasks. It comes every few seconds even without any.
+    Board {
+        /// See [`Objects::apply`](crate::Objects::apply).
+        overview: Overview,
+        /// `None` if more changes follow at once, or if nothing is known yet.
+        headline: Option<Headline>,
+        /// Why the board is out of date; empty while it is live.
+        stale: String,
+        /// Whether this viewer can run actions.
+        may_act: bool,
+    },
+    /// The selected subject.
+    Panel(Box<Panel>),
+    /// The selected subject can't be shown.
+    NoPanel {
+        /// The subject.
+        subject: Subject,
+        /// Why not.
+        reason: String,
+    },
+    /// Lines of a log.
+    Logs {
+        /// Whose they are.
+        subject: Subject,
+        /// Whether they replace the earlier ones.
+        reset: bool,
+        /// The oldest first.
+        lines: Vec<LogLine>,
+    },
+    /// The answer to [`Request::Plan`].
+    Plan(Plan),
+    /// An action has succeeded.
+    Done {
+        /// What was done.
+        plan: Plan,
+        /// What the command has warned about.
+        warnings: String,
+    },
+    /// A request has failed.
+    Failed {
+        /// Why.
+        reason: String,
+    },
+    /// What the shell's terminal shows.
+    Screen(Screen),
+}

@@ -1,0 +1,250 @@
+//! One viewer: answers its requests, and sends it the board and whatever else it is looking at.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use api::overview::Subject;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use crate::actions::{self, Action, Plan};
+use crate::board::Cursor;
+use crate::feed::{Dashboard, Viewer};
+use crate::panel::Panel;
+use crate::protocol::{Reply, Request};
+use crate::text::printable;
+use crate::{logs, now_ms, shell};
+
+/// The longest time without a message, so that a view can tell a quiet cluster from a lost connection.
+const KEEP_ALIVE: Duration = Duration::from_secs(3);
+/// The minimum pause between two versions of a panel.
+const PANEL_PAUSE: Duration = Duration::from_millis(500);
+/// How many inputs may wait for a shell that doesn't read.
+const MAX_INPUTS: usize = 256;
+
+/// What a viewer may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// Look at everything, including logs.
+    ReadOnly,
+    /// Also run actions and open shells.
+    Full,
+}
+
+/// The session of a viewer. Dropping it stops everything but actions that are running.
+#[derive(Debug)]
+pub struct Session {
+    dashboard: Dashboard,
+    access: Access,
+    replies: mpsc::Sender<Reply>,
+    _viewer: Viewer,
+    _board: Job,
+    panel: Option<Job>,
+    logs: Option<Job>,
+    shell: Option<(Job, mpsc::Sender<String>)>,
+    answer: Option<Job>,
+}
+
+/// A task that is aborted when this is dropped.
+#[derive(Debug)]
+struct Job(JoinHandle<()>);
+
+impl Job {
+    fn spawn(work: impl Future<Output = ()> + Send + 'static) -> Job {
+        Job(tokio::spawn(work))
+    }
+}
+
+impl Drop for Job {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl Session {
+    /// Starts to send the board. Nothing is prepared for a viewer until it has taken the reply before. Must be called within a tokio
+    /// runtime.
+    pub fn open(dashboard: &Dashboard, access: Access) -> (Session, mpsc::Receiver<Reply>) {
+        let (replies, receiver) = mpsc::channel(1);
+        let session = Session {
+            dashboard: dashboard.clone(),
+            access,
+            _viewer: dashboard.add_viewer(),
+            _board: Job::spawn(send_board(dashboard.clone(), access, replies.clone())),
+            replies,
+            panel: None,
+            logs: None,
+            shell: None,
+            answer: None,
+        };
+        (session, receiver)
+    }
+
+    /// Begins to answer a request.
+    pub fn handle(&mut self, request: Request) {
+        let (dashboard, replies) = (self.dashboard.clone(), self.replies.clone());
+        match request {
+            Request::Select { subject } => {
+                self.panel =
+                    subject.map(|it| Job::spawn(send_panel(dashboard, it, self.access, replies)));
+            }
+            Request::Logs { subject, search } => {
+                self.logs =
+                    subject.map(|it| Job::spawn(logs::follow(dashboard, it, search, replies)));
+            }
+            Request::Shell { subject: None, .. } => self.shell = None,
+            _ if self.access == Access::ReadOnly => self.fail("this dashboard is read-only"),
+            Request::Plan { subject, action } => match self.plan(&subject, action) {
+                Some(plan) => self.answer(Reply::Plan(plan)),
+                None => self.fail("this action is no longer possible"),
+            },
+            Request::Run {
+                subject,
+                action,
+                command,
+            } => match self
+                .plan(&subject, action)
+                .filter(|plan| plan.command == command)
+            {
+                // An action is finished even if its viewer leaves.
+                Some(plan) => drop(tokio::spawn(async move {
+                    drop(replies.send(run(&dashboard, plan).await).await)
+                })),
+                None => self.fail("this action is no longer possible"),
+            },
+            Request::Shell {
+                subject: Some(subject),
+                columns,
+                rows,
+            } => self.open_shell(&subject, (columns, rows)),
+            Request::Input { text } => {
+                if let Some((_, input)) = &self.shell {
+                    // As on a terminal, input is lost when too much of it is unread.
+                    let _ = input.try_send(text);
+                }
+            }
+        }
+    }
+
+    fn plan(&self, subject: &Subject, action: Action) -> Option<Plan> {
+        actions::plan(
+            &self.dashboard.state().borrow().board.objects,
+            subject,
+            action,
+        )
+    }
+
+    fn open_shell(&mut self, subject: &Subject, size: (u16, u16)) {
+        let arguments =
+            actions::shell_arguments(&self.dashboard.state().borrow().board.objects, subject);
+        let Some(arguments) = arguments else {
+            return self.fail("a shell needs a task that is running");
+        };
+        tracing::info!(?subject, "a viewer of the dashboard opens a shell");
+        let (command, replies) = (self.dashboard.minictl(&arguments), self.replies.clone());
+        let (input, typed) = mpsc::channel(MAX_INPUTS);
+        let job = Job::spawn(async move {
+            if let Err(error) = shell::run(command, size, typed, &replies).await {
+                let reason = format!("open a shell: {error}");
+                let _ = replies.send(Reply::Failed { reason }).await;
+            }
+        });
+        self.shell = Some((job, input));
+    }
+
+    /// Sends a reply in place of an earlier answer that the viewer has not taken yet.
+    fn answer(&mut self, reply: Reply) {
+        let replies = self.replies.clone();
+        self.answer = Some(Job::spawn(async move { drop(replies.send(reply).await) }));
+    }
+
+    fn fail(&mut self, reason: &str) {
+        self.answer(Reply::Failed {
+            reason: reason.to_owned(),
+        });
+    }
+}
+
+async fn send_board(dashboard: Dashboard, access: Access, replies: mpsc::Sender<Reply>) {
+    let (mut state, mut cursor) = (dashboard.state(), Cursor::default());
+    while let Ok(room) = replies.reserve().await {
+        let has_more = {
+            let state = state.borrow_and_update();
+            let (mut overview, has_more) = state.board.next(&mut cursor);
+            overview.now_ms = now_ms() + state.clock_offset_ms;
+            room.send(Reply::Board {
+                overview,
+                headline: state.headline.as_ref().filter(|_| !has_more).cloned(),
+                stale: state.stale.clone(),
+                may_act: access == Access::Full,
+            });
+            has_more
+        };
+        if !has_more {
+            let _ = timeout(KEEP_ALIVE, state.changed()).await;
+        }
+    }
+}
+
+/// Asks for the details again whenever the board has changed, and sends them if they differ.
+async fn send_panel(
+    dashboard: Dashboard,
+    subject: Subject,
+    access: Access,
+    replies: mpsc::Sender<Reply>,
+) {
+    let (mut state, mut sent) = (dashboard.state(), None);
+    // It is not known before whether this is a host or a cluster.
+    drop(state.wait_for(|state| state.headline.is_some()).await);
+    loop {
+        let reply = match dashboard.details(&subject).await {
+            Ok(details) => Reply::Panel(Box::new(Panel::of(
+                &subject,
+                details,
+                &state.borrow().board.objects,
+                access == Access::Full,
+            ))),
+            Err(reason) => Reply::NoPanel {
+                subject: subject.clone(),
+                reason: printable(&reason),
+            },
+        };
+        if sent.as_ref() != Some(&reply) && replies.send(sent.insert(reply).clone()).await.is_err()
+        {
+            return;
+        }
+        sleep(PANEL_PAUSE).await;
+        let _ = state.changed().await;
+    }
+}
+
+async fn run(dashboard: &Dashboard, plan: Plan) -> Reply {
+    tracing::info!(
+        command = plan.command,
+        "a viewer of the dashboard runs an action"
+    );
+    let mut command = tokio::process::Command::from(dashboard.minictl(&plan.arguments));
+    let output = match command.stdin(Stdio::null()).output().await {
+        Ok(output) => output,
+        Err(error) => {
+            return Reply::Failed {
+                reason: format!("run minictl: {error}"),
+            };
+        }
+    };
+    let stderr = printable(&String::from_utf8_lossy(&output.stderr));
+    match output.status.success() {
+        true => Reply::Done {
+            plan,
+            warnings: stderr,
+        },
+        false => Reply::Failed {
+            reason: format!(
+                "{} failed: {}",
+                plan.title,
+                stderr.trim_start_matches("minictl: ")
+            ),
+        },
+    }
+}

@@ -1,0 +1,126 @@
+//! Connects a WebSocket to a session, for as long as its token is valid.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures_util::{SinkExt, StreamExt};
+use hyper::upgrade::Upgraded;
+use hyper_util::rt::TokioIo;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
+
+use super::tokens::TokenKey;
+use crate::feed::Dashboard;
+use crate::now_ms;
+use crate::session::{Access, Session};
+
+type Socket = WebSocketStream<TokioIo<Upgraded>>;
+
+/// The maximum size of a request, in bytes.
+const MAX_REQUEST_BYTES: usize = 16 << 10;
+/// A viewer who takes nothing for this long is disconnected.
+const SEND_TIMEOUT: Duration = Duration::from_secs(60);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often a token is checked again, at least. Timers don't follow the clock when it is set, or while the host is suspended.
+const CHECK_INTERVAL_MS: i64 = 60_000;
+
+/// The codes of a close frame (RFC 6455, section 7.4). After the first one, the page asks for a token instead of connecting again.
+const LOGIN_REFUSED: u16 = 4001;
+const TRY_AGAIN_LATER: u16 = 1013;
+const POLICY_VIOLATION: u16 = 1008;
+
+/// The code and the reason with which a socket is closed.
+type Goodbye = (u16, &'static str);
+
+/// Waits for the first message, which is the token.
+pub(super) async fn receive_token(connection: Upgraded) -> Option<(Socket, String)> {
+    let config = WebSocketConfig::default()
+        .read_buffer_size(1024)
+        .write_buffer_size(0)
+        .max_write_buffer_size(4 << 20)
+        .max_message_size(Some(MAX_REQUEST_BYTES))
+        .max_frame_size(Some(MAX_REQUEST_BYTES));
+    let mut socket =
+        Socket::from_raw_socket(TokioIo::new(connection), Role::Server, Some(config)).await;
+    let token = socket.next().await?.ok()?.into_text().ok()?;
+    Some((socket, token.as_str().to_owned()))
+}
+
+/// Somebody who has sent a token.
+pub(super) struct Viewer<'a> {
+    pub(super) dashboard: &'a Dashboard,
+    pub(super) access: Access,
+    pub(super) key: watch::Receiver<TokenKey>,
+    pub(super) peer: SocketAddr,
+    /// Whether there is room for one more.
+    pub(super) has_seat: bool,
+}
+
+impl Viewer<'_> {
+    pub(super) async fn serve(mut self, mut socket: Socket, token: &str) {
+        let login = self.key.borrow_and_update().verify(token, now_ms());
+        let goodbye = match login {
+            Err(reason) => Some((LOGIN_REFUSED, reason)),
+            Ok(_) if !self.has_seat => {
+                Some((TRY_AGAIN_LATER, "the dashboard has too many viewers"))
+            }
+            Ok(_) => {
+                tracing::info!(from = %self.peer, "a viewer has logged in to the dashboard");
+                tokio::select! {
+                    biased;
+                    reason = invalidated(&mut self.key, token) => Some((LOGIN_REFUSED, reason)),
+                    goodbye = relay(&mut socket, self.dashboard, self.access) => goodbye,
+                }
+            }
+        };
+        let frame = goodbye.map(|(code, reason)| CloseFrame {
+            code: code.into(),
+            reason: reason.into(),
+        });
+        let close = async {
+            socket.close(frame).await.ok()?;
+            // Unread requests would make the kernel reset the connection, and the reason could be lost.
+            while socket.next().await?.is_ok() {}
+            Some(())
+        };
+        let _ = timeout(CLOSE_TIMEOUT, close).await;
+    }
+}
+
+/// Waits until a token has expired or was revoked, and says which.
+async fn invalidated(key: &mut watch::Receiver<TokenKey>, token: &str) -> &'static str {
+    loop {
+        let left_ms = match key.borrow_and_update().verify(token, now_ms()) {
+            Ok(expires_ms) => (expires_ms - now_ms()).clamp(1, CHECK_INTERVAL_MS),
+            Err(reason) => return reason,
+        };
+        tokio::select! {
+            Ok(()) = key.changed() => {}
+            () = sleep(Duration::from_millis(left_ms.unsigned_abs())) => {}
+        }
+    }
+}
+
+/// Returns when the viewer has left, or must leave.
+async fn relay(socket: &mut Socket, dashboard: &Dashboard, access: Access) -> Option<Goodbye> {
+    let (mut session, mut replies) = Session::open(dashboard, access);
+    loop {
+        tokio::select! {
+            message = socket.next() => match message?.ok()? {
+                Message::Text(text) => match serde_json::from_str(&text) {
+                    Ok(request) => session.handle(request),
+                    Err(_) => return Some((POLICY_VIOLATION, "the request is not valid; reload the page")),
+                },
+                Message::Close(_) => return None,
+                _ => {}
+            },
+            reply = replies.recv() => {
+                let message = Message::text(serde_json::to_string(&reply?).ok()?);
+                timeout(SEND_TIMEOUT, socket.send(message)).await.ok()?.ok()?;
+            }
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Counts the requests that the nodes' HTTP proxies answer: those of the last five minutes, and those of each update. Pure.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use api::v1::{RequestCount, ServiceRequests};
+use model::Service;
+use store::View;
+
+const WINDOW_MS: i64 = 300_000;
+/// Counts of the window are added up in steps of this length.
+const STEP_MS: i64 = 5_000;
+/// Nodes report a request up to two heartbeats after it was answered. So long after its end, reports still count for an update.
+const REPORT_DELAY_MS: i64 = 10_000;
+
+/// The counts since this manager leads.
+#[derive(Default)]
+pub(crate) struct RequestCounts {
+    /// The last counters of each node, by service name.
+    reported: BTreeMap<String, BTreeMap<String, (u64, u64)>>,
+    /// The oldest first.
+    steps: VecDeque<RequestCount>,
+    /// When the first report came.
+    began_ms: Option<i64>,
+    /// By service ID: when its update started, and the count.
+    updates: BTreeMap<String, (i64, RequestCount)>,
+}
+
+impl RequestCounts {
+    /// Stores a node's counters. Its first counters of a service that is older than this count are only a baseline.
+    pub(crate) fn put(
+        &mut self,
+        view: &View,
+        node_id: &str,
+        counters: &[ServiceRequests],
+        now_ms: i64,
+    ) {
+        let began_ms = *self.began_ms.get_or_insert(now_ms);
+        for now in counters {
+            let Some(service) = view.services().named(&now.service) else {
+                continue;
+            };
+            let known = self.reported.entry(node_id.to_owned()).or_default();
+            let (total, failed) = match known.insert(now.service.clone(), (now.total, now.failed)) {
+                Some((total, failed)) if total <= now.total => {
+                    (now.total - total, now.failed.saturating_sub(failed))
+                }
+                None if service.meta.created_ms < began_ms => (0, 0),
+                // The service is new, or the proxy was restarted.
+                _ => (now.total, now.failed),
+            };
+            self.add(service, total, failed, now_ms);
+        }
+    }
+
+    fn add(&mut self, service: &Service, total: u64, failed: u64, now_ms: i64) {
+        let zero = RequestCount {
+            since_ms: now_ms,
+            ..RequestCount::default()
+        };
+        let is_current = |step: &RequestCount| (0..STEP_MS).contains(&(now_ms - step.since_ms));
+        if !self.steps.back().is_some_and(is_current) {
+            self.steps.push_back(zero);
+        }
+        let is_counted = |rollout: &&model::Rollout| {
+            rollout.state().moves() || now_ms - rollout.completed_ms < REPORT_DELAY_MS
+        };
+        let update = service.rollout.as_ref().filter(is_counted).map(|rollout| {
+            let fresh = (rollout.started_ms, zero);
+            let update = self.updates.entry(service.id.clone()).or_insert(fresh);
+            if update.0 != rollout.started_ms {
+                *update = fresh;
+            }
+            &mut update.1
+        });
+        for count in self.steps.back_mut().into_iter().chain(update) {
+            count.total = count.total.saturating_add(total);
+            count.failed = count.failed.saturating_add(failed);
+        }
+    }
+
+    /// Forgets old counts, and those of removed nodes and services.
+    pub(crate) fn prune(&mut self, view: &View, now_ms: i64) {
+        self.steps
+            .retain(|step| (now_ms - step.since_ms).abs() < WINDOW_MS);
+        self.updates
+            .retain(|id, _| view.services().get(id).is_some());
+        self.reported.retain(|id, services| {
+            services.retain(|name, _| view.services().named(name).is_some());
+            view.nodes().get(id).is_some()
+        });
+    }
+
+    /// The requests of the last five minutes; `None` if no proxy has reported in that time.
+    pub(crate) fn recent(&self) -> Option<RequestCount> {
+        self.steps.iter().copied().reduce(|sum, step| RequestCount {
+            total: sum.total.saturating_add(step.total),
+            failed: sum.failed.saturating_add(step.failed),
+            ..sum
+        })
+    }
+
+    /// The requests during a service's last update; `None` if no proxy has reported any.
+    pub(crate) fn of_update(&self, service: &Service) -> Option<RequestCount> {
+        let (started_ms, count) = self.updates.get(&service.id)?;
+        (service.rollout.as_ref()?.started_ms == *started_ms).then_some(*count)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Node, Rollout};
+    use store::{Change, State, Transaction};
+
+    use super::*;
+
+    #[test]
+    fn counters_of_nodes_become_counts_of_a_window_and_of_an_update() {
+        let mut web = Service {
+            id: "id".to_owned(),
+            rollout: Some(Rollout::default()),
+            ..Service::default()
+        };
+        web.spec.name = "web".to_owned();
+        let node = Node {
+            id: "n1".to_owned(),
+            ..Node::default()
+        };
+        let mut view = State::default();
+        view.advance(1, 1);
+        view.apply(Transaction {
+            changes: vec![Change::create(web.clone()), Change::create(node)],
+            ..Transaction::default()
+        });
+        let mut counts = RequestCounts::default();
+        assert_eq!(counts.recent(), None);
+        let mut check = |at_s: i64, (total, failed), recent: (u64, u64), update: (u64, u64)| {
+            let service = "web".to_owned();
+            counts.put(
+                &view,
+                "n1",
+                &[ServiceRequests {
+                    service,
+                    total,
+                    failed,
+                }],
+                at_s * 1000,
+            );
+            counts.prune(&view, at_s * 1000);
+            let found = [counts.recent(), counts.of_update(&web)];
+            let found = found.map(|count| count.map(|it| (it.total, it.failed)));
+            assert_eq!(found, [Some(recent), Some(update)], "at {at_s}");
+        };
+        // What was answered under an earlier leader doesn't count.
+        check(1, (900, 9), (0, 0), (0, 0));
+        check(6, (1000, 10), (100, 1), (100, 1));
+        // The proxy was restarted.
+        check(11, (30, 0), (130, 1), (130, 1));
+        check(308, (35, 0), (35, 0), (135, 1));
+    }
+}

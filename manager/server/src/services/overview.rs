@@ -1,0 +1,189 @@
+//! The stream that feeds a dashboard: everything once, then what has changed.
+
+mod details;
+mod summaries;
+mod tasks;
+
+use std::collections::{BTreeSet, HashMap};
+use std::hash::{BuildHasher, Hash, RandomState};
+use std::time::{Duration, Instant};
+
+use api::v1::Overview;
+use store::{Event, EventObject, View};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::Status;
+
+pub(super) use details::details;
+
+use super::problems::Problems;
+use super::{nodes, services};
+use crate::clock::now_ms;
+use crate::manager::Manager;
+
+/// How often everything is summarized again: usage, reachability and time change without events.
+const REFRESH: Duration = Duration::from_secs(2);
+/// The minimum pause between two messages. Changes of that time are sent together.
+const MIN_PAUSE: Duration = Duration::from_millis(25);
+/// A pause is at least this many times as long as the work before it, so that a large cluster doesn't keep its leader busy.
+const PAUSE_FACTOR: u32 = 4;
+
+/// Streams the overview while this manager leads.
+pub(super) async fn watch(
+    manager: &Manager,
+) -> Result<ReceiverStream<Result<Overview, Status>>, Status> {
+    let mut term = manager.consensus().leadership();
+    let leadership = *term.borrow_and_update();
+    manager.read().await?;
+    let manager = manager.clone();
+    let (sender, receiver) = mpsc::channel(1);
+    tokio::spawn(async move {
+        let deposed = async { drop(term.wait_for(|now| *now != leadership).await) };
+        tokio::select! {
+            () = send_changes(&manager, &sender) => {}
+            () = deposed => drop(sender.send(Err(Status::unavailable("the leader has changed"))).await),
+        }
+    });
+    Ok(ReceiverStream::new(receiver))
+}
+
+/// Returns when the client is gone or the manager stops.
+async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, Status>>) {
+    let (mut follower, mut version) = (manager.replica().follow(), manager.replica().version());
+    let mut sent = Sent::default();
+    let mut refreshed: Option<Instant> = None;
+    // Summarize only when there is room, so that a slow client gets fewer messages and no stale ones.
+    while let Ok(permit) = sender.reserve().await {
+        let started = Instant::now();
+        version.borrow_and_update();
+        let (view, batches) = follower.take();
+        let is_due = refreshed.is_none_or(|at| at.elapsed() >= REFRESH);
+        let changed = batches
+            .filter(|_| !is_due)
+            .and_then(|batches| changed_services(batches.iter().flat_map(|batch| batch.iter())));
+        let mut message = Overview {
+            complete: refreshed.is_none(),
+            now_ms: now_ms(),
+            requests: manager.dispatcher().requests().recent(),
+            ..Overview::default()
+        };
+        let problems = Problems::of(&view, manager);
+        let services = changed.unwrap_or_else(|| {
+            refreshed = Some(started);
+            sent.add_nodes(manager, &view, &problems, &mut message);
+            let existing = view.services().iter().map(|service| &service.id);
+            existing.chain(sent.services.keys()).cloned().collect()
+        });
+        for id in services {
+            sent.add_service(manager, &view, &problems, id, &mut message);
+            tokio::task::consume_budget().await;
+        }
+        permit.send(Ok(message));
+        tokio::time::sleep(MIN_PAUSE.max(started.elapsed() * PAUSE_FACTOR)).await;
+        let refresh = refreshed.unwrap_or(started) + REFRESH;
+        if let Ok(Err(_)) = tokio::time::timeout_at(refresh.into(), version.changed()).await {
+            return;
+        }
+    }
+}
+
+/// The IDs of the services that events concern; `None` if they may concern everything.
+fn changed_services<'a>(events: impl Iterator<Item = &'a Event>) -> Option<BTreeSet<String>> {
+    let mut ids = BTreeSet::new();
+    for event in events {
+        match &event.object {
+            EventObject::Task(task) => ids.insert(task.service_id.clone()),
+            EventObject::Service(service) => ids.insert(service.id.clone()),
+            EventObject::Node(_) | EventObject::Stack(_) => return None,
+            _ => continue,
+        };
+    }
+    Some(ids)
+}
+
+/// Hashes of summaries, by ID.
+type Hashes = HashMap<String, u64>;
+
+/// What a client has.
+#[derive(Default)]
+struct Sent {
+    hasher: RandomState,
+    nodes: Hashes,
+    /// By service ID: the service and its tasks.
+    services: HashMap<String, Hashes>,
+}
+
+impl Sent {
+    fn add_nodes(
+        &mut self,
+        manager: &Manager,
+        view: &View,
+        problems: &Problems,
+        message: &mut Overview,
+    ) {
+        let mut diff = Diff::new(&self.hasher, std::mem::take(&mut self.nodes));
+        for node in view.nodes().iter() {
+            let usage = manager
+                .dispatcher()
+                .usages()
+                .of_node(&node.id, Instant::now());
+            let summary = summaries::node(node, &nodes::show(node, problems, manager), usage);
+            message.nodes.extend(diff.changed(&node.id, summary));
+        }
+        self.nodes = diff.finish(message);
+    }
+
+    fn add_service(
+        &mut self,
+        manager: &Manager,
+        view: &View,
+        problems: &Problems,
+        id: String,
+        message: &mut Overview,
+    ) {
+        let mut diff = Diff::new(&self.hasher, self.services.remove(&id).unwrap_or_default());
+        let Some(service) = view.services().get(&id) else {
+            diff.finish(message);
+            return;
+        };
+        let status = services::status_of(view, service, message.now_ms, problems);
+        let requests = manager.dispatcher().requests().of_update(service);
+        let summary = summaries::service(view, service, &status, requests, message.now_ms);
+        message.services.extend(diff.changed(&id, summary));
+        for task in tasks::shown(view, service, status.failing, message.now_ms) {
+            message.tasks.extend(diff.changed(&task.id.clone(), task));
+        }
+        self.services.insert(id, diff.finish(message));
+    }
+}
+
+/// Compares a group of summaries with what was sent of it.
+struct Diff<'a> {
+    hasher: &'a RandomState,
+    before: Hashes,
+    now: Hashes,
+}
+
+impl<'a> Diff<'a> {
+    fn new(hasher: &'a RandomState, before: Hashes) -> Self {
+        let now = Hashes::with_capacity(before.len());
+        Diff {
+            hasher,
+            before,
+            now,
+        }
+    }
+
+    /// The summary, if it must be sent.
+    fn changed<T: Hash>(&mut self, id: &str, summary: T) -> Option<T> {
+        let hash = self.hasher.hash_one(&summary);
+        self.now.insert(id.to_owned(), hash);
+        (self.before.remove(id) != Some(hash)).then_some(summary)
+    }
+
+    /// Adds what was not seen again to the removals.
+    fn finish(self, message: &mut Overview) -> Hashes {
+        message.removed.extend(self.before.into_keys());
+        self.now
+    }
+}

@@ -1,0 +1,229 @@
+//! The details of one node, stack, service or task.
+
+use std::cmp::Reverse;
+
+use api::overview::Subject;
+use api::v1::{DeploymentDiff, Details, Fact, Link, SubjectRef};
+use model::{Health, Node, Service, Stack, Task};
+use orchestrator::status::ServiceStatus;
+use store::View;
+use tonic::Status;
+
+use super::tasks::summary;
+use crate::clock::now_ms;
+use crate::errands::exec::health_results;
+use crate::manager::Manager;
+use crate::services::problems::Problems;
+use crate::services::services::status_of;
+
+/// The maximum number of ended tasks in the details of a service.
+const MAX_ENDED_TASKS: usize = 10;
+
+/// Fails with `NOT_FOUND` if the subject no longer exists.
+pub(crate) async fn details(manager: &Manager, request: SubjectRef) -> Result<Details, Status> {
+    let subject = request
+        .subject
+        .ok_or_else(|| Status::invalid_argument("no subject given"))?;
+    let view = manager.read().await?;
+    let gone = |noun| Status::not_found(format!("this {noun} no longer exists"));
+    let mut details = match &subject {
+        Subject::Node(id) => of_node(view.nodes().get(id).ok_or_else(|| gone("node"))?),
+        Subject::Stack(name) => of_stack(
+            &view,
+            view.stacks().named(name).ok_or_else(|| gone("stack"))?,
+        ),
+        Subject::Service(id) => {
+            let service = view.services().get(id).ok_or_else(|| gone("service"))?;
+            let status = status_of(&view, service, now_ms(), &Problems::of(&view, manager));
+            of_service(&view, service, &status, now_ms())
+        }
+        Subject::Task(id) => {
+            let task = view.tasks().get(id).ok_or_else(|| gone("task"))?;
+            let service = view
+                .services()
+                .get(&task.service_id)
+                .ok_or_else(|| gone("task"))?;
+            let mut details = of_task(&view, service, task, now_ms());
+            if task.is_live()
+                && task.status.health() != Health::Unprobed
+                && let Some(node) = view.nodes().get(&task.node_id)
+            {
+                details.health = health_results(manager, node, task)
+                    .await
+                    .unwrap_or_default();
+            }
+            details
+        }
+    };
+    details.facts.retain(|fact| !fact.value.is_empty());
+    details.usage = manager.dispatcher().histories().of(&subject);
+    Ok(details)
+}
+
+fn of_node(node: &Node) -> Details {
+    let description = &node.description;
+    let labels = node
+        .spec
+        .labels
+        .iter()
+        .map(|(key, value)| format!("{key}={value}"));
+    Details {
+        title: description.hostname.clone(),
+        facts: vec![
+            Fact::new("State", node.status.state()),
+            Fact::new("Role", node.spec.role()),
+            Fact::new("Availability", node.spec.availability()),
+            Fact::new("Address", &node.status.address),
+            Fact::new("Labels", labels.collect::<Vec<_>>().join(", ")),
+            Fact::new("Version", &description.version),
+            Fact::new("Kernel", &description.kernel),
+            Fact::new("CPUs", description.resources.nano_cpus / 1_000_000_000),
+        ],
+        ..Details::default()
+    }
+}
+
+fn of_stack(view: &View, stack: &Stack) -> Details {
+    let mut services: Vec<_> = view.services_of(&stack.id).collect();
+    services.sort_by_key(|service| &service.spec.name);
+    let mut deployments: Vec<_> = view.deployments_of(&stack.id).collect();
+    deployments.sort_by_key(|deployment| Reverse(deployment.number));
+    let diffs = deployments.iter().enumerate().map(|(index, deployment)| {
+        let changes = |before| orchestrator::stack::changes(before, &deployment.spec.services);
+        DeploymentDiff {
+            title: format!("Deployment {} ({})", deployment.number, deployment.reason),
+            at_ms: deployment.meta.created_ms,
+            changes: match deployments.get(index + 1) {
+                Some(before) => changes(&before.spec.services),
+                None if deployment.number == 1 => changes(&[]),
+                None => vec!["earlier deployments are no longer kept".to_owned()],
+            },
+        }
+    });
+    Details {
+        title: stack.name.clone(),
+        facts: vec![Fact::new("Deployment", stack.deployment)],
+        links: services
+            .into_iter()
+            .map(|service| service_link(service))
+            .collect(),
+        deployments: diffs.collect(),
+        ..Details::default()
+    }
+}
+
+fn of_service(view: &View, service: &Service, status: &ServiceStatus, now_ms: i64) -> Details {
+    let mut facts = vec![
+        Fact::new(
+            "Tasks",
+            match service.spec.is_job() {
+                true => format!("{} of {} completed", status.completed, status.wanted),
+                false => format!("{} of {} running", status.running, status.wanted),
+            },
+        ),
+        Fact::new("Image", without_digest(&service.spec.task.container.image)),
+    ];
+    let ports = service
+        .allocation
+        .ports
+        .iter()
+        .filter(|port| port.published != 0);
+    let ports = ports.map(|port| format!("{} -> {}", port.published, port.target));
+    facts.push(Fact::new("Ports", ports.collect::<Vec<_>>().join(", ")));
+    facts.extend(
+        status
+            .reasons
+            .iter()
+            .map(|reason| Fact::new("Status", reason)),
+    );
+
+    let mut ended: Vec<_> = view
+        .tasks_of(&service.id)
+        .filter(|task| task.status.state().is_final())
+        .collect();
+    ended.sort_by_key(|task| Reverse(task.status.at_ms));
+    let ended = ended.into_iter().take(MAX_ENDED_TASKS).map(|task| {
+        let task = summary(view, service, task, now_ms);
+        let label = format!(
+            "Ended task {}, {}: {}",
+            task.name,
+            task.phase().name(),
+            task.detail
+        );
+        Link::new(
+            Subject::Task(task.id),
+            label.trim_end_matches(": ").to_owned(),
+        )
+    });
+    let last_change = service.previous.as_ref().map(|previous| DeploymentDiff {
+        title: "Last change".to_owned(),
+        at_ms: 0,
+        changes: orchestrator::service::changes(previous, &service.spec),
+    });
+    Details {
+        title: service.spec.name.clone(),
+        facts,
+        links: stack_link(view, service).into_iter().chain(ended).collect(),
+        deployments: last_change.into_iter().collect(),
+        ..Details::default()
+    }
+}
+
+fn of_task(view: &View, service: &Service, task: &Task, now_ms: i64) -> Details {
+    let (summary, status) = (summary(view, service, task, now_ms), &task.status);
+    let revision = view.revision(&task.service_id, task.revision);
+    let addresses = status
+        .addresses
+        .iter()
+        .map(|it| format!("{} ({})", it.address, it.network));
+    let mut facts = vec![
+        Fact::at("State", summary.phase().name(), summary.since_ms),
+        Fact::new("Reason", &summary.detail),
+    ];
+    if task.reason != summary.detail {
+        facts.push(Fact::new("Stopped because", &task.reason));
+    }
+    facts.extend(status.exit_code.map(|code| Fact::new("Exit code", code)));
+    if task.is_live() && status.health() != Health::Unprobed {
+        facts.push(Fact::new("Health", status.health()));
+    }
+    facts.extend(revision.map(|it| Fact::new("Image", without_digest(&it.task.container.image))));
+    facts.push(Fact::new(
+        "Addresses",
+        addresses.collect::<Vec<_>>().join(", "),
+    ));
+    facts.push(Fact::new("ID", &task.id));
+    let node = view.nodes().get(&task.node_id);
+    let node = node.map(|node| {
+        Link::new(
+            Subject::Node(node.id.clone()),
+            format!("Node {}", node.description.hostname),
+        )
+    });
+    let links = [Some(service_link(service)), stack_link(view, service), node];
+    Details {
+        title: summary.name,
+        facts,
+        links: links.into_iter().flatten().collect(),
+        ..Details::default()
+    }
+}
+
+fn service_link(service: &Service) -> Link {
+    Link::new(
+        Subject::Service(service.id.clone()),
+        format!("Service {}", service.spec.name),
+    )
+}
+
+fn stack_link(view: &View, service: &Service) -> Option<Link> {
+    let name = &view.stacks().get(&service.stack_id)?.name;
+    Some(Link::new(
+        Subject::Stack(name.clone()),
+        format!("Stack {name}"),
+    ))
+}
+
+fn without_digest(image: &str) -> &str {
+    image.split_once('@').map_or(image, |(name, _)| name)
+}

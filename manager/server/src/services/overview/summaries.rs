@@ -1,0 +1,88 @@
+//! Summarizes nodes and services, and decides what needs a person. Pure.
+
+use api::v1::{NodeSummary, NodeUsage, NodeView, RequestCount, ServiceSummary, UpdateSummary};
+use model::{Availability, Node, NodeRole, NodeState, Service, ServiceMode};
+use orchestrator::service::{holding, unfinished};
+use orchestrator::status::{ServiceStatus, progress_of};
+use store::View;
+
+/// How long a finished update stays on the first screen.
+const FINISHED_UPDATE_MS: i64 = 60_000;
+
+pub(super) fn node(node: &Node, live: &NodeView, usage: Option<NodeUsage>) -> NodeSummary {
+    let is_manager = node.spec.role() == NodeRole::Manager;
+    let state = node.status.state();
+    let problem = match live.problems.first() {
+        Some(problem) => problem.text.clone(),
+        // A drained worker may be switched off for maintenance. A manager is still missing from the quorum.
+        None if !is_manager && node.spec.availability() == Availability::Drain => String::new(),
+        None if state == NodeState::Down => "the node is down".to_owned(),
+        None if state == NodeState::Disconnected => "the node is disconnected".to_owned(),
+        None if is_manager && !live.reachable && node.member.is_some() => {
+            "the manager doesn't answer the leader".to_owned()
+        }
+        None => String::new(),
+    };
+    NodeSummary {
+        id: node.id.clone(),
+        name: node.description.hostname.clone(),
+        role: match live.leader {
+            true => "leader".to_owned(),
+            false => node.spec.role().to_string(),
+        },
+        reachable: !state.is_away() && (live.reachable || !is_manager),
+        availability: node.spec.availability().to_string(),
+        version: node.description.version.clone(),
+        usage: usage.filter(|_| !state.is_away()),
+        problem,
+    }
+}
+
+pub(super) fn service(
+    view: &View,
+    service: &Service,
+    status: &ServiceStatus,
+    requests: Option<RequestCount>,
+    now_ms: i64,
+) -> ServiceSummary {
+    let stack = view.stacks().get(&service.stack_id);
+    let is_job = service.spec.is_job();
+    let can_abort = unfinished(service).is_some();
+    let update = service.rollout.as_ref().and_then(|rollout| {
+        let in_progress = rollout.state().moves();
+        let is_recent = now_ms - rollout.completed_ms < FINISHED_UPDATE_MS;
+        (in_progress || can_abort || is_recent).then(|| UpdateSummary {
+            state: progress_of(rollout.state()).to_owned(),
+            updated: status.current,
+            in_progress,
+            can_promote: holding(service).is_some(),
+            can_abort,
+            requests,
+        })
+    });
+    ServiceSummary {
+        id: service.id.clone(),
+        name: service.spec.name.clone(),
+        stack: stack.map(|stack| stack.name.clone()).unwrap_or_default(),
+        running: if is_job {
+            status.completed
+        } else {
+            status.running
+        },
+        wanted: if service.removing { 0 } else { status.wanted },
+        is_job,
+        replicas: match &service.spec.mode {
+            Some(ServiceMode::Replicated(mode)) => Some(mode.replicas),
+            _ => None,
+        },
+        can_roll_back: service.previous.is_some(),
+        deployment: stack.map_or(0, |stack| stack.deployment),
+        update,
+        problem: match (status.failed || status.failing || !service.trouble.is_empty())
+            && !service.removing
+        {
+            true => status.reasons.join("; "),
+            false => String::new(),
+        },
+    }
+}
