@@ -32,7 +32,7 @@ SUDO := $(if $(ROOT),,sudo)
 # The profile that `make deb` packages: release, or debug, which builds much faster.
 PROFILE        ?= release
 
-.PHONY: help build dev deb demo shell test test-vm test-callers lab-test lab-files lab-tools clients bench bench-cluster bench-network chaos soak fuzz lint images install uninstall clean build-packages
+.PHONY: help build dev deb demo shell pictures test test-vm test-callers lab-test lab-files lab-tools clients bench bench-cluster bench-network chaos soak fuzz lint images install uninstall clean build-packages
 
 help:
 	@echo 'make build      the programs, optimised: $(RELEASE_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
@@ -44,6 +44,7 @@ help:
 	@echo 'make test-callers  runs podman, buildah, Docker and containerd with minirun and with runc, and compares (CALLERS=podman)'
 	@echo 'make lab-files  builds what the machines of vagrant/ need: the package and the images of the demo'
 	@echo "make clients    lets real clients of Docker's API do a job each: Compose, Traefik, Testcontainers and others (JOBS='compose traefik')"
+	@echo 'make pictures   takes the pictures of the dashboard in docs/pictures, from a running lab'
 	@echo 'make bench      measures time and memory, and compares with Docker, Swarm, containerd, runc, crun and etcd'
 	@echo 'make chaos      causes random failures for ten minutes, in a lab whose services are under load (SEED=17 MINUTES=1 ONLY=drained)'
 	@echo "make soak       simulates 6,000 clusters of managers with crashes and bad disks, and as many of services (SEEDS=0..6000; takes minutes)"
@@ -82,6 +83,11 @@ shell: build
 	@tests/setup/packages 'the demo' $(DEMO_PACKAGES)
 	@$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' tests/demo/run shell
 
+pictures: dev
+	@tests/setup/packages 'the demo' $(DEMO_PACKAGES)
+	@echo 'node tests/dashboard/pictures.js </dev/null || kill -TERM $$PPID' | $(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
+	    PATH="$$PATH" NODE_PATH="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/browser)" tests/demo/run shell
+
 lint: build-packages
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets --quiet -- -D warnings
@@ -94,7 +100,7 @@ ifeq ($(ROOT),)
 	@$(MAKE) --no-print-directory lint dev
 else
 	@tests/setup/packages 'the tests' $(VM_PACKAGES) python3 php-cli ruby ruby-webrick
-	@{ tests/images/build && vagrant/image/build; } >/dev/null & images=$$!; \
+	@{ tests/images/build && tests/setup/browser && vagrant/image/build; } >/dev/null & images=$$!; \
 	    $(MAKE) --no-print-directory lint dev; status=$$?; wait $$images && exit $$status
 endif
 	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run
@@ -155,7 +161,7 @@ bench: build
 	$(if $(ROWS),,$(MAKE) --no-print-directory bench-cluster || status=1; $(MAKE) --no-print-directory bench-network || status=1;) exit $$status
 
 # The second part of `bench`: the managers beside etcd, services beside Docker Swarm, and 1,000 nodes without containers
-# (MINI_HOLLOW_AGENTS=10000). CLUSTER_ROWS='writes failover memory restart create swarm gates scheduler images hollow'
+# (MINI_HOLLOW_AGENTS=10000). CLUSTER_ROWS='writes failover memory restart create swarm gates scheduler images hollow dashboard'
 bench-cluster: build
 	@missing=; for peer in etcd:etcd-server dockerd:docker.io; do \
 	    PATH=$$PATH:/usr/sbin:/sbin command -v $${peer%:*} >/dev/null || missing="$$missing $${peer#*:}"; \
@@ -163,6 +169,7 @@ bench-cluster: build
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
 	$(CARGO) build --release --package cluster-bench
 	@$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_HOLLOW_AGENTS=$(or $(MINI_HOLLOW_AGENTS),1000) \
+	    PATH="$$PATH" NODE_PATH="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/browser)" \
 	    $(TARGET_DIR)/release/cluster-bench $(CLUSTER_ROWS)
 
 # Extra tools for tests in a lab: a server and a load generator.

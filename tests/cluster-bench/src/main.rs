@@ -3,7 +3,7 @@
 //! run, on the same disk, in turns.
 //!
 //! ```text
-//! cluster-bench [ROW]...      rows: writes failover memory restart create swarm gates scheduler images hollow (all without arguments)
+//! cluster-bench [ROW]...      rows: writes failover memory restart create swarm gates scheduler images hollow dashboard (all without arguments)
 //! ```
 //!
 //! Groups are of three on loopback, with TLS between clients and members and between members, and put what they acknowledge on the
@@ -40,7 +40,15 @@ const DISK: &str = "/var/tmp";
 /// The managers beside etcd.
 const GROUP_ROWS: [&str; 4] = ["writes", "failover", "memory", "restart"];
 /// Services beside Docker Swarm.
-const SERVICE_ROWS: [&str; 6] = ["create", "swarm", "gates", "scheduler", "images", "hollow"];
+const SERVICE_ROWS: [&str; 7] = [
+    "create",
+    "swarm",
+    "gates",
+    "scheduler",
+    "images",
+    "hollow",
+    "dashboard",
+];
 
 fn main() -> ExitCode {
     let wanted: Vec<String> = std::env::args().skip(1).collect();
@@ -102,6 +110,7 @@ async fn measure(wanted: &[String]) -> [Table; 2] {
             "gates" => services.extend(gates::rows(&directory).await),
             "scheduler" => services.extend(scheduler::rows()),
             "images" => services.extend(images::rows(&directory)),
+            "dashboard" => services.extend(hollow::dashboard::rows(&directory).await),
             _ => services.extend(hollow::rows(&directory).await),
         }
     }

@@ -12,7 +12,7 @@ pub(crate) struct Row {
     pub(crate) ours: f64,
     /// The peer's, if it was measured too.
     pub(crate) peer: Option<f64>,
-    /// `ms`, `s`, `MB`, `KiB` or `/s`.
+    /// `ms`, `s`, `MB`, `KB`, `KiB`, `%` or `/s`.
     pub(crate) unit: &'static str,
     /// What ours must be within.
     pub(crate) bar: Bar,

@@ -6,6 +6,7 @@
 //! is assigned. Agents live in a few processes ([`fleet`]), each of which has 20,000 descriptors.
 
 mod agent;
+pub(crate) mod dashboard;
 mod fleet;
 
 use std::collections::BTreeSet;

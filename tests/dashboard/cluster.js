@@ -1,0 +1,148 @@
+// A stack is deployed, updated under load, changed and broken, and all that is followed on the page.
+
+const { IMAGE, assert, checkAccessibility, click, eventually, minictl, shows, start, withPage, writeFile } = require("./kit.js");
+
+const stack = (version) => `
+services:
+  db:
+    image: ${IMAGE}
+    init: true
+    command: sleep 600
+    healthcheck: {test: "echo looking; test -e /tmp/ready", interval: 1s, start_period: 10m, start_interval: 300ms}
+    deploy: {placement: {constraints: [node.hostname == node1]}}
+  web:
+    image: ${IMAGE}
+    command: /probe serve 80 graceful ${version}
+    volumes: ["${process.env.PROBE}:/probe:ro"]
+    ports: [{published: 3001, target: 80, mode: http}]
+    healthcheck: {test: [CMD, fetch, 127.0.0.1, "80", /], interval: 2s, start_period: 1m, start_interval: 200ms}
+    depends_on: {db: {condition: service_healthy}}
+    x-drain-timeout: 1s
+    x-canary: {replicas: 1}
+    deploy: {replicas: 2, update_config: {monitor: 500ms}, rollback_config: {monitor: 500ms}}
+`;
+const deploy = (version) => minictl("stack up -d -c", writeFile("shop.yaml", stack(version)), "shop");
+const replicas = () => minictl("service ls -f name=shop_web --format {{.Replicas}}");
+
+withPage(async (page, step) => {
+  /** Confirms the action whose dialog is open. */
+  const confirm = async (command) => {
+    await shows(page, "#command", command);
+    await click(page, "button", "Run");
+    await shows(page, "#toast", `Done: ${command}`);
+  };
+
+  await step("a token logs in, and leaves the address", async () => {
+    await page.goto(minictl("ui token"));
+    await shows(page, "#headline", "1 of 1 manager · 2 nodes · 0 of 0 tasks");
+    await shows(page, ".node", /node1.*leader.*CPU \d+%/);
+    assert.equal(page.url(), "http://127.0.0.1:8000/");
+  });
+
+  await step("a box says what its task waits for, and that is no problem", async () => {
+    deploy("v1");
+    await shows(page, ".box.waiting", /waits for db healthy 0\/1, 0:\d\d of 5:00/);
+    await shows(page, "#verdict", "All is well");
+    await page.locator(".box", { hasText: "db.1" }).click();
+    await shows(page, "#health", "exit code 1 looking");
+    await checkAccessibility(page);
+  });
+
+  await step("a command in a shell opens the gate", async () => {
+    await click(page, "button", "Shell");
+    await shows(page, "#screen", "/ #");
+    await page.keyboard.type("touch /tmp/ready; echo $((6 * 7))x\n");
+    await shows(page, "#screen", "42x");
+    await page.keyboard.type("sleep 777\n");
+    const sleeps = () => minictl("service exec shop_db ps").includes("sleep 777");
+    await eventually("the command runs", sleeps);
+    await click(page, "button", "Close");
+    await eventually("closing the shell hangs up", () => !sleeps());
+    await page.keyboard.press("Escape");
+    await shows(page, "#headline", "3 of 3 tasks");
+  });
+
+  await step("an update under load is seen from the first box to the last", async () => {
+    const load = start(["load", "-c", "2", "--pause", "20", "http://127.0.0.1:3001/"]);
+    load.stdin.write("update\n");
+    await page.evaluate(() => {
+      window.seen = new Set();
+      const note = () => document.querySelectorAll("#updates .box").forEach((box) => seen.add(box.title));
+      new MutationObserver(note).observe(document.body, { subtree: true, childList: true });
+    });
+    deploy("v2");
+    await shows(page, "#headline", "shop_web updating 1/2");
+    await click(page, "link", "shop_web");
+    await click(page, "button", "Promote");
+    await confirm("minictl service promote -d shop_web");
+    await shows(page, "#updates", /shop_web updated 2\/2 · [1-9][\d,]* requests, 0 failed/);
+    await shows(page, "#headline", "0 failed requests in");
+    await shows(page, "#plots", "Requests");
+    await page.locator("#updates .old").first().waitFor({ state: "detached" });
+    const seen = await page.evaluate(() => [...seen]);
+    for (const slot of [1, 2]) {
+      for (const box of ["old: shop_web.N, running", "new: shop_web.N, starting", "old: shop_web.N, draining", "new: shop_web.N, running"]) {
+        assert(seen.includes(box.replace("N", slot)), `${box} of slot ${slot} in ${seen}`);
+      }
+    }
+    load.stdin.end();
+    assert.equal(await new Promise((done) => load.on("exit", done)), 0, "no request has failed");
+    start(["curl", "-s", "http://127.0.0.1:3001/fail"]);
+  });
+
+  await step("a stack shows what a deployment has changed", async () => {
+    await click(page, "link", "Stack shop");
+    await shows(page, "#deployments", /Deployment 2.*shop_web: command: .*v1 -> .*v2/);
+    await shows(page, "#lines", /shop_web\.\d@node\d ready/);
+  });
+
+  await step("a service is scaled, and that is undone", async () => {
+    await click(page, "link", "Service shop_web");
+    await click(page, "button", "Scale");
+    await page.getByLabel("Number of tasks").fill("1");
+    await shows(page, "#warning", "1 task will be stopped");
+    await checkAccessibility(page);
+    await confirm("minictl service scale -d shop_web=1");
+    await eventually("one task", () => replicas() === "1/1");
+    await click(page, "button", "Undo");
+    await confirm("minictl service scale -d shop_web=2");
+    await eventually("two tasks", () => replicas() === "2/2");
+  });
+
+  await step("a restart is aborted", async () => {
+    await click(page, "button", "Restart");
+    await confirm("minictl service update -d --force shop_web");
+    await click(page, "button", "Abort");
+    await confirm("minictl service abort -d shop_web");
+    await shows(page, "#updates", "rolled back 2/2");
+  });
+
+  await step("a node is drained by keyboard, and its task is seen to move", async () => {
+    await page.evaluate(() => {
+      const animate = Element.prototype.animate;
+      Element.prototype.animate = function (...rest) { window.moved = this.title; return animate.apply(this, rest); };
+    });
+    await page.getByRole("link", { name: "node1", exact: true }).focus();
+    for (const key of ["ArrowRight", "Enter"]) await page.keyboard.press(key);
+    await shows(page, "#offers", "Drain");
+    for (const key of ["Tab", "Tab", "Enter"]) await page.keyboard.press(key);
+    await shows(page, "#warning", "will be moved");
+    for (const key of ["Tab", "Enter"]) await page.keyboard.press(key);
+    await shows(page, ".node", /node2.*drained/);
+    await page.waitForFunction(() => window.moved?.startsWith("shop_web."));
+    await shows(page, "#headline", "1 failed request in");
+  });
+
+  await step("the reason of a failing task is found by clicking, also on a phone", async () => {
+    await page.keyboard.press("Escape");
+    await page.setViewportSize({ width: 360, height: 700 });
+    minictl("service create -d --name broken --restart-condition none", IMAGE, "sh", "-c", "echo no database configured; exit 3");
+    await shows(page, "#verdict", "1 problem");
+    assert(await page.evaluate(() => [document.body, board].every((it) => it.scrollWidth <= innerWidth)), "nothing is cut off");
+    await checkAccessibility(page);
+    await click(page, "button", "Dismiss");
+    await page.locator(".box.failed").click();
+    await shows(page, "#facts", /Exit code\s*3/);
+    await shows(page, "#lines", "no database configured");
+  });
+});
