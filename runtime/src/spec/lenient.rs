@@ -37,12 +37,18 @@ fn parse<T: DeserializeOwned>(text: &[u8], repair: fn(&mut Value)) -> serde_json
         let original: Value = serde_json::from_slice(text)?;
         let mut repaired = original.clone();
         repair(&mut repaired);
-        match repaired == original {
-            // Only this error has a line and a column.
-            true => Err(error),
-            false => serde_json::from_value(repaired),
+        if repaired == original {
+            return Err(error);
         }
+        // `from_value` would compile a second parser for all these types, which is a tenth of the program.
+        serde_json::from_slice(&serde_json::to_vec(&repaired)?).map_err(without_position)
     })
+}
+
+/// A position in the repaired text would mislead.
+fn without_position(error: serde_json::Error) -> serde_json::Error {
+    let text = error.to_string();
+    serde::de::Error::custom(text.rsplit_once(" at line ").map_or(text.as_str(), |(what, _)| what))
 }
 
 fn repair_process(process: &mut Value) {
