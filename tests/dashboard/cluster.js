@@ -96,6 +96,12 @@ withPage(async (page, step) => {
     await shows(page, "#lines", /shop_web\.\d@node\d ready/);
   });
 
+  await step("a rollback says what it would change", async () => {
+    await click(page, "button", "Roll back");
+    await shows(page, "#preview", /command: .*v2 -> .*v1/);
+    await click(page, "button", "Cancel");
+  });
+
   await step("a service is scaled, and that is undone", async () => {
     await click(page, "link", "Service shop_web");
     await click(page, "button", "Scale");
@@ -128,7 +134,7 @@ withPage(async (page, step) => {
     for (const key of ["Tab", "Tab", "Enter"]) await page.keyboard.press(key);
     await shows(page, "#warning", "will be moved");
     for (const key of ["Tab", "Enter"]) await page.keyboard.press(key);
-    await shows(page, ".node", /node2.*drained/);
+    await shows(page, ".node", /node2.*drain(ing|ed)/);
     await page.waitForFunction(() => window.moved?.startsWith("shop_web."));
     await shows(page, "#headline", "1 failed request in");
   });

@@ -166,6 +166,13 @@ services:
         .has("● db.1");
     cluster.lab("kill", "node1").ok();
     small.shows(&["Out of date"]);
+    cluster
+        .on("node1", "ui")
+        .ok()
+        .has("1 problem")
+        .has("minid doesn't answer");
+    // The beginning of a sequence holds nothing up.
+    small.press("M-[");
     cluster.lab("start", "node1").ok();
     small.shows(&["All is well"]);
     small.press("q").shows(&["ended with 0"]);

@@ -35,6 +35,7 @@ on("plan", (reply) => {
   const replicas = plan.action.scale;
   setText($("#confirm-title"), plan.title);
   setText($("#warning"), plan.warning && `⚠ ${plan.warning}`);
+  setText($("#preview"), plan.preview.join("\n"));
   setText($("#command"), plan.command);
   if (isAsking) {
     isAsking = false;
@@ -62,7 +63,7 @@ $("#dismiss").onclick = () => ($("#toast").hidden = true);
 
 on("done", ({ plan: { command, subject, undo }, warnings }) => {
   isRunning = false;
-  notify(`✓ Done: ${command} ${warnings}`, "running", undo && (() => ask(subject, undo)));
+  notify(`✓ Done: ${command}${warnings && `\n⚠ ${warnings}`}`, warnings ? "waiting" : "running", undo && (() => ask(subject, undo)));
 });
 on("failed", ({ reason }) => {
   isRunning = false;

@@ -15,13 +15,13 @@ const nodes = new Map(), services = new Map(), tasks = new Map();
 /** The IDs of the tasks of each node and of each service. Tasks without a node are under "". */
 const tasksOf = new Map();
 /** Elements by the ID of their object. */
-const boxes = new Map(), columns = new Map(), serviceRows = new Map(), updateRows = new Map();
+const boxes = new Map(), columns = new Map(), serviceRows = new Map(), updateRows = new Map(), stackRows = new Map();
 /** The IDs of the nodes and services to draw again. */
 const dirty = new Set();
 let headline, frame, clockOffsetMs = 0, isCompact = false, isLoading = true;
 
 const compare = new Intl.Collator("en", { numeric: true }).compare;
-const byName = (a, b) => compare(a.name, b.name) || a.outdated !== b.outdated && (a.outdated ? -1 : 1) || compare(a.id, b.id);
+const byName = (a, b) => compare(a.name, b.name) || b.outdated - a.outdated || (b.phase === "failed") - (a.phase === "failed") || compare(a.id, b.id);
 const stackOf = (task) => services.get(task.service)?.stack ?? "";
 const tasksIn = (id) => [...(tasksOf.get(id) ?? [])].map((task) => tasks.get(task));
 const matches = (...texts) => texts.join(" ").toLowerCase().includes($("#filter").value.trim().toLowerCase());
@@ -87,10 +87,10 @@ function draw() {
   $("#board").hidden = $("#filter").hidden = false;
   drawHeadline();
   setText($("#nodes-title"), isHost ? "Containers" : "Nodes");
-  $("#empty").hidden = tasks.size > 0;
-  setText($("#empty"), `Nothing runs yet. Try ${isHost ? "“minictl run -d nginx”" : "“minictl stack up -c compose.yaml NAME”"}.`);
-
   const filtered = $("#filter").value ? [...tasks.values()].filter(isShown).length : tasks.size;
+  const example = isHost ? "minictl run -d nginx" : "minictl stack up -c compose.yaml NAME";
+  $("#empty").hidden = filtered > 0;
+  setText($("#empty"), tasks.size ? "No task matches the filter." : `Nothing runs yet. Try “${example}”.`);
   $("#nodes").classList.toggle("compact", (isCompact = filtered > MAX_LARGE_BOXES));
   const unplaced = tasksOf.has("") ? [{ id: "", name: "No node yet" }] : [];
   const arrivals = [];
@@ -100,7 +100,11 @@ function draw() {
   const all = [...services.values()].sort((a, b) => compare(a.stack, b.stack) || byName(a, b));
   const updating = all.filter((it) => it.update).sort((a, b) => b.update.in_progress - a.update.in_progress);
   fill($("#updates"), updating.slice(0, MAX_UPDATES).map(updateRow));
-  fill($("#services"), all.filter((it) => matches(it.stack, it.name)).map(serviceRow));
+  const listed = all.filter((it) => matches(it.stack, it.name, it.ports));
+  for (const name of stackRows.keys()) if (!listed.some((it) => it.stack === name)) stackRows.delete(name);
+  const stackRow = (name) => cached(stackRows, name, () => el("li.stack-name", {}, link({ stack: name }, name)));
+  const beginsStack = (service, index) => service.stack && service.stack !== listed[index - 1]?.stack;
+  fill($("#services"), listed.flatMap((it, index) => (beginsStack(it, index) ? [stackRow(it.stack), serviceRow(it)] : [serviceRow(it)])));
   $("#skip").hidden = $("#services").hidden;
   dirty.clear();
 }
@@ -120,7 +124,7 @@ function drawHeadline() {
   redraw($("#problems ul"), headline.problems, (all) => all.map((it) => el("li", {}, link(it.subject, it.text))));
 }
 
-const isShown = (task) => matches(task.name, stackOf(task), task.phase, nodes.get(task.node)?.name);
+const isShown = (task) => matches(task.name, stackOf(task), task.phase, nodes.get(task.node)?.name, services.get(task.service)?.ports);
 
 function column(node, arrivals) {
   const isNew = !columns.has(node.id);
@@ -144,9 +148,9 @@ function column(node, arrivals) {
   return element;
 }
 
-function nodeHead({ id, name, role, reachable, availability, version, meters }) {
+function nodeHead({ id, name, role, condition, version, meters }) {
   if (!id) return [el("h3", {}, name)];
-  const words = [role, !reachable && "unreachable", { drain: "drained", pause: "paused" }[availability], `v${version}`];
+  const words = [role, condition, `v${version}`];
   const meter = ([label, value]) => el("label", {}, `${label} ${value}%`, el("meter", { max: 100, value }));
   return [
     el("h3", {}, link({ node: id }, name), role === "leader" && el("span", { "aria-hidden": true }, " ★")),
@@ -226,8 +230,8 @@ function serviceRow(service) {
   const row = cached(serviceRows, service.id, () => el("li"));
   if (!dirty.has(service.id) && !isNew) return row;
   row.classList.toggle("failed", Boolean(service.problem));
-  const state = `${service.running}/${service.wanted} ${service.is_job ? "completed" : "running"}${service.problem && ", needs attention"}`;
-  redraw(row, [service.name, state], () => [link({ service: service.id }, service.name), " ", el("span", {}, state)]);
+  const state = `${service.problem && "✕ "}${service.running}/${service.wanted} ${service.is_job ? "completed" : "running"}`;
+  redraw(row, [service.name, state, service.ports], ([name, , ports]) => [link({ service: service.id }, name), " ", el("span", {}, state), " ", ports && el("small", {}, ports)]);
   return row;
 }
 

@@ -64,7 +64,9 @@ function draw(panel) {
   ]);
   const fact = ({ name, value, at_ms }) => [el("dt", {}, name), el("dd", {}, value, at_ms && ` since ${time(at_ms)}`)];
   redraw($("#facts"), panel.facts, (facts) => facts.flatMap(fact));
-  redraw($("#links"), panel.links, (links) => links.map((it) => el("li", {}, link(it.to, it.label))));
+  const items = (links) => links.map(({ to, label, at_ms }) => el("li", {}, link(to, label), at_ms && el("small", {}, ` ${time(at_ms)}`)));
+  redraw($("#links"), panel.links.filter((it) => !it.to.task), items);
+  redraw($("#task-links"), panel.links.filter((it) => it.to.task), items);
   redraw($("#plots"), panel.plots, (plots) => plots.map(plot));
   const result = ({ at_ms, exit_code, output }) =>
     el("li", {}, `${time(at_ms)} ${exit_code ? `✕ exit code ${exit_code}` : "✓ passed"} `, el("samp", {}, output));

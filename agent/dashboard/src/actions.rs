@@ -57,6 +57,8 @@ pub struct Plan {
     pub command: String,
     /// The harm that it may do; empty if there is none.
     pub warning: String,
+    /// What a rollback would change, one line each.
+    pub preview: Vec<String>,
     /// The action that undoes it.
     pub undo: Option<Action>,
     #[serde(skip)]
@@ -140,6 +142,7 @@ pub(crate) fn plan(objects: &Objects, subject: &Subject, action: Action) -> Opti
         title: format!("{} {name}", action.label()),
         command: format!("minictl {}", spec::shell_words::join(&arguments)),
         warning,
+        preview: Vec::new(),
         undo,
         arguments,
     })
@@ -267,7 +270,7 @@ fn of_node(objects: &Objects, node: &NodeSummary, action: Action) -> Option<Step
     };
     let warning = match objects.tasks.values().filter(|task| is_here(task)).count() {
         count if count > 0 && action == Action::Drain => format!(
-            "{} will be moved to other nodes, or stopped.",
+            "{} will be moved. A task that no other node can run may stay, or be stopped.",
             plural(count as u64, "task")
         ),
         _ => String::new(),

@@ -3,6 +3,8 @@
 use std::ffi::OsString;
 use std::process::Command;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use api::overview::Subject;
@@ -184,16 +186,28 @@ impl Dashboard {
 
     /// Returns without an error when the host has become a manager.
     async fn follow_host(&self, host: &Host) -> Result<(), String> {
+        let answers = AtomicBool::new(self.is_manager().await.is_some());
         let promoted = async {
             loop {
                 sleep(ROLE_INTERVAL).await;
-                if self.is_manager().await == Some(true) {
-                    break;
+                match self.is_manager().await {
+                    Some(true) => break,
+                    answer => answers.store(answer.is_some(), Relaxed),
                 }
             }
         };
+        let publish = |mut overview: Overview| {
+            if !answers.load(Relaxed) && host.is_node() {
+                let problem = "this host is a node of a cluster, but minid doesn't answer: see `systemctl status minid`";
+                overview
+                    .nodes
+                    .iter_mut()
+                    .for_each(|node| problem.clone_into(&mut node.problem));
+            }
+            self.publish(overview);
+        };
         tokio::select! {
-            followed = host.follow(|overview| self.publish(overview)) => followed,
+            followed = host.follow(publish) => followed,
             () = promoted => Ok(()),
         }
     }

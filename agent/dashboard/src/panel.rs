@@ -37,7 +37,7 @@ pub struct Panel {
 pub struct Plot {
     /// `Memory`
     pub title: &'static str,
-    /// `12MiB, peak 20MiB in 14 min`
+    /// `12MiB (peak 20MiB, last 14 min)`
     pub summary: String,
     /// The oldest first. Both coordinates go from 0 to 1: from the first sample to the last, and from zero to the peak.
     pub points: Vec<(f32, f32)>,
@@ -102,7 +102,7 @@ impl Panel {
 }
 
 /// Keeps 12 of the 64 digits of each digest in a line.
-fn shorten_digests(line: &mut String) {
+pub(crate) fn shorten_digests(line: &mut String) {
     const PREFIX: &str = "@sha256:";
     let starts: Vec<usize> = line
         .rmatch_indices(PREFIX)
@@ -172,7 +172,7 @@ fn plot(
     Some(Plot {
         title,
         summary: format!(
-            "{}, peak {} in {} min",
+            "{} (peak {}, last {} min)",
             format(value(last)),
             format(peak),
             span_ms / 60_000 + 1
@@ -212,7 +212,7 @@ mod tests {
             ["CPU", "Memory", "Network"]
         );
         assert_eq!(found[0].points, [(0.0, 1.0), (0.25, 0.0), (1.0, 0.5)]);
-        assert_eq!(found[0].summary, "25.0%, peak 50.0% in 5 min");
+        assert_eq!(found[0].summary, "25.0% (peak 50.0%, last 5 min)");
         assert_eq!(plots(&[]), []);
     }
 }

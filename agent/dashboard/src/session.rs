@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use crate::actions::{self, Action, Plan};
 use crate::board::Cursor;
 use crate::feed::{Dashboard, Viewer};
-use crate::panel::Panel;
+use crate::panel::{Panel, shorten_digests};
 use crate::protocol::{Reply, Request};
 use crate::text::printable;
 use crate::{logs, now_ms, shell};
@@ -96,7 +96,15 @@ impl Session {
             Request::Shell { subject: None, .. } => self.shell = None,
             _ if self.access == Access::ReadOnly => self.fail("this dashboard is read-only"),
             Request::Plan { subject, action } => match self.plan(&subject, action) {
-                Some(plan) => self.answer(Reply::Plan(plan)),
+                Some(plan) => {
+                    self.answer = Some(Job::spawn(async move {
+                        let reply = match preview(&dashboard, &plan).await {
+                            Ok(preview) => Reply::Plan(Plan { preview, ..plan }),
+                            Err(reason) => Reply::Failed { reason },
+                        };
+                        let _ = replies.send(reply).await;
+                    }));
+                }
                 None => self.fail("this action is no longer possible"),
             },
             Request::Run {
@@ -153,16 +161,12 @@ impl Session {
         self.shell = Some((job, input));
     }
 
-    /// Sends a reply in place of an earlier answer that the viewer has not taken yet.
-    fn answer(&mut self, reply: Reply) {
-        let replies = self.replies.clone();
-        self.answer = Some(Job::spawn(async move { drop(replies.send(reply).await) }));
-    }
-
+    /// Sends the reason in place of an earlier answer that the viewer has not taken yet.
     fn fail(&mut self, reason: &str) {
-        self.answer(Reply::Failed {
-            reason: reason.to_owned(),
-        });
+        let (replies, reason) = (self.replies.clone(), reason.to_owned());
+        self.answer = Some(Job::spawn(async move {
+            drop(replies.send(Reply::Failed { reason }).await)
+        }));
     }
 }
 
@@ -219,32 +223,64 @@ async fn send_panel(
     }
 }
 
+/// What a rollback would change; nothing for other actions.
+async fn preview(dashboard: &Dashboard, plan: &Plan) -> Result<Vec<String>, String> {
+    let mut lines: Vec<String> = match (&plan.subject, plan.action) {
+        (Subject::Stack(_), _) => {
+            let arguments = [plan.arguments.clone(), vec!["--dry-run".to_owned()]].concat();
+            // It exits with 2 if something would change.
+            let (changes, _) = minictl(dashboard, &arguments, &[0, 2]).await?;
+            changes
+                .lines()
+                .filter(|line| !line.is_empty())
+                .map(printable)
+                .collect()
+        }
+        (Subject::Service(_), Action::RollBack | Action::Abort) => {
+            let last = dashboard
+                .details(&plan.subject)
+                .await?
+                .deployments
+                .into_iter();
+            last.flat_map(|it| it.changes)
+                .map(|line| printable(&format!("reverts {line}")))
+                .collect()
+        }
+        _ => Vec::new(),
+    };
+    lines.iter_mut().for_each(shorten_digests);
+    Ok(lines)
+}
+
 async fn run(dashboard: &Dashboard, plan: Plan) -> Reply {
     tracing::info!(
         command = plan.command,
         "a viewer of the dashboard runs an action"
     );
-    let mut command = tokio::process::Command::from(dashboard.minictl(&plan.arguments));
-    let output = match command.stdin(Stdio::null()).output().await {
-        Ok(output) => output,
-        Err(error) => {
-            return Reply::Failed {
-                reason: format!("run minictl: {error}"),
-            };
-        }
-    };
-    let stderr = printable(&String::from_utf8_lossy(&output.stderr));
-    match output.status.success() {
-        true => Reply::Done {
-            plan,
-            warnings: stderr,
+    match minictl(dashboard, &plan.arguments, &[0]).await {
+        Ok((_, warnings)) => Reply::Done { plan, warnings },
+        Err(reason) => Reply::Failed {
+            reason: format!("{} failed: {reason}", plan.title),
         },
-        false => Reply::Failed {
-            reason: format!(
-                "{} failed: {}",
-                plan.title,
-                stderr.trim_start_matches("minictl: ")
-            ),
-        },
+    }
+}
+
+/// Runs `minictl`, and returns its output and its warnings. With an exit code that is not `expected`, these are the error.
+async fn minictl(
+    dashboard: &Dashboard,
+    arguments: &[String],
+    expected: &[i32],
+) -> Result<(String, String), String> {
+    let mut command = tokio::process::Command::from(dashboard.minictl(arguments));
+    let output = command
+        .stdin(Stdio::null())
+        .kill_on_drop(true)
+        .output()
+        .await;
+    let output = output.map_err(|error| format!("run minictl: {error}"))?;
+    let stderr = printable(&String::from_utf8_lossy(&output.stderr).replace("minictl: ", ""));
+    match output.status.code().filter(|code| expected.contains(code)) {
+        Some(_) => Ok((String::from_utf8_lossy(&output.stdout).into_owned(), stderr)),
+        None => Err(stderr),
     }
 }

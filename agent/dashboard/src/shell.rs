@@ -6,7 +6,8 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::time::Duration;
 
-use avt::{Color, Pen, Terminal};
+use avt::ansi::Function;
+use avt::{Color, Parser, Pen, Terminal};
 use serde::Serialize;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
@@ -90,6 +91,7 @@ async fn write_all(master: &AsyncFd<OwnedFd>, mut bytes: &[u8]) -> io::Result<()
 /// Returns when the terminal is closed. At most one buffer is read for each screen, so a flood of output costs little.
 async fn show(master: &AsyncFd<OwnedFd>, terminal: &mut Terminal, replies: &mpsc::Sender<Reply>) {
     let (mut buffer, mut undecoded) = (vec![0; 16 << 10], Vec::new());
+    let mut parser = Parser::new();
     loop {
         let read = |master: &OwnedFd| Ok(nix::unistd::read(master, &mut buffer)?);
         let Ok(count @ 1..) = master.async_io(Interest::READABLE, read).await else {
@@ -97,7 +99,7 @@ async fn show(master: &AsyncFd<OwnedFd>, terminal: &mut Terminal, replies: &mpsc
         };
         let next = Instant::now() + PAUSE;
         undecoded.extend(&buffer[..count]);
-        terminal.feed(decode(&mut undecoded).as_str());
+        feed(&mut parser, terminal, &decode(&mut undecoded)).await;
         if replies
             .send(Reply::Screen(screen(terminal, false)))
             .await
@@ -106,6 +108,18 @@ async fn show(master: &AsyncFd<OwnedFd>, terminal: &mut Terminal, replies: &mpsc
             return;
         }
         sleep_until(next).await;
+    }
+}
+
+/// Interprets the output of a container, which must not take much memory or hold up other tasks: a few bytes can repeat a character
+/// thousands of times, or clear the screen.
+async fn feed(parser: &mut Parser, terminal: &mut Terminal, text: &str) {
+    for function in parser.feed(text) {
+        terminal.execute(match function {
+            Function::Rep(count) => Function::Rep(count.min(MAX_COLUMNS)),
+            other => other,
+        });
+        tokio::task::consume_budget().await;
     }
 }
 
@@ -183,6 +197,13 @@ mod tests {
             (decode(&mut bytes), bytes),
             ("€\u{fffd}".to_owned(), Vec::new())
         );
+    }
+
+    #[tokio::test]
+    async fn a_character_is_repeated_for_one_line_at_most() {
+        let mut terminal = Terminal::new(100, 50).expect("a size");
+        feed(&mut Parser::new(), &mut terminal, "x\x1b[999b").await;
+        assert_eq!((terminal.cursor().row, terminal.cursor().col), (3, 1));
     }
 
     #[test]

@@ -64,6 +64,7 @@ impl Link {
         Link {
             to: Some(to.into()),
             label,
+            at_ms: 0,
         }
     }
 }

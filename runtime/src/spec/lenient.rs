@@ -48,7 +48,10 @@ fn parse<T: DeserializeOwned>(text: &[u8], repair: fn(&mut Value)) -> serde_json
 /// A position in the repaired text would mislead.
 fn without_position(error: serde_json::Error) -> serde_json::Error {
     let text = error.to_string();
-    serde::de::Error::custom(text.rsplit_once(" at line ").map_or(text.as_str(), |(what, _)| what))
+    serde::de::Error::custom(
+        text.rsplit_once(" at line ")
+            .map_or(text.as_str(), |(what, _)| what),
+    )
 }
 
 fn repair_process(process: &mut Value) {

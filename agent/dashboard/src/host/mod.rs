@@ -53,6 +53,16 @@ impl Host {
         }))
     }
 
+    /// Whether it has joined a cluster, according to the files of `minid`.
+    pub(crate) fn is_node(&self) -> bool {
+        self.0
+            .engine
+            .config()
+            .data_root
+            .join("cluster/node.json")
+            .exists()
+    }
+
     /// Publishes a complete overview now, after each event, and after each measurement. Returns only with an error.
     pub(crate) async fn follow(&self, publish: impl Fn(Overview)) -> Result<(), String> {
         let failed = |error: std::io::Error| format!("follow the events of this host: {error}");
@@ -97,7 +107,7 @@ impl Host {
         let host = Subject::Node(summaries::HOST_ID.to_owned());
         let mut samples = Vec::from_iter(meters.usage.map(|usage| {
             let sample = UsageSample {
-                cpus: engine::system::processors() as f32 * usage.cpu_percent as f32 / 100.0,
+                cpus: usage.cpu_percent as f32 / 100.0,
                 memory_bytes: usage.memory_bytes as f32,
                 ..UsageSample::default()
             };

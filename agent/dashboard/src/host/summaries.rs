@@ -66,7 +66,7 @@ pub(super) fn overview(
         availability: "active".to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         usage,
-        problem: String::new(),
+        ..NodeSummary::default()
     };
     Overview {
         complete: true,

@@ -20,7 +20,7 @@ use http::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -114,10 +114,15 @@ impl Listener {
 }
 
 fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, String> {
-    let unreadable = |path: &Path, error| format!("read {}: {error}", path.display());
-    let certificates = CertificateDer::pem_file_iter(chain).and_then(Iterator::collect);
-    let certificates = certificates.map_err(|error| unreadable(chain, error))?;
-    let key = PrivateKeyDer::from_pem_file(key).map_err(|error| unreadable(key, error))?;
+    let unreadable = |what, path: &Path, error| match error {
+        pem::Error::NoItemsFound => format!("{} contains no {what} in PEM format", path.display()),
+        other => format!("read {}: {other}", path.display()),
+    };
+    let certificates = CertificateDer::from_pem_file(chain)
+        .and_then(|_| CertificateDer::pem_file_iter(chain)?.collect());
+    let certificates = certificates.map_err(|error| unreadable("certificate", chain, error))?;
+    let key =
+        PrivateKeyDer::from_pem_file(key).map_err(|error| unreadable("private key", key, error))?;
     let config = rustls::ServerConfig::builder_with_provider(
         rustls::crypto::ring::default_provider().into(),
     )

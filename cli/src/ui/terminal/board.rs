@@ -9,7 +9,7 @@ use dashboard::{Objects, Phase, Subject};
 use super::line::{Column, Line, Target};
 
 /// The maximum number of lines that a box has for its detail.
-const DETAIL_LINES: usize = 3;
+const DETAIL_LINES: usize = 5;
 
 /// Colour is never the only sign of a phase.
 fn symbol(phase: Phase) -> (&'static str, Color) {
@@ -39,7 +39,7 @@ fn matches(filter: &str, texts: &[&str]) -> bool {
             .contains(&filter.to_lowercase())
 }
 
-/// A column of this width for each node, and a first one for tasks that have no node yet.
+/// A column of this width for each node, and a last one for tasks that have no node yet.
 pub(super) fn nodes(objects: &Objects, filter: &str, width: usize, now_ms: i64) -> Vec<Column> {
     let mut grouped: BTreeMap<&str, BTreeMap<&str, Vec<&TaskSummary>>> = BTreeMap::new();
     for task in objects.tasks.values() {
@@ -62,11 +62,10 @@ pub(super) fn nodes(objects: &Objects, filter: &str, width: usize, now_ms: i64) 
     let unplaced = grouped
         .contains_key("")
         .then(|| ("", vec![Line::bold("No node yet")]));
-    let heads = unplaced.into_iter().chain(
-        nodes
-            .into_iter()
-            .map(|node| (node.id.as_str(), head(node, width))),
-    );
+    let heads = nodes
+        .into_iter()
+        .map(|node| (node.id.as_str(), head(node, width)))
+        .chain(unplaced);
     let column = |(id, mut lines): (&str, Column)| {
         for (stack, mut tasks) in grouped.remove(id).unwrap_or_default() {
             lines.push(Line::default());
@@ -84,12 +83,7 @@ pub(super) fn nodes(objects: &Objects, filter: &str, width: usize, now_ms: i64) 
 }
 
 fn head(node: &NodeSummary, width: usize) -> Column {
-    let state = match node.availability.as_str() {
-        _ if !node.reachable => " unreachable",
-        "drain" => " drained",
-        "pause" => " paused",
-        _ => "",
-    };
+    let state = format!(" {} {}", node.role, node.condition);
     let percent = |used: u64, total: u64| (100.0 * used as f64 / total.max(1) as f64).round();
     let usage = node.usage.map(|it| {
         let (memory, disk) = (
@@ -98,10 +92,8 @@ fn head(node: &NodeSummary, width: usize) -> Column {
         );
         format!("cpu {}% mem {memory}% disk {disk}%", it.cpu_percent)
     });
-    let name = Line::bold(&node.name).and(Line::new(format!(
-        " {}{state} v{}",
-        node.role, node.version
-    )));
+    let name =
+        Line::bold(&node.name).and(Line::new(format!("{} v{}", state.trim_end(), node.version)));
     let mut lines = name
         .leading_to(Target::Open(Subject::Node(node.id.clone())))
         .wrapped(width);
@@ -131,7 +123,10 @@ fn task_box(task: &TaskSummary, stack: &str, width: usize, now_ms: i64) -> Colum
     let mut notes = Vec::new();
     if !task.detail.is_empty() {
         notes = Line::new(&task.detail).wrapped(width.saturating_sub(2));
-        notes.truncate(DETAIL_LINES);
+        if notes.len() > DETAIL_LINES {
+            notes.truncate(DETAIL_LINES - 1);
+            notes.push(Line::new("… (Enter shows the rest)"));
+        }
     }
     notes.extend((task.until_ms != 0).then(|| Line::new(waited(task, now_ms))));
     lines.extend(notes.into_iter().map(|line| Line::new("  ").and(line)));
@@ -191,7 +186,7 @@ pub(super) fn services(objects: &Objects, filter: &str) -> Column {
     let mut services: Vec<&ServiceSummary> = objects
         .services
         .values()
-        .filter(|it| matches(filter, &[&it.stack, &it.name]))
+        .filter(|it| matches(filter, &[&it.stack, &it.name, &it.ports]))
         .collect();
     services.sort_by_key(|service| (&service.stack, natural(&service.name)));
     let width = services
@@ -211,8 +206,8 @@ pub(super) fn services(objects: &Objects, filter: &str) -> Column {
                 "running"
             };
             Line::new(format!(
-                "{indent}{:width$}  {}/{} {state}  ",
-                service.name, service.running, service.wanted
+                "{indent}{:width$}  {}/{} {state}  {} ",
+                service.name, service.running, service.wanted, service.ports
             ))
             .and(Line::coloured(&service.problem, Color::DarkRed))
             .leading_to(Target::Open(Subject::Service(service.id.clone())))

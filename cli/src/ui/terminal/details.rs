@@ -50,9 +50,11 @@ pub(super) fn panel(panel: &Panel, width: usize, now_ms: i64) -> Column {
         .links
         .iter()
         .filter_map(|link| Some((link, link.to.clone()?.subject?)));
-    lines.extend(
-        links.map(|(link, to)| Line::new(format!("→ {}", link.label)).leading_to(Target::Open(to))),
-    );
+    lines.extend(links.map(|(link, to)| {
+        let at = (link.at_ms != 0).then(|| format!(" ({})", time(link.at_ms, now_ms)));
+        Line::new(format!("→ {}{}", link.label, at.unwrap_or_default()))
+            .leading_to(Target::Open(to))
+    }));
     if !panel.health.is_empty() {
         lines.extend([Line::default(), Line::bold("Health checks")]);
     }

@@ -3,23 +3,26 @@
 
 mod board;
 mod details;
+mod key;
 mod line;
 mod screen;
 mod state;
 
 use std::io::{self, IsTerminal, Write};
+use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
-use crossterm::event::{self, Event};
 use crossterm::terminal::{self, Clear, ClearType};
 use crossterm::{cursor, execute, queue};
 use dashboard::{Access, Dashboard, Reply, Session};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::Signal;
 use tokio::sync::mpsc;
 
 use crate::failure::{Failure, Outcome, print};
 use crate::terminal::raw::{RawMode, stdin_is_terminal};
 use crate::terminal::signals::Signals;
+use crate::terminal::size;
 use line::Line;
 use state::{Effect, State};
 
@@ -27,6 +30,9 @@ use state::{Effect, State};
 const TICK: Duration = Duration::from_millis(500);
 /// Replies that come within this time are drawn together.
 const FRAME: Duration = Duration::from_millis(30);
+
+/// A shell that fails within this time has not started.
+const SHELL_START: Duration = Duration::from_secs(1);
 
 /// Shows the dashboard until the person quits.
 pub(super) async fn show(dashboard: &Dashboard, access: Access) -> Outcome {
@@ -47,10 +53,12 @@ pub(super) async fn show(dashboard: &Dashboard, access: Access) -> Outcome {
         return Ok(0);
     }
     while let Some(arguments) = interact(&mut state, &mut session, &mut replies).await? {
+        let began = Instant::now();
         let status = tokio::process::Command::from(dashboard.minictl(&arguments))
             .status()
             .await?;
-        if !status.success() {
+        // Later, the exit code is that of the last command that was typed.
+        if !status.success() && began.elapsed() < SHELL_START {
             state.notify_failure(format!(
                 "`minictl {}` has ended with {status}",
                 arguments.join(" ")
@@ -69,8 +77,7 @@ async fn interact(
     let signals = Signals::watch()?;
     let mut signals = signals.stream()?;
     let mut display = Display::enter()?;
-    let keyboard =
-        dashboard::register(std::os::fd::AsFd::as_fd(&io::stdin()).try_clone_to_owned()?)?;
+    let keyboard = dashboard::register(io::stdin().as_fd().try_clone_to_owned()?)?;
     let mut next_frame = Instant::now();
     loop {
         tokio::select! {
@@ -81,13 +88,15 @@ async fn interact(
             },
             ready = keyboard.readable() => {
                 let mut ready = ready?;
-                if ready.ready().is_read_closed() {
+                let Some(input) = read_input()? else {
+                    ready.clear_ready();
+                    continue;
+                };
+                if input.is_empty() {
                     return Ok(None);
                 }
-                ready.clear_ready();
-                while event::poll(Duration::ZERO)? {
-                    let Event::Key(key) = event::read()? else { continue };
-                    for effect in state.press(key, &screen::layout(state, terminal::size()?, now_ms()).0) {
+                for key in key::parse(&input) {
+                    for effect in state.press(key, &screen::layout(state, window(), now_ms()).0) {
                         match effect {
                             Effect::Send(request) => session.handle(request),
                             Effect::Shell(arguments) => return Ok(Some(arguments)),
@@ -98,7 +107,7 @@ async fn interact(
                 next_frame = Instant::now();
             }
             () = tokio::time::sleep_until(next_frame.into()) => {
-                display.draw(screen::draw(state, terminal::size()?, now_ms()))?;
+                display.draw(screen::draw(state, window(), now_ms()))?;
                 next_frame = Instant::now() + TICK;
             }
             Some(reply) = replies.recv() => {
@@ -107,6 +116,27 @@ async fn interact(
             }
         }
     }
+}
+
+/// What was typed: `None` if there is nothing now, and empty if the terminal was closed. Standard input is shared with the shell, so it
+/// must stay blocking.
+fn read_input() -> io::Result<Option<String>> {
+    let stdin = io::stdin();
+    if poll(
+        &mut [PollFd::new(stdin.as_fd(), PollFlags::POLLIN)],
+        PollTimeout::ZERO,
+    )? == 0
+    {
+        return Ok(None);
+    }
+    let mut buffer = [0; 1024];
+    let count = nix::unistd::read(&stdin, &mut buffer).unwrap_or(0);
+    Ok(Some(String::from_utf8_lossy(&buffer[..count]).into_owned()))
+}
+
+/// Columns and rows.
+fn window() -> (u16, u16) {
+    size::of(io::stdout().as_fd()).map_or((80, 24), |size| (size.columns, size.rows))
 }
 
 fn now_ms() -> i64 {

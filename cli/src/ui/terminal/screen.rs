@@ -12,6 +12,8 @@ const MIN_COLUMN_WIDTH: usize = 26;
 const MAX_COLUMN_WIDTH: usize = 60;
 /// Problems and updates each take at most this part of the height.
 const TOP_SHARE: usize = 8;
+/// The maximum number of changes that a question lists.
+const PREVIEW_LINES: usize = 8;
 
 const HELP: &str = "\
 Keys
@@ -116,7 +118,7 @@ pub(super) fn draw(state: &State, size: (u16, u16), now_ms: i64) -> Vec<Line> {
     let first = column / count * count;
     if let Some(rule) = lines.last_mut().filter(|_| columns.len() > count) {
         let label = format!(
-            "── nodes {}-{} of {} (← →) ",
+            "── columns {}-{} of {} (← →) ",
             first + 1,
             (first + count).min(columns.len()),
             columns.len()
@@ -179,8 +181,19 @@ fn top(state: &State, width: usize, limit: usize) -> Column {
         .and(Line::new(format!(" · {}", headline.text)))
         .wrapped(width);
     if matches!(state.page.view, View::Nodes | View::Services) {
-        let problems = headline.problems.iter().take(limit);
+        let is_cut = headline.problem_count > limit;
+        let problems = headline
+            .problems
+            .iter()
+            .take(limit.saturating_sub(is_cut.into()));
+        let more = headline.problem_count - problems.len();
         lines.extend(problems.map(|it| Line::coloured(format!("✕ {}", it.text), Color::DarkRed)));
+        lines.extend((more > 0).then(|| {
+            Line::coloured(
+                format!("✕ {more} more; Tab lists the services"),
+                Color::DarkRed,
+            )
+        }));
         lines.extend(board::updates(&state.objects).take(limit));
     }
     lines.push(Line::new("─".repeat(width.min(1000))));
@@ -198,12 +211,18 @@ fn bottom(state: &State, width: usize) -> Column {
         (Some(Prompt::Replicas(_, text)), _) => {
             vec![Line::bold(format!("Number of tasks: {text}█"))]
         }
-        (Some(Prompt::Confirm(plan)), _) => vec![
-            Line::bold(format!("{}. ", plan.title))
-                .and(Line::coloured(&plan.warning, Color::DarkYellow)),
-            Line::new(format!("$ {}", plan.command)),
-            Line::bold("Run it? [y/N]"),
-        ],
+        (Some(Prompt::Confirm(plan)), _) => {
+            let title = Line::bold(format!("{}. ", plan.title))
+                .and(Line::coloured(&plan.warning, Color::DarkYellow));
+            let mut lines = vec![title];
+            lines.extend(plan.preview.iter().take(PREVIEW_LINES).map(Line::new));
+            lines.extend((plan.preview.len() > PREVIEW_LINES).then(|| Line::new("…")));
+            lines.extend([
+                Line::new(format!("$ {}", plan.command)),
+                Line::bold("Run it? [y/N]"),
+            ]);
+            lines
+        }
         (None, Some((text, true))) => vec![Line::coloured(format!("✕ {text}"), Color::DarkRed)],
         (None, Some((text, false))) if state.undo.is_some() => {
             vec![Line::new(format!("{} (u to undo)", text.trim()))]
@@ -248,9 +267,9 @@ pub(super) fn plain(state: &State, now_ms: i64) -> String {
 #[cfg(test)]
 mod tests {
     use api::v1::{NodeSummary, Overview, TaskSummary};
-    use crossterm::event::KeyCode;
     use dashboard::{Headline, Phase, Reply};
 
+    use super::super::key::Key;
     use super::*;
 
     fn board(tasks: std::ops::Range<usize>) -> Reply {
@@ -287,7 +306,7 @@ mod tests {
     fn every_page_fits_every_size() {
         let mut state = State::default();
         state.apply(board(0..60), 0);
-        use KeyCode::*;
+        use Key::*;
         for key in [
             Down,
             End,
@@ -307,13 +326,13 @@ mod tests {
         ] {
             for size in [(0, 0), (1, 1), (5, 3), (30, 8), (200, 50), (80, 24)] {
                 let lines = draw(&state, size, 0);
-                assert_eq!(lines.len(), usize::from(size.1), "{key} at {size:?}");
+                assert_eq!(lines.len(), usize::from(size.1), "{key:?} at {size:?}");
                 assert!(
                     lines.iter().all(|line| line.width() == usize::from(size.0)),
-                    "{key} at {size:?}"
+                    "{key:?} at {size:?}"
                 );
             }
-            state.press(key.into(), &layout(&state, (80, 24), 0).0);
+            state.press(key, &layout(&state, (80, 24), 0).0);
         }
     }
 
@@ -321,8 +340,8 @@ mod tests {
     fn the_cursor_stays_on_its_task_when_others_go() {
         let mut state = State::default();
         state.apply(board(0..60), 0);
-        for key in [KeyCode::Right, KeyCode::Down, KeyCode::Down, KeyCode::Down] {
-            state.press(key.into(), &layout(&state, (200, 50), 0).0);
+        for key in [Key::Right, Key::Down, Key::Down, Key::Down] {
+            state.press(key, &layout(&state, (200, 50), 0).0);
         }
         for tasks in [0..60, 10..60] {
             state.apply(board(tasks), 0);

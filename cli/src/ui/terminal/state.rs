@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 
-use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use dashboard::{
     Action, Headline, LogLine, Objects, Panel, Plan, Reply, Request, Subject, printable,
 };
 
+use super::key::Key;
 use super::line::{Column, Target};
 
 const MAX_LOG_LINES: usize = 2000;
@@ -176,13 +176,13 @@ impl State {
     }
 
     /// `columns` is what the page shows now.
-    pub(super) fn press(&mut self, key: KeyEvent, columns: &[Column]) -> Vec<Effect> {
-        if key.modifiers.contains(KeyModifiers::CONTROL) {
-            return Vec::from_iter((key.code == KeyCode::Char('c')).then_some(Effect::Quit));
+    pub(super) fn press(&mut self, key: Key, columns: &[Column]) -> Vec<Effect> {
+        if key == Key::Interrupt {
+            return vec![Effect::Quit];
         }
         self.notice = None;
         if let Some(prompt) = self.prompt.take() {
-            return self.answer(prompt, key.code);
+            return self.answer(prompt, key);
         }
         let (column, row) = self.page.cursor.find(columns);
         let target = columns
@@ -192,25 +192,25 @@ impl State {
             (Some(subject), _) | (None, Some(Target::Open(subject))) => Some(subject.clone()),
             _ => None,
         };
-        match (key.code, target) {
-            (KeyCode::Char('q'), _) => return vec![Effect::Quit],
-            (KeyCode::Char('?'), _) if self.page.view != View::Help => {
+        match (key, target) {
+            (Key::Char('q'), _) => return vec![Effect::Quit],
+            (Key::Char('?'), _) if self.page.view != View::Help => {
                 return self.open(View::Help);
             }
-            (KeyCode::Enter, Some(Target::Open(subject))) => {
+            (Key::Enter, Some(Target::Open(subject))) => {
                 return self.open(View::Details(subject));
             }
-            (KeyCode::Enter, Some(Target::Act(action))) => {
+            (Key::Enter, Some(Target::Act(action))) => {
                 return Vec::from_iter(subject.and_then(|it| self.ask(it, action)));
             }
-            (KeyCode::Enter, Some(Target::Logs)) | (KeyCode::Char('l'), _) => match subject {
+            (Key::Enter, Some(Target::Logs)) | (Key::Char('l'), _) => match subject {
                 Some(Subject::Node(_)) | None => self.notify_failure(
                     "Select a task, a service or a stack to see its logs.".to_owned(),
                 ),
                 Some(_) if matches!(self.page.view, View::Logs(..)) => {}
                 Some(subject) => return self.open(View::Logs(subject, String::new(), 0)),
             },
-            (KeyCode::Enter, Some(Target::Shell)) | (KeyCode::Char('s'), _) => match subject
+            (Key::Enter, Some(Target::Shell)) | (Key::Char('s'), _) => match subject
                 .and_then(|it| dashboard::shell_arguments(&self.objects, &it))
             {
                 _ if !self.may_act => {
@@ -219,17 +219,17 @@ impl State {
                 Some(arguments) => return vec![Effect::Shell(arguments)],
                 None => self.notify_failure("Select a running task to open a shell.".to_owned()),
             },
-            (KeyCode::Char('u'), _) => {
+            (Key::Char('u'), _) => {
                 let undo = self
                     .undo
                     .clone()
                     .map(|(subject, action)| Request::Plan { subject, action });
                 return Vec::from_iter(undo.map(Effect::Send));
             }
-            (KeyCode::Char('/'), _) if !matches!(self.page.view, View::Details(_) | View::Help) => {
+            (Key::Char('/'), _) if !matches!(self.page.view, View::Details(_) | View::Help) => {
                 self.prompt = Some(Prompt::Search)
             }
-            (KeyCode::Tab, _) => {
+            (Key::Tab, _) => {
                 let view = if self.page.view == View::Services {
                     View::Nodes
                 } else {
@@ -240,25 +240,25 @@ impl State {
                     Vec::from_iter((self.page.view == View::Services).then(Page::default));
                 return effects;
             }
-            (KeyCode::Esc, _) => match self.earlier.pop() {
+            (Key::Esc, _) => match self.earlier.pop() {
                 Some(page) => return self.enter(page),
                 None => self.filter.clear(),
             },
-            (code, _) => self.navigate(code, columns),
+            (key, _) => self.navigate(key, columns),
         }
         Vec::new()
     }
 
-    fn navigate(&mut self, code: KeyCode, columns: &[Column]) {
-        let (across, down) = match code {
-            KeyCode::Left => (-1, 0),
-            KeyCode::Right => (1, 0),
-            KeyCode::Up | KeyCode::Char('k') => (0, -1),
-            KeyCode::Down | KeyCode::Char('j') => (0, 1),
-            KeyCode::PageUp => (0, -PAGE),
-            KeyCode::PageDown => (0, PAGE),
-            KeyCode::Home => (0, -isize::MAX),
-            KeyCode::End => (0, isize::MAX),
+    fn navigate(&mut self, key: Key, columns: &[Column]) {
+        let (across, down) = match key {
+            Key::Left => (-1, 0),
+            Key::Right => (1, 0),
+            Key::Up | Key::Char('k') => (0, -1),
+            Key::Down | Key::Char('j') => (0, 1),
+            Key::PageUp => (0, -PAGE),
+            Key::PageDown => (0, PAGE),
+            Key::Home => (0, -isize::MAX),
+            Key::End => (0, isize::MAX),
             _ => return,
         };
         match &mut self.page.view {
@@ -315,8 +315,8 @@ impl State {
         Some(Effect::Send(Request::Plan { subject, action }))
     }
 
-    fn answer(&mut self, prompt: Prompt, code: KeyCode) -> Vec<Effect> {
-        match (prompt, code) {
+    fn answer(&mut self, prompt: Prompt, key: Key) -> Vec<Effect> {
+        match (prompt, key) {
             (
                 Prompt::Confirm(Plan {
                     subject,
@@ -324,7 +324,7 @@ impl State {
                     command,
                     ..
                 }),
-                KeyCode::Char('y' | 'Y'),
+                Key::Char('y' | 'Y'),
             ) => {
                 (self.notice, self.undo) = (Some((format!("Running {command}…"), false)), None);
                 return vec![Effect::Send(Request::Run {
@@ -334,9 +334,9 @@ impl State {
                 })];
             }
             (Prompt::Confirm(_), _)
-            | (Prompt::Replicas(..), KeyCode::Esc)
-            | (Prompt::Search, KeyCode::Enter) => {}
-            (Prompt::Replicas(subject, text), KeyCode::Enter) => match text.parse() {
+            | (Prompt::Replicas(..), Key::Esc)
+            | (Prompt::Search, Key::Enter) => {}
+            (Prompt::Replicas(subject, text), Key::Enter) => match text.parse() {
                 Ok(count) => {
                     return vec![Effect::Send(Request::Plan {
                         subject,
@@ -345,15 +345,15 @@ impl State {
                 }
                 Err(_) => self.notify_failure(format!("`{text}` is not a number of tasks.")),
             },
-            (Prompt::Replicas(subject, mut text), code) => {
-                edit(&mut text, code);
+            (Prompt::Replicas(subject, mut text), key) => {
+                edit(&mut text, key);
                 self.prompt = Some(Prompt::Replicas(subject, text));
             }
-            (Prompt::Search, code) => {
-                self.prompt = (code != KeyCode::Esc).then_some(Prompt::Search);
+            (Prompt::Search, key) => {
+                self.prompt = (key != Key::Esc).then_some(Prompt::Search);
                 match &mut self.page.view {
-                    View::Logs(_, search, _) => edit(search, code),
-                    _ => edit(&mut self.filter, code),
+                    View::Logs(_, search, _) => edit(search, key),
+                    _ => edit(&mut self.filter, key),
                 }
                 return vec![self.request_logs()];
             }
@@ -362,11 +362,11 @@ impl State {
     }
 }
 
-fn edit(text: &mut String, code: KeyCode) {
-    match code {
-        KeyCode::Char(character) => *text = printable(&format!("{text}{character}")),
-        KeyCode::Backspace => drop(text.pop()),
-        KeyCode::Esc => text.clear(),
+fn edit(text: &mut String, key: Key) {
+    match key {
+        Key::Char(character) => *text = printable(&format!("{text}{character}")),
+        Key::Backspace => drop(text.pop()),
+        Key::Esc => text.clear(),
         _ => {}
     }
 }

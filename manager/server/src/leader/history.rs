@@ -1,9 +1,11 @@
 //! Records what tasks, services, stacks and nodes use, for the plots of the dashboard.
 
+use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use api::overview::Subject;
 use api::v1::{TaskUsage, UsageSample};
+use model::Task;
 use store::View;
 
 use crate::clock::now_ms;
@@ -24,18 +26,16 @@ pub(super) async fn record(manager: Manager) {
         let tasks = state.usages().of_tasks(now);
         let hosts = view.nodes().iter().filter_map(|node| {
             let usage = state.usages().of_node(&node.id, now)?;
-            let cpus = node.description.resources.nano_cpus as f32 / 1e9;
             let sample = UsageSample {
-                cpus: cpus * usage.cpu_percent as f32 / 100.0,
+                cpus: usage.cpu_percent as f32 / 100.0,
                 memory_bytes: usage.memory_bytes as f32,
                 ..UsageSample::default()
             };
             Some((Subject::Node(node.id.clone()), sample))
         });
         let hosts: Vec<_> = hosts.collect();
-        let samples = tasks
-            .iter()
-            .flat_map(|usage| samples(&view, usage))
+        let samples = counted(&view, &tasks)
+            .flat_map(|(task, usage)| samples(&view, task, usage))
             .chain(hosts);
         state
             .histories()
@@ -44,15 +44,33 @@ pub(super) async fn record(manager: Manager) {
     }
 }
 
+/// The reports that count: those of live tasks, and for each live task without a report yet, that of an ended task of its service.
+/// Otherwise, each update would look like a drop in usage.
+fn counted<'a>(
+    view: &'a View,
+    reports: &'a [TaskUsage],
+) -> impl Iterator<Item = (&'a Task, &'a TaskUsage)> {
+    let reported: HashSet<&str> = reports.iter().map(|usage| usage.task_id.as_str()).collect();
+    let mut missing: HashMap<&str, usize> = HashMap::new();
+    let reports = reports
+        .iter()
+        .filter_map(|usage| Some((&**view.tasks().get(&usage.task_id)?, usage)));
+    reports.filter(move |(task, _)| {
+        if task.is_live() {
+            return true;
+        }
+        let missing = missing.entry(&task.service_id).or_insert_with(|| {
+            let tasks = view.tasks_of(&task.service_id);
+            tasks
+                .filter(|it| it.is_live() && !reported.contains(it.id.as_str()))
+                .count()
+        });
+        std::mem::replace(missing, missing.saturating_sub(1)) > 0
+    })
+}
+
 /// The usage of a task, for everything that it is a part of.
-fn samples(view: &View, usage: &TaskUsage) -> Vec<(Subject, UsageSample)> {
-    let Some(task) = view
-        .tasks()
-        .get(&usage.task_id)
-        .filter(|task| task.is_live())
-    else {
-        return Vec::new();
-    };
+fn samples(view: &View, task: &Task, usage: &TaskUsage) -> Vec<(Subject, UsageSample)> {
     let traffic = UsageSample {
         network_bytes_per_second: usage.network_bytes_per_second as f32,
         requests_per_second: usage.requests_per_second as f32,
@@ -66,10 +84,13 @@ fn samples(view: &View, usage: &TaskUsage) -> Vec<(Subject, UsageSample)> {
     let service = view.services().get(&task.service_id);
     let stack = service.and_then(|service| view.stacks().get(&service.stack_id));
     let mut samples = vec![
-        (Subject::Task(task.id.clone()), sample),
         (Subject::Service(task.service_id.clone()), sample),
         (Subject::Node(task.node_id.clone()), traffic),
     ];
+    samples.extend(
+        task.is_live()
+            .then(|| (Subject::Task(task.id.clone()), sample)),
+    );
     samples.extend(stack.map(|stack| (Subject::Stack(stack.name.clone()), sample)));
     samples
 }

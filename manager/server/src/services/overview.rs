@@ -127,7 +127,7 @@ impl Sent {
                 .dispatcher()
                 .usages()
                 .of_node(&node.id, Instant::now());
-            let summary = summaries::node(node, &nodes::show(node, problems, manager), usage);
+            let summary = summaries::node(view, node, &nodes::show(node, problems, manager), usage);
             message.nodes.extend(diff.changed(&node.id, summary));
         }
         self.nodes = diff.finish(message);
@@ -148,9 +148,17 @@ impl Sent {
         };
         let status = services::status_of(view, service, message.now_ms, problems);
         let requests = manager.dispatcher().requests().of_update(service);
-        let summary = summaries::service(view, service, &status, requests, message.now_ms);
+        let shown = tasks::shown(view, service, message.now_ms);
+        let summary = summaries::service(
+            view,
+            service,
+            &status,
+            shown.problem,
+            requests,
+            message.now_ms,
+        );
         message.services.extend(diff.changed(&id, summary));
-        for task in tasks::shown(view, service, status.failing, message.now_ms) {
+        for task in shown.tasks {
             message.tasks.extend(diff.changed(&task.id.clone(), task));
         }
         self.services.insert(id, diff.finish(message));

@@ -9,15 +9,16 @@ use orchestrator::status::ServiceStatus;
 use store::View;
 use tonic::Status;
 
-use super::tasks::summary;
+use super::summaries::ports;
+use super::tasks::{slot_of, summary};
 use crate::clock::now_ms;
 use crate::errands::exec::health_results;
 use crate::manager::Manager;
 use crate::services::problems::Problems;
 use crate::services::services::status_of;
 
-/// The maximum number of ended tasks in the details of a service.
-const MAX_ENDED_TASKS: usize = 10;
+/// The maximum number of tasks, and of ended ones, in the details of a service. Those that don't run yet come first.
+const MAX_TASKS: usize = 10;
 
 /// Fails with `NOT_FOUND` if the subject no longer exists.
 pub(crate) async fn details(manager: &Manager, request: SubjectRef) -> Result<Details, Status> {
@@ -123,13 +124,26 @@ fn of_service(view: &View, service: &Service, status: &ServiceStatus, now_ms: i6
         ),
         Fact::new("Image", without_digest(&service.spec.task.container.image)),
     ];
-    let ports = service
-        .allocation
-        .ports
+    let container = &service.spec.task.container;
+    let command = container
+        .entrypoint
         .iter()
-        .filter(|port| port.published != 0);
-    let ports = ports.map(|port| format!("{} -> {}", port.published, port.target));
-    facts.push(Fact::new("Ports", ports.collect::<Vec<_>>().join(", ")));
+        .chain(&container.command)
+        .flat_map(|it| it.words.clone());
+    let mounts = container
+        .mounts
+        .iter()
+        .map(|it| format!("{}:{}", it.source, it.target));
+    facts.extend([
+        Fact::new("Command", command.collect::<Vec<_>>().join(" ")),
+        Fact::new("Ports", ports(service)),
+        Fact::new("Mounts", mounts.collect::<Vec<_>>().join(", ")),
+        Fact::new(
+            "Constraints",
+            service.spec.task.placement.constraints.join(", "),
+        ),
+        Fact::new("Revision", service.revision),
+    ]);
     facts.extend(
         status
             .reasons
@@ -137,24 +151,16 @@ fn of_service(view: &View, service: &Service, status: &ServiceStatus, now_ms: i6
             .map(|reason| Fact::new("Status", reason)),
     );
 
-    let mut ended: Vec<_> = view
+    let (mut ended, mut open): (Vec<_>, Vec<_>) = view
         .tasks_of(&service.id)
-        .filter(|task| task.status.state().is_final())
-        .collect();
+        .partition(|task| task.status.state().is_final());
+    open.sort_by_key(|task| (task.status.state(), task.slot));
     ended.sort_by_key(|task| Reverse(task.status.at_ms));
-    let ended = ended.into_iter().take(MAX_ENDED_TASKS).map(|task| {
-        let task = summary(view, service, task, now_ms);
-        let label = format!(
-            "Ended task {}, {}: {}",
-            task.name,
-            task.phase().name(),
-            task.detail
-        );
-        Link::new(
-            Subject::Task(task.id),
-            label.trim_end_matches(": ").to_owned(),
-        )
-    });
+    let tasks = open
+        .into_iter()
+        .take(MAX_TASKS)
+        .chain(ended.into_iter().take(MAX_TASKS));
+    let tasks = tasks.map(|task| task_link("Task", view, service, task, now_ms));
     let last_change = service.previous.as_ref().map(|previous| DeploymentDiff {
         title: "Last change".to_owned(),
         at_ms: 0,
@@ -163,7 +169,7 @@ fn of_service(view: &View, service: &Service, status: &ServiceStatus, now_ms: i6
     Details {
         title: service.spec.name.clone(),
         facts,
-        links: stack_link(view, service).into_iter().chain(ended).collect(),
+        links: stack_link(view, service).into_iter().chain(tasks).collect(),
         deployments: last_change.into_iter().collect(),
         ..Details::default()
     }
@@ -200,12 +206,46 @@ fn of_task(view: &View, service: &Service, task: &Task, now_ms: i64) -> Details 
             format!("Node {}", node.description.hostname),
         )
     });
-    let links = [Some(service_link(service)), stack_link(view, service), node];
+    let earlier = view
+        .tasks_of(&service.id)
+        .filter(|it| slot_of(it) == slot_of(task) && it.meta.created_ms < task.meta.created_ms);
+    let previous = earlier
+        .max_by_key(|it| it.meta.created_ms)
+        .map(|it| task_link("Previous task", view, service, it, now_ms));
+    let links = [
+        Some(service_link(service)),
+        stack_link(view, service),
+        node,
+        previous,
+    ];
     Details {
         title: summary.name,
         facts,
         links: links.into_iter().flatten().collect(),
         ..Details::default()
+    }
+}
+
+/// `Task web.1 on node2, failed: exit code 3`, with the time at which that began.
+fn task_link(noun: &str, view: &View, service: &Service, task: &Task, now_ms: i64) -> Link {
+    let node = view
+        .nodes()
+        .get(&task.node_id)
+        .map(|node| format!(" on {}", node.description.hostname));
+    let task = summary(view, service, task, now_ms);
+    let label = format!(
+        "{noun} {}{}, {}: {}",
+        task.name,
+        node.unwrap_or_default(),
+        task.phase().name(),
+        task.detail
+    );
+    Link {
+        at_ms: task.since_ms,
+        ..Link::new(
+            Subject::Task(task.id),
+            label.trim_end_matches(": ").to_owned(),
+        )
     }
 }
 

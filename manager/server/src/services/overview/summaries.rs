@@ -1,7 +1,9 @@
 //! Summarizes nodes and services, and decides what needs a person. Pure.
 
 use api::v1::{NodeSummary, NodeUsage, NodeView, RequestCount, ServiceSummary, UpdateSummary};
-use model::{Availability, Node, NodeRole, NodeState, Service, ServiceMode};
+use model::{
+    Availability, Node, NodeRole, NodeState, PortProtocol, PublishMode, Service, ServiceMode,
+};
 use orchestrator::service::{holding, unfinished};
 use orchestrator::status::{ServiceStatus, progress_of};
 use store::View;
@@ -9,9 +11,22 @@ use store::View;
 /// How long a finished update stays on the first screen.
 const FINISHED_UPDATE_MS: i64 = 60_000;
 
-pub(super) fn node(node: &Node, live: &NodeView, usage: Option<NodeUsage>) -> NodeSummary {
+pub(super) fn node(
+    view: &View,
+    node: &Node,
+    live: &NodeView,
+    usage: Option<NodeUsage>,
+) -> NodeSummary {
     let is_manager = node.spec.role() == NodeRole::Manager;
     let state = node.status.state();
+    let reachable = !state.is_away() && (live.reachable || !is_manager);
+    let condition = match node.spec.availability() {
+        _ if !reachable => "unreachable",
+        Availability::Drain if view.tasks_on(&node.id).any(|task| task.is_live()) => "draining",
+        Availability::Drain => "drained",
+        Availability::Pause => "paused",
+        Availability::Active => "",
+    };
     let problem = match live.problems.first() {
         Some(problem) => problem.text.clone(),
         // A drained worker may be switched off for maintenance. A manager is still missing from the quorum.
@@ -30,7 +45,8 @@ pub(super) fn node(node: &Node, live: &NodeView, usage: Option<NodeUsage>) -> No
             true => "leader".to_owned(),
             false => node.spec.role().to_string(),
         },
-        reachable: !state.is_away() && (live.reachable || !is_manager),
+        reachable,
+        condition: condition.to_owned(),
         availability: node.spec.availability().to_string(),
         version: node.description.version.clone(),
         usage: usage.filter(|_| !state.is_away()),
@@ -42,6 +58,7 @@ pub(super) fn service(
     view: &View,
     service: &Service,
     status: &ServiceStatus,
+    problem_of_task: Option<String>,
     requests: Option<RequestCount>,
     now_ms: i64,
 ) -> ServiceSummary {
@@ -78,11 +95,33 @@ pub(super) fn service(
         can_roll_back: service.previous.is_some(),
         deployment: stack.map_or(0, |stack| stack.deployment),
         update,
-        problem: match (status.failed || status.failing || !service.trouble.is_empty())
-            && !service.removing
-        {
-            true => status.reasons.join("; "),
-            false => String::new(),
+        ports: ports(service),
+        problem: match problem_of_task {
+            _ if service.removing => String::new(),
+            Some(problem) if !status.failed => problem,
+            _ if status.failed || status.failing || !service.trouble.is_empty() => {
+                status.reasons.join("; ")
+            }
+            _ => String::new(),
         },
     }
+}
+
+/// The published ports: `8080->80/tcp, 443->80/http`.
+pub(super) fn ports(service: &Service) -> String {
+    let published = service
+        .allocation
+        .ports
+        .iter()
+        .filter(|port| port.published != 0);
+    let ports = published.map(|port| {
+        let protocol = match (port.mode(), port.protocol()) {
+            (PublishMode::Http, _) => "http",
+            (_, PortProtocol::Tcp) => "tcp",
+            (_, PortProtocol::Udp) => "udp",
+            (_, PortProtocol::Sctp) => "sctp",
+        };
+        format!("{}->{}/{protocol}", port.published, port.target)
+    });
+    ports.collect::<Vec<_>>().join(", ")
 }

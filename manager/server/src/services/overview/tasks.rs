@@ -8,48 +8,101 @@ use model::{HEALTH_CHECK_FAILED, Health, Service, Task, TaskState};
 use orchestrator::status;
 use store::View;
 
-/// The tasks of a service that have not ended, and the last ended one of each slot while it matters.
-pub(super) fn shown(
-    view: &View,
-    service: &Service,
-    is_failing: bool,
-    now_ms: i64,
-) -> Vec<TaskSummary> {
+/// A slot has recovered from repeated failures when a task has run this long.
+const RECOVERY_MS: i64 = 60_000;
+/// Two failures of a slot are a crash loop if they are at most this far apart.
+const CRASH_LOOP_MS: i64 = 600_000;
+/// How long a task may be without a node before that is a problem.
+const UNPLACED_MS: i64 = 10_000;
+
+/// What is shown of the tasks of a service.
+#[derive(Default)]
+pub(super) struct Shown {
+    /// Those that have not ended, and the last ended one of each slot while it matters.
+    pub(super) tasks: Vec<TaskSummary>,
+    /// Why a slot needs a person. Unlike the status of the service, this stays while the next attempt runs.
+    pub(super) problem: Option<String>,
+}
+
+pub(super) fn shown(view: &View, service: &Service, now_ms: i64) -> Shown {
     let mut slots: BTreeMap<(u64, &str), Vec<&Task>> = BTreeMap::new();
     for task in view.tasks_of(&service.id) {
-        let node = if task.slot == 0 {
-            task.node_id.as_str()
-        } else {
-            ""
-        };
-        slots.entry((task.slot, node)).or_default().push(task);
+        slots.entry(slot_of(task)).or_default().push(task);
     }
-    let mut summaries = Vec::new();
+    let mut shown = Shown::default();
     for mut slot in slots.into_values() {
         slot.sort_by_key(|task| task.meta.created_ms);
+        slot.retain(|task| {
+            task.desired_state() != TaskState::Remove || !task.status.state().is_final()
+        });
         let (ended, open): (Vec<&Task>, Vec<&Task>) =
             slot.iter().partition(|task| task.status.state().is_final());
-        let has_recovered = !is_failing
-            && open
-                .iter()
-                .any(|task| task.status.state() == TaskState::Running);
+        let is_looping = is_crash_loop(service, &ended, &open, now_ms);
+        let runs = open
+            .iter()
+            .any(|task| task.status.state() == TaskState::Running);
         let matters = |task: &&&Task| match task.status.state() {
-            _ if task.desired_state() == TaskState::Remove => false,
-            TaskState::Failed | TaskState::Rejected => !has_recovered,
-            TaskState::Complete => open.is_empty() || is_failing,
+            TaskState::Failed | TaskState::Rejected => is_looping || !runs,
+            TaskState::Complete => is_looping || open.is_empty(),
             _ => false,
         };
         for task in ended.last().filter(matters).into_iter().chain(&open) {
             let mut summary = summary(view, service, task, now_ms);
+            let TaskSummary { name, detail, .. } = &summary;
+            let problem = match task.status.state() {
+                TaskState::Complete if is_looping => Some(format!(
+                    "{name} keeps exiting with code 0, and being restarted"
+                )),
+                state if state.is_final() && is_looping => {
+                    Some(format!("{name} keeps failing: {detail}"))
+                }
+                TaskState::Pending
+                    if task.is_wanted()
+                        && now_ms - task.meta.created_ms > UNPLACED_MS
+                        && summary.until_ms == 0 =>
+                {
+                    Some(format!("{name} has no node: {detail}"))
+                }
+                _ => None,
+            };
+            shown.problem = shown.problem.or(problem);
             if let Some(movement) =
                 movement(view, task, &open).filter(|_| summary.detail.is_empty())
             {
                 summary.detail = movement;
             }
-            summaries.push(summary);
+            shown.tasks.push(summary);
         }
     }
-    summaries
+    shown
+}
+
+/// The number of a task's slot, or its node if the service has one task on each.
+pub(super) fn slot_of(task: &Task) -> (u64, &str) {
+    (task.slot, if task.slot == 0 { &task.node_id } else { "" })
+}
+
+/// Whether the last two tasks of a slot have failed, or exited early, with the wanted revision, and the next one has not proven itself yet.
+fn is_crash_loop(service: &Service, ended: &[&Task], open: &[&Task], now_ms: i64) -> bool {
+    let [.., before, last] = ended else {
+        return false;
+    };
+    let has_failed = |task: &Task| {
+        let state = task.status.state();
+        let has_quit = state == TaskState::Complete
+            && !service.spec.is_job()
+            && task.status.ran_ms() < RECOVERY_MS;
+        (matches!(state, TaskState::Failed | TaskState::Rejected) || has_quit)
+            && task.revision == service.revision
+    };
+    let has_recovered = |task: &&Task| {
+        task.status.state() == TaskState::Running && now_ms - task.status.at_ms >= RECOVERY_MS
+    };
+    has_failed(before)
+        && has_failed(last)
+        && last.status.at_ms - before.status.at_ms <= CRASH_LOOP_MS
+        && !open.is_empty()
+        && !open.iter().any(has_recovered)
 }
 
 /// `moving to node3` or `moving from node2`, while a slot has tasks on two nodes.
@@ -76,7 +129,14 @@ pub(super) fn summary(view: &View, service: &Service, task: &Task, now_ms: i64) 
         TaskState::Failed | TaskState::Rejected => {
             match (status.error.as_str(), status.exit_code) {
                 ("", Some(code)) => (Phase::Failed, format!("exit code {code}")),
-                (error, _) => (Phase::Failed, error.to_owned()),
+                (error, Some(code)) => (
+                    Phase::Failed,
+                    error.replace(
+                        &format!("task: non-zero exit ({code})"),
+                        &format!("exit code {code}"),
+                    ),
+                ),
+                (error, None) => (Phase::Failed, error.to_owned()),
             }
         }
         state if state.is_final() => (Phase::Stopped, task.reason.clone()),
@@ -149,8 +209,8 @@ mod tests {
 
     /// Each task is its node, its state and its desired state; all are of one slot, the oldest first.
     #[track_caller]
-    fn check(tasks: &[(&str, TaskState, TaskState)], is_failing: bool, expected: &[&str]) {
-        let service = Service {
+    fn check(tasks: &[(&str, TaskState, TaskState)], now_s: i64, expected: &[&str]) {
+        let mut service = Service {
             id: "web".to_owned(),
             waiting: Some(GateWait {
                 message: "db service_healthy 0/1".to_owned(),
@@ -158,6 +218,7 @@ mod tests {
             }),
             ..Service::default()
         };
+        service.spec.name = "web".to_owned();
         let nodes = [
             ("a", NodeState::Ready),
             ("b", NodeState::Ready),
@@ -186,6 +247,8 @@ mod tests {
                 };
                 task.status.set_state(*state);
                 task.status.exit_code = Some(3);
+                task.status.error = "task: non-zero exit (3)".to_owned();
+                task.status.message = "no room".to_owned();
                 Change::create(task)
             });
         let mut view = State::default();
@@ -201,54 +264,72 @@ mod tests {
                 ..Transaction::default()
             });
         }
-        let shown = shown(&view, &service, is_failing, 100).into_iter();
+        let Shown { tasks, problem } = shown(&view, &service, now_s * 1000);
+        let shown = tasks.into_iter();
         let shown = shown.map(|task| {
             format!("{} {}", task.phase().name(), task.detail)
                 .trim()
                 .to_owned()
         });
-        assert_eq!(shown.collect::<Vec<_>>(), expected);
+        assert_eq!(shown.chain(problem).collect::<Vec<_>>(), expected);
     }
 
     #[test]
     fn a_failure_is_shown_until_its_slot_has_recovered() {
-        let failed = ("a", Failed, Shutdown);
+        let (failed, running) = (("a", Failed, Shutdown), ("a", Running, Running));
         check(
-            &[failed, failed, ("a", Starting, Running)],
-            false,
+            &[failed, ("a", Starting, Running)],
+            1,
             &["failed exit code 3", "starting"],
         );
+        check(&[failed, running], 1, &["running"]);
         check(
-            &[failed, ("a", Running, Running)],
-            true,
-            &["failed exit code 3", "running"],
+            &[failed, failed, running],
+            59,
+            &[
+                "failed exit code 3",
+                "running",
+                "web.1 keeps failing: exit code 3",
+            ],
         );
-        check(&[failed, ("a", Running, Running)], false, &["running"]);
-        check(&[failed, ("a", Complete, Shutdown)], false, &["done"]);
-        check(&[failed, ("a", Shutdown, Shutdown)], false, &[]);
+        check(&[failed, failed, running], 60, &["running"]);
+        check(&[failed, ("a", Complete, Shutdown)], 1, &["done"]);
+        check(&[failed, ("a", Shutdown, Shutdown)], 1, &[]);
     }
 
     #[test]
     fn a_task_says_what_it_waits_for_and_where_it_moves() {
+        let running = ("a", Running, Running);
         check(
             &[("a", Ready, Ready)],
-            false,
+            1,
             &["waiting waits for db healthy 0/1"],
         );
         check(
-            &[("a", Running, Running), ("b", Starting, Running)],
-            false,
+            &[running, ("b", Starting, Running)],
+            1,
             &["running moving to b", "starting moving from a"],
         );
         check(
-            &[("a", Running, Shutdown), ("a", Running, Running)],
-            false,
+            &[("a", Running, Shutdown), running],
+            1,
             &["draining", "running"],
         );
         check(
             &[("down", Running, Shutdown)],
-            false,
+            1,
             &["unknown its node doesn't answer"],
+        );
+    }
+
+    #[test]
+    fn a_task_that_cannot_leave_its_node_is_a_problem() {
+        let tasks = [("a", Running, Running), ("", TaskState::Pending, Running)];
+        check(&tasks, 9, &["running", "waiting no room"]);
+        check(
+            &tasks,
+            11,
+            &["running", "waiting no room", "web.1 has no node: no room"],
         );
     }
 }
