@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn pieces_are_joined_sorted_and_searched() {
-        let mut batch = Batch::new("ErroR");
+        let mut batch = Batch::new("Error");
         add(&mut batch, "a", 5, "an err");
         add(&mut batch, "b", 6, "fine\n");
         add(&mut batch, "a", 7, "or\n");

@@ -36,7 +36,8 @@ impl Host {
         // The threads stop when this future is dropped, which closes the pipe.
         let (stop, _open) = io::pipe()?;
         let stop = Arc::new(stop);
-        for container in containers.iter().take(MAX_CONTAINERS).cloned() {
+        for container in containers.iter().take(MAX_CONTAINERS) {
+            let container = container.clone();
             let (host, stop, replies) = (self.clone(), Arc::clone(&stop), replies.clone());
             std::thread::Builder::new()
                 .spawn(move || host.read_log(&container, tail, &stop, &replies))?;
