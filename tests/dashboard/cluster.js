@@ -12,7 +12,8 @@ services:
     deploy: {placement: {constraints: [node.hostname == node1]}}
   web:
     image: ${IMAGE}
-    command: /probe serve 80 graceful ${version}
+    # It takes a second to start and to stop, so that the page can't miss a phase.
+    command: [sh, -c, "trap 'sleep 1; exit' TERM; sleep 1; /probe serve 80 graceful ${version} & wait"]
     volumes: ["${process.env.PROBE}:/probe:ro"]
     ports: [{published: 3001, target: 80, mode: http}]
     healthcheck: {test: [CMD, fetch, 127.0.0.1, "80", /], interval: 2s, start_period: 1m, start_interval: 200ms}

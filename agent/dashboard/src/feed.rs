@@ -113,6 +113,15 @@ impl Dashboard {
         self.0.state.subscribe()
     }
 
+    /// Waits for the first overview. Before that, it is not known whether this is a host or a cluster.
+    pub(crate) async fn loaded(&self) {
+        drop(
+            self.state()
+                .wait_for(|state| state.headline.is_some())
+                .await,
+        );
+    }
+
     pub(crate) fn daemon(&self) -> Channel {
         self.0.daemon.clone()
     }

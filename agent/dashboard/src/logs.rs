@@ -44,6 +44,7 @@ pub(crate) async fn follow(
     replies: mpsc::Sender<Reply>,
 ) {
     let tail = if search.is_empty() { TAIL } else { SEARCH_TAIL };
+    dashboard.loaded().await;
     loop {
         let (sender, pieces) = mpsc::channel(16);
         let read = async {

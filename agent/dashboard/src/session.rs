@@ -199,8 +199,7 @@ async fn send_panel(
     replies: mpsc::Sender<Reply>,
 ) {
     let (mut state, mut sent) = (dashboard.state(), None);
-    // It is not known before whether this is a host or a cluster.
-    drop(state.wait_for(|state| state.headline.is_some()).await);
+    dashboard.loaded().await;
     loop {
         let reply = match dashboard.details(&subject).await {
             Ok(details) => Reply::Panel(Box::new(Panel::of(

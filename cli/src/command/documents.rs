@@ -102,6 +102,7 @@ fn what_the_documents_name_can_be_typed() {
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let pages = fs::read_dir(repository.join("docs")).unwrap();
     let mut pages: Vec<_> = pages.map(|page| page.unwrap().path()).collect();
+    pages.retain(|page| page.extension().is_some_and(|extension| extension == "md"));
     pages.push(repository.join("README.md"));
     let (mut seen, mut wrong) = (0, Vec::new());
     for page in pages {

@@ -30,7 +30,6 @@ use state::{Effect, State};
 const TICK: Duration = Duration::from_millis(500);
 /// Replies that come within this time are drawn together.
 const FRAME: Duration = Duration::from_millis(30);
-
 /// A shell that fails within this time has not started.
 const SHELL_START: Duration = Duration::from_secs(1);
 
