@@ -6,6 +6,8 @@ import { $, el, href, link, plural, redraw, setChildren, setText } from "./dom.j
 
 /** With more tasks than this, boxes have only their symbol, unless they wait or have failed. */
 const MAX_LARGE_BOXES = 200;
+/** With many tasks, a frame draws at most this many columns. The others follow in the next frames. */
+const MAX_COLUMNS_AT_ONCE = 18;
 const MAX_UPDATES = 5;
 const MAX_UPDATE_BOXES = 40;
 /** Colour is never the only sign of a phase. */
@@ -94,7 +96,10 @@ function draw() {
   $("#nodes").classList.toggle("compact", (isCompact = filtered > MAX_LARGE_BOXES));
   const unplaced = tasksOf.has("") ? [{ id: "", name: "No node yet" }] : [];
   const arrivals = [];
-  setChildren($("#nodes"), [...unplaced, ...[...nodes.values()].sort(byName)].map((node) => column(node, arrivals)));
+  const inOrder = [...[...nodes.values()].sort(byName), ...unplaced];
+  const postponed = isCompact ? inOrder.filter(({ id }) => dirty.has(id)).slice(MAX_COLUMNS_AT_ONCE) : [];
+  for (const { id } of postponed) dirty.delete(id);
+  setChildren($("#nodes"), inOrder.map((node) => column(node, arrivals)));
   arrivals.forEach(animateArrival);
 
   const all = [...services.values()].sort((a, b) => compare(a.stack, b.stack) || byName(a, b));
@@ -107,6 +112,8 @@ function draw() {
   fill($("#services"), listed.flatMap((it, index) => (beginsStack(it, index) ? [stackRow(it.stack), serviceRow(it)] : [serviceRow(it)])));
   $("#skip").hidden = $("#services").hidden;
   dirty.clear();
+  for (const { id } of postponed) dirty.add(id);
+  if (dirty.size) frame = requestAnimationFrame(draw);
 }
 
 function fill(section, items) {
@@ -127,9 +134,8 @@ function drawHeadline() {
 const isShown = (task) => matches(task.name, stackOf(task), task.phase, nodes.get(task.node)?.name, services.get(task.service)?.ports);
 
 function column(node, arrivals) {
-  const isNew = !columns.has(node.id);
   const element = cached(columns, node.id, () => Object.assign(el("div.node", {}, el("div.head"), el("div.stacks")), { stacks: new Map() }));
-  if (!dirty.has(node.id) && !isNew) return element;
+  if (!dirty.has(node.id)) return element;
   element.classList.toggle("down", node.reachable === false);
   const { usage, ...rest } = node;
   const percent = (used, total) => (total ? Math.round((100 * used) / total) : 0);
