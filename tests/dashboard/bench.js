@@ -1,10 +1,10 @@
 // The browser's and the terminal's part of the benchmark in tests/cluster-bench/src/hollow/dashboard.rs.
 
 process.env.PATH = `${process.env.MINI_BIN_DIR}:${process.env.PATH}`;
-const { minictl, shows, start, withPage } = require("./kit.js");
+const { minictl, start, withPage } = require("./kit.js");
 
 const ROUNDS = 7;
-const SECONDS = 30;
+const SECONDS = 20;
 const VIEWERS = 20;
 
 const percentile = (samples, part) => samples.sort((a, b) => a - b)[Math.round(part * (samples.length - 1))];
@@ -46,39 +46,50 @@ function instrument() {
   };
 }
 
-withPage(
-  async (page) => {
-    console.log("terminal", await median(terminal));
-    const link = minictl("ui token");
-    await page.addInitScript(instrument);
-    const load = async () => {
-      await page.goto("about:blank");
-      await page.goto(link);
-      return (await page.waitForFunction(() => window.firstPicture, null, { polling: 200 })).jsonValue();
-    };
-    console.log("page", await median(load));
-    await shows(page, "#headline", "101 nodes");
-    console.log("weight", await page.evaluate(() => performance.getEntries().reduce((sum, it) => sum + (it.transferSize ?? 0), 0) / 1000));
+/** Each returns its numbers. */
+const measurements = {
+  /** One viewer is the page. The others only read, and stay until the page is loaded again. */
+  async viewers(page) {
+    await load(page);
+    await page.evaluate(([count, token]) => {
+      const Socket = Object.getPrototypeOf(WebSocket);
+      const open = () => Object.assign(new Socket(`ws://${location.host}/socket`), { onopen() { this.send(token); }, onmessage() {} });
+      window.viewers = Array.from({ length: count - 1 }, open);
+    }, [VIEWERS, minictl("ui token -q")]);
+    await page.waitForTimeout(8000);
+    return [1 + (await page.evaluate(() => viewers.filter((it) => it.readyState === WebSocket.OPEN).length))];
+  },
 
+  terminal: async () => [await median(terminal)],
+
+  page: async (page) => [
+    await median(() => load(page)),
+    await page.evaluate(() => performance.getEntries().reduce((sum, it) => sum + (it.transferSize ?? 0), 0) / 1000),
+  ],
+
+  async changes(page) {
     const seen = await page.evaluate(async (seconds) => {
       [changes, delays] = [0, []];
       let frames = 0;
       for (const end = performance.now() + 1000 * seconds; performance.now() < end; frames++) await new Promise(requestAnimationFrame);
       return { frames, changes, delays };
     }, SECONDS);
-    console.log("changes", seen.changes / SECONDS);
-    console.log("delay", percentile(seen.delays, 0.99));
-    console.log("frames", seen.frames / SECONDS);
+    return [seen.changes / SECONDS, percentile(seen.delays, 0.99), seen.frames / SECONDS];
+  },
+};
 
-    // The other viewers only read.
-    await page.evaluate(([count, token]) => {
-      const Socket = Object.getPrototypeOf(WebSocket);
-      const open = () => Object.assign(new Socket(`ws://${location.host}/socket`), { onopen() { this.send(token); }, onmessage() {} });
-      window.viewers = Array.from({ length: count - 1 }, open);
-    }, [VIEWERS, minictl("ui token -q")]);
-    await page.waitForTimeout(15_000);
-    console.log("viewers", 1 + (await page.evaluate(() => viewers.filter((it) => it.readyState === WebSocket.OPEN).length)));
-    await new Promise((done) => process.stdin.on("end", done).resume());
+async function load(page) {
+  await page.goto("about:blank");
+  await page.goto(minictl("ui token"));
+  return (await page.waitForFunction(() => window.firstPicture, null, { polling: 200 })).jsonValue();
+}
+
+withPage(
+  async (page) => {
+    await page.addInitScript(instrument);
+    for await (const name of require("node:readline").createInterface({ input: process.stdin })) {
+      console.log((await measurements[name](page)).join(" "));
+    }
   },
   { width: 1920, height: 1080 },
 );

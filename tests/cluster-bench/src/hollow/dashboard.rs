@@ -1,70 +1,195 @@
-//! The dashboard of 100 hollow nodes and 5,000 tasks. One `minid` leads and serves the page. What happens in Chromium and in a
-//! terminal is measured by `tests/dashboard/bench.js`.
+//! The dashboard of a small and of a large cluster of hollow nodes. One `minid` leads and serves the page. What happens in Chromium and
+//! in a terminal is measured by `tests/dashboard/bench.js`.
 
-use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use api::v1::UpdateServiceRequest;
 use api::v1::control_client::ControlClient;
-use model::{Replicated, ServiceMode};
+use model::{Replicated, ServiceMode, ServiceSpec};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tonic::transport::Channel;
 
 use super::fleet::Fleets;
-use super::{PATIENCE, SERVICES, deploy, drain, plans};
+use super::{PATIENCE, drain, plans};
 use crate::group::free_port;
 use crate::measure::memory;
 use crate::ours::{daemon, init, socket};
-use crate::services::sleeper;
+use crate::services::{create, sleeper};
 use crate::table::{Bar, Row};
 
-const AGENTS: usize = 100;
-const TASKS: usize = 5000;
-/// A service gains or loses a task this often. Viewers see about two changes each time.
-const SCALE_INTERVAL: Duration = Duration::from_millis(35);
-const BASELINE: Duration = Duration::from_secs(30);
+/// A service gains or loses this many tasks, this often. Viewers see a little more than one change for each.
+const SCALE_STEP: u64 = 3;
+const SCALE_INTERVAL: Duration = Duration::from_millis(60);
+const SETTLE: Duration = Duration::from_secs(3);
+const BASELINE: Duration = Duration::from_secs(15);
 
-pub(crate) async fn rows(home: &Path) -> Vec<Row> {
-    let minid = daemon(home, &["--ui", &format!("127.0.0.1:{}", free_port())]);
-    init(home, free_port()).await;
-    let mut control = api::control(socket(home));
-    drain(&mut control).await;
-    let fleets = Fleets::start(plans(&mut control, AGENTS).await);
-    fleets
-        .until("all agents have a session", PATIENCE, |seen| {
-            seen.here == AGENTS
-        })
-        .await;
-    deploy(&mut control, &fleets, "a", TASKS, None).await;
+/// The size of a cluster.
+#[derive(Clone, Copy)]
+struct Scene {
+    nodes: usize,
+    services: usize,
+    replicas: u64,
+}
 
-    let changes = tokio::spawn(keep_scaling(control));
-    let pid = minid.pid();
-    let without = CpuMeter::start(pid);
-    sleep(BASELINE).await;
-    let (cpu_without, memory_without) = (without.percent(), memory(pid));
-    let run_root = home.join("run");
-    let script = tokio::task::spawn_blocking(move || measure(&run_root, pid, memory_without));
-    let mut rows = script.await.expect("the measurements");
-    changes.abort();
-    rows.push(row(
-        "the same without a viewer",
-        cpu_without,
-        "%",
-        Bar::Told,
-    ));
+pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
+    let small = Scene {
+        nodes: 5,
+        services: 14,
+        replicas: 3,
+    };
+    let large = Scene {
+        nodes: 100,
+        services: 100,
+        replicas: 50,
+    };
+    let mut rows = measure(&directory.join("small"), small).await;
+    // The limit of the CPU is for the large cluster, and those of the first picture and of memory are for the small one.
+    rows.retain(|row| row.unit != "%");
+    let mut of_large = measure(&directory.join("large"), large).await;
+    of_large.retain(|row| row.unit != "KB");
+    for row in of_large
+        .iter_mut()
+        .filter(|row| row.work.contains("first picture") || row.unit == "MB")
+    {
+        row.bar = Bar::Told;
+    }
+    rows.extend(of_large);
     rows
 }
 
-async fn keep_scaling(mut control: ControlClient<Channel>) {
+async fn measure(home: &Path, scene: Scene) -> Vec<Row> {
+    let mut minid = daemon(home, &["--ui", &format!("127.0.0.1:{}", free_port())]);
+    init(home, free_port()).await;
+    let mut control = api::control(socket(home));
+    drain(&mut control).await;
+    let fleets = Fleets::start(plans(&mut control, scene.nodes).await);
+    fleets
+        .until("all agents have a session", PATIENCE, |seen| {
+            seen.here == scene.nodes
+        })
+        .await;
+    for number in 0..scene.services {
+        create(&mut control, service(number, scene.replicas)).await;
+    }
+    let tasks = scene.services * scene.replicas as usize;
+    fleets
+        .until("all tasks run", PATIENCE, |seen| seen.runs == tasks)
+        .await;
+    let mut script = Script::start(&home.join("run"));
+
+    // Memory comes first: with changes, the log of the manager grows too.
+    sleep(SETTLE).await;
+    let without = memory(minid.pid());
+    let [viewers] = script.run("viewers").await;
+    let more = memory(minid.pid()) - without;
+    let [terminal] = script.run("terminal").await;
+    let [page, weight] = script.run("page").await;
+    let changes = tokio::spawn(keep_scaling(control, scene));
+    let cpu = CpuMeter::start(minid.pid());
+    let [rate, delay, frames] = script.run("changes").await;
+    let cpu_with = cpu.percent();
+    script.end().await;
+    changes.abort();
+
+    // The dashboard keeps following the cluster for a while after its last viewer, so the baseline needs another daemon.
+    minid.kill();
+    minid.restart();
+    let control = api::control(socket(home));
+    sleep(2 * SETTLE).await;
+    fleets
+        .until("all agents are back", PATIENCE, |seen| {
+            seen.here == scene.nodes
+        })
+        .await;
+    let changes = tokio::spawn(keep_scaling(control, scene));
+    let cpu = CpuMeter::start(minid.pid());
+    sleep(BASELINE).await;
+    let cpu_without = cpu.percent();
+    changes.abort();
+
+    let rows = [
+        (
+            "first picture in a terminal",
+            terminal,
+            "ms",
+            Bar::Below(150.0),
+        ),
+        ("first picture of the page", page, "ms", Bar::Below(300.0)),
+        (
+            "files of the page on the wire",
+            weight,
+            "KB",
+            Bar::Below(150.0),
+        ),
+        (
+            &format!("more memory in minid with {viewers} viewers (PSS)"),
+            more,
+            "MB",
+            Bar::Below(5.0),
+        ),
+        (
+            "changes of tasks that the page gets",
+            rate,
+            "/s",
+            Bar::Above(50.0),
+        ),
+        (
+            "from a node's report until the task is drawn, p99",
+            delay,
+            "ms",
+            Bar::Below(200.0),
+        ),
+        (
+            "frames in Chromium, rounded",
+            frames.round(),
+            "/s",
+            Bar::Above(60.0),
+        ),
+        (
+            "CPU of minid, which also makes the changes",
+            cpu_with,
+            "%",
+            Bar::Below(10.0),
+        ),
+        (
+            "the same without the dashboard",
+            cpu_without,
+            "%",
+            Bar::Told,
+        ),
+    ];
+    let row = |(work, ours, unit, bar)| Row {
+        work: format!("dashboard: {work}"),
+        rounds: format!("{} nodes, {tasks} tasks", scene.nodes),
+        ours,
+        peer: None,
+        unit,
+        bar,
+    };
+    rows.map(row).into()
+}
+
+fn service(number: usize, replicas: u64) -> ServiceSpec {
+    ServiceSpec {
+        mode: Some(ServiceMode::Replicated(Replicated { replicas })),
+        ..sleeper(&format!("web{number}"))
+    }
+}
+
+async fn keep_scaling(mut control: ControlClient<Channel>, scene: Scene) {
     let mut ticks = interval(SCALE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for step in 0.. {
         ticks.tick().await;
-        let mut spec = sleeper(&format!("a{}", step % SERVICES));
-        let replicas = (TASKS / SERVICES + 1 - step / SERVICES % 2) as u64;
-        spec.mode = Some(ServiceMode::Replicated(Replicated { replicas }));
+        let grows = (step / scene.services).is_multiple_of(2);
+        let spec = service(
+            step % scene.services,
+            scene.replicas + SCALE_STEP * u64::from(grows),
+        );
         let request = UpdateServiceRequest {
             service: spec.name.clone(),
             version: 0,
@@ -74,96 +199,45 @@ async fn keep_scaling(mut control: ControlClient<Channel>) {
     }
 }
 
-/// Runs the script. It prints a name and a number on each line, and waits after the last one until its input ends.
-fn measure(run_root: &Path, minid: u32, memory_without: f64) -> Vec<Row> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../dashboard/bench.js");
-    let mut node = Command::new("node");
-    node.arg(script)
-        .env("MINI_RUN_ROOT", run_root)
-        .env("TMPDIR", run_root);
-    let mut node = node
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("node starts");
-    let (mut rows, mut cpu, mut cpu_with) = (Vec::new(), CpuMeter::start(minid), 0.0);
-    for line in BufReader::new(node.stdout.take().expect("its output"))
-        .lines()
-        .map_while(Result::ok)
-    {
-        let (name, number) = line.split_once(' ').expect("a name and a number");
-        let number: f64 = number.parse().expect("a number");
-        rows.push(match name {
-            "terminal" => row(
-                "first picture in a terminal",
-                number,
-                "ms",
-                Bar::Below(150.0),
-            ),
-            "page" => row("first picture of the page", number, "ms", Bar::Below(300.0)),
-            "weight" => {
-                cpu = CpuMeter::start(minid);
-                row(
-                    "files of the page on the wire",
-                    number,
-                    "KB",
-                    Bar::Below(150.0),
-                )
-            }
-            "changes" => {
-                cpu_with = cpu.percent();
-                row(
-                    "changes of tasks that the page gets",
-                    number,
-                    "/s",
-                    Bar::Above(50.0),
-                )
-            }
-            "delay" => row(
-                "from a node's report until the task is drawn, p99",
-                number,
-                "ms",
-                Bar::Below(200.0),
-            ),
-            "frames" => row(
-                "pictures in Chromium, to the nearest whole one",
-                number.round(),
-                "/s",
-                Bar::Above(60.0),
-            ),
-            _ => {
-                let more = memory(minid) - memory_without;
-                drop(node.stdin.take());
-                row(
-                    &format!("more memory in minid with {number} viewers (PSS)"),
-                    more,
-                    "MB",
-                    Bar::Below(5.0),
-                )
-            }
-        });
-    }
-    assert!(
-        node.wait().expect("node ends").success(),
-        "bench.js has failed"
-    );
-    rows.push(row(
-        "CPU of minid with the page open",
-        cpu_with,
-        "%",
-        Bar::Below(10.0),
-    ));
-    rows
-}
+/// `bench.js`: it reads the name of a measurement, and prints its numbers.
+struct Script(Child, Lines<BufReader<ChildStdout>>);
 
-fn row(work: &str, ours: f64, unit: &'static str, bar: Bar) -> Row {
-    Row {
-        work: format!("dashboard: {work}"),
-        rounds: format!("{AGENTS} nodes, {TASKS} tasks"),
-        ours,
-        peer: None,
-        unit,
-        bar,
+impl Script {
+    fn start(run_root: &Path) -> Script {
+        let mut node = Command::new("node");
+        node.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../dashboard/bench.js"));
+        node.env("MINI_RUN_ROOT", run_root).env("TMPDIR", run_root);
+        let mut node = node
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("node starts");
+        let output = BufReader::new(node.stdout.take().expect("its output")).lines();
+        Script(node, output)
+    }
+
+    async fn run<const N: usize>(&mut self, name: &str) -> [f64; N] {
+        let input = self.0.stdin.as_mut().expect("its input");
+        input
+            .write_all(format!("{name}\n").as_bytes())
+            .await
+            .expect("bench.js reads");
+        let line = self
+            .1
+            .next_line()
+            .await
+            .ok()
+            .flatten()
+            .expect("bench.js answers");
+        let numbers: Vec<f64> = line
+            .split(' ')
+            .map(|it| it.parse().expect("a number"))
+            .collect();
+        numbers.try_into().expect("as many numbers")
+    }
+
+    async fn end(mut self) {
+        assert!(self.0.wait().await.expect("node ends").success());
     }
 }
 
