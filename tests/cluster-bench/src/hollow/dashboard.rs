@@ -21,9 +21,9 @@ use crate::ours::{daemon, init, socket};
 use crate::services::{create, sleeper};
 use crate::table::{Bar, Row};
 
-/// A service gains or loses this many tasks, this often. Viewers see a little more than one change for each.
+/// A service gains or loses this many tasks, this often. Viewers see about one change for each.
 const SCALE_STEP: u64 = 3;
-const SCALE_INTERVAL: Duration = Duration::from_millis(60);
+const SCALE_INTERVAL: Duration = Duration::from_millis(58);
 const SETTLE: Duration = Duration::from_secs(3);
 const BASELINE: Duration = Duration::from_secs(15);
 
