@@ -33,6 +33,8 @@ withPage(async (page, step) => {
     await click(page, "link", "loud");
     await shows(page, "#lines div", `${MARKUP}␛[2J`);
     await shows(page, "#lines div", /[^x]x{2000}…$/);
+    // A pane that shrinks still follows the log.
+    await page.setViewportSize({ width: 1000, height: 500 });
     minictl("service exec loud touch /tmp/go");
     await shows(page, "#lines div", / 30000$/);
     assert((await page.locator("#lines div").count()) <= 1000);

@@ -12,6 +12,8 @@ const EMPTY = { title: "Loading…", offers: [], facts: [], links: [], plots: []
 let subject = null, opener, searchTimer;
 /** Lines that have not been drawn yet. */
 let pending = [];
+/** Whether the viewer has scrolled up in the logs, and where they were scrolled to last. */
+let isPaused = false, lastTop = 0;
 
 const isOpen = (other) => subject && href(other) === href(subject);
 
@@ -92,9 +94,15 @@ function plot({ title, summary, points }) {
   return el("figure", {}, el("figcaption", {}, el("b", {}, title), ` ${summary}`), picture);
 }
 
+function pause(value) {
+  isPaused = value;
+  setText($("#logs h3"), isPaused ? "Logs (paused; scroll down to follow)" : "Logs");
+}
+
 function clearLines() {
   pending = [];
   $("#lines").replaceChildren();
+  pause(false);
 }
 
 on("logs", (reply) => {
@@ -107,15 +115,22 @@ on("logs", (reply) => {
 /** While the viewer has scrolled up to read, new lines wait. */
 function drawLines() {
   const lines = $("#lines");
-  if (!pending.length || lines.scrollHeight - lines.scrollTop - lines.clientHeight > 30) return;
+  if (!pending.length || isPaused) return;
   const line = ({ at_ms, source, text }) =>
     source ? el("div", {}, el("span", {}, `${time(at_ms)} ${subject?.task ? "" : `${source} `}`), text) : el("div.notice", {}, text);
   lines.append(...pending.splice(0).map(line));
   for (let surplus = lines.childElementCount - MAX_LINES; surplus > 0; surplus--) lines.firstChild.remove();
   lines.scrollTop = lines.scrollHeight;
+  lastTop = lines.scrollTop;
 }
 
-$("#lines").onscroll = drawLines;
+// Not being at the end is not enough for a pause: the pane also shrinks when the details above it grow.
+$("#lines").onscroll = ({ target: { scrollTop, scrollHeight, clientHeight } }) => {
+  const isAtEnd = scrollHeight - scrollTop - clientHeight < 30;
+  pause(!isAtEnd && (isPaused || scrollTop < lastTop));
+  lastTop = scrollTop;
+  drawLines();
+};
 $("#search").oninput = () => {
   clearTimeout(searchTimer);
   searchTimer = setTimeout(subscribeToLogs, SEARCH_DELAY_MS);
