@@ -93,13 +93,13 @@ withPage(async (page, step) => {
 
   await step("a stack shows what a deployment has changed", async () => {
     await click(page, "link", "Stack shop");
-    await shows(page, "#deployments", /Deployment 2.*shop_web: command: .*v1 -> .*v2/);
+    await shows(page, "#deployments", /Deployment 2.*shop_web: command: .*v1.* -> .*v2/);
     await shows(page, "#lines", /shop_web\.\d@node\d ready/);
   });
 
   await step("a rollback says what it would change", async () => {
     await click(page, "button", "Roll back");
-    await shows(page, "#preview", /command: .*v2 -> .*v1/);
+    await shows(page, "#preview", /command: .*v2.* -> .*v1/);
     await click(page, "button", "Cancel");
   });
 
