@@ -1,4 +1,4 @@
-//! What a viewer can do to a subject: the `minictl` line of each action, its warning, and how to undo it. Pure.
+//! The actions of a subject: the `minictl` line of each action, its warning, and how to undo it. Pure.
 
 use api::overview::{Phase, Subject};
 use api::v1::{NodeSummary, ServiceSummary, TaskSummary};
@@ -44,10 +44,10 @@ pub struct Offer {
     pub action: Action,
 }
 
-/// What an action would do, to be confirmed by the viewer.
+/// The description of an action, which the viewer must confirm.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Plan {
-    /// What it changes.
+    /// The target of the action.
     pub subject: Subject,
     /// The action.
     pub action: Action,
@@ -57,7 +57,7 @@ pub struct Plan {
     pub command: String,
     /// The harm that it may do; empty if there is none.
     pub warning: String,
-    /// What a rollback would change, one line each.
+    /// The changes of a rollback, one line each.
     pub preview: Vec<String>,
     /// The action that undoes it.
     pub undo: Option<Action>,

@@ -56,7 +56,7 @@ struct Inner {
     viewers: watch::Sender<usize>,
 }
 
-/// What all viewers see.
+/// The state that all viewers share.
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) board: Board,

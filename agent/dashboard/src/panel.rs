@@ -12,7 +12,7 @@ use crate::text::make_printable;
 /// Everything about one node, stack, service or task, except its logs.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Panel {
-    /// What it is about.
+    /// The node, stack, service or task.
     pub subject: Subject,
     /// `Task web.1`
     pub title: String,
@@ -26,7 +26,7 @@ pub struct Panel {
     pub plots: Vec<Plot>,
     /// The newest first.
     pub deployments: Vec<DeploymentDiff>,
-    /// What the viewer can do.
+    /// The actions that the viewer can run.
     pub offers: Vec<Offer>,
     /// The arguments of `minictl` for a shell, if the viewer can open one.
     pub shell: Option<Vec<String>>,

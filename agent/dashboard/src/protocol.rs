@@ -10,7 +10,7 @@ use crate::logs::LogLine;
 use crate::panel::Panel;
 use crate::shell::Screen;
 
-/// What a view asks for.
+/// A message from a view to its session.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Request {
@@ -28,14 +28,14 @@ pub enum Request {
     },
     /// Say what an action would do.
     Plan {
-        /// What it would change.
+        /// The target of the action.
         subject: Subject,
         /// The action.
         action: Action,
     },
     /// Run an action.
     Run {
-        /// What it changes.
+        /// The target of the action.
         subject: Subject,
         /// The action.
         action: Action,
@@ -53,12 +53,12 @@ pub enum Request {
     },
     /// Type into the shell.
     Input {
-        /// What a terminal would send.
+        /// Keys, encoded as a terminal sends them.
         text: String,
     },
 }
 
-/// What a view is sent.
+/// A message from a session to its view.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Reply {
@@ -95,9 +95,9 @@ pub enum Reply {
     Plan(Plan),
     /// An action has succeeded.
     Done {
-        /// What was done.
+        /// The plan that was run.
         plan: Plan,
-        /// What the command has warned about.
+        /// The warnings of the command.
         warnings: String,
     },
     /// A request has failed.
@@ -105,6 +105,6 @@ pub enum Reply {
         /// Why.
         reason: String,
     },
-    /// What the shell's terminal shows.
+    /// The content of the shell's terminal.
     Screen(Screen),
 }

@@ -23,7 +23,7 @@ const PANEL_PAUSE: Duration = Duration::from_millis(500);
 /// How many inputs may wait for a shell that doesn't read.
 const MAX_INPUTS: usize = 256;
 
-/// What a viewer may do.
+/// The permissions of a viewer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     /// Look at everything, including logs.
@@ -222,7 +222,7 @@ async fn send_panel(
     }
 }
 
-/// What a rollback would change; nothing for other actions.
+/// Lists the changes of a rollback; empty for other actions.
 async fn preview(dashboard: &Dashboard, plan: &Plan) -> Result<Vec<String>, String> {
     let mut lines: Vec<String> = match (&plan.subject, plan.action) {
         (Subject::Stack(_), _) => {

@@ -21,7 +21,7 @@ const PAUSE: Duration = Duration::from_millis(30);
 const MAX_COLUMNS: u16 = 300;
 const MAX_ROWS: u16 = 100;
 
-/// What a terminal shows.
+/// The content of a terminal.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Screen {
     rows: Vec<Vec<Span>>,

@@ -40,7 +40,7 @@ pub(crate) fn make_printable<'a>(texts: impl IntoIterator<Item = &'a mut String>
     }
 }
 
-/// What follows an SGR sequence (ECMA-48, 8.3.117) at the start of `text`.
+/// The text after an SGR sequence (ECMA-48, 8.3.117) at the start of `text`.
 fn after_colour(text: &str) -> Option<&str> {
     let parameters = text.strip_prefix("\x1b[")?;
     parameters

@@ -9,12 +9,12 @@ use crate::executor::Reading;
 /// Readings closer to each other than this say little.
 const LEAST_NANOSECONDS: u64 = 500_000_000;
 
-/// What a node reports with a heartbeat.
+/// The usage that a node reports with a heartbeat.
 #[derive(Debug, Default)]
 pub struct Measurement {
     /// The usage of tasks.
     pub tasks: Vec<TaskUsage>,
-    /// What the proxy has answered.
+    /// The proxy's request counters, for each service.
     pub requests: Vec<ServiceRequests>,
 }
 

@@ -49,7 +49,7 @@ pub struct Listener {
     tls: Option<TlsAcceptor>,
 }
 
-/// What the connections of a port share.
+/// The state that all connections share.
 struct Server {
     dashboard: Dashboard,
     access: Access,

@@ -7,7 +7,7 @@ use crossterm::style::{Attribute, Color, ContentStyle, Stylize};
 use dashboard::{Action, Subject};
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
-/// What Enter does on a line.
+/// The effect of Enter on a line.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Target {
     Open(Subject),

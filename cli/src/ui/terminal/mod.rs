@@ -117,7 +117,7 @@ async fn interact(
     }
 }
 
-/// What was typed: `None` if there is nothing now, and empty if the terminal was closed. Standard input is shared with the shell, so it
+/// Reads the input: `None` if there is nothing now, and empty if the terminal was closed. Standard input is shared with the shell, so it
 /// must stay blocking.
 fn read_input() -> io::Result<Option<String>> {
     let stdin = io::stdin();

@@ -1,4 +1,4 @@
-//! What the terminal shows, and how keys and replies change it. Pure.
+//! The state of the terminal view, and how keys and replies change it. Pure.
 
 use std::collections::VecDeque;
 
@@ -21,7 +21,7 @@ pub(super) struct State {
     pub(super) may_act: bool,
     /// How far the leader's clock is ahead of ours.
     pub(super) clock_offset_ms: i64,
-    /// What is shown, and the pages that Esc returns to.
+    /// The current page, and the pages that Esc returns to.
     pub(super) page: Page,
     earlier: Vec<Page>,
     /// Of tasks and services.

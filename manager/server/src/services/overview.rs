@@ -104,7 +104,7 @@ fn changed_services<'a>(events: impl Iterator<Item = &'a Event>) -> Option<BTree
 /// Hashes of summaries, by ID.
 type Hashes = HashMap<String, u64>;
 
-/// What a client has.
+/// The hashes of all summaries that a client was sent.
 #[derive(Default)]
 struct Sent {
     hasher: RandomState,

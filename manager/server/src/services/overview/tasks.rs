@@ -15,7 +15,7 @@ const CRASH_LOOP_MS: i64 = 600_000;
 /// How long a task may be without a node before that is a problem.
 const UNPLACED_MS: i64 = 10_000;
 
-/// What is shown of the tasks of a service.
+/// The tasks of a service, as the dashboard shows them.
 #[derive(Default)]
 pub(super) struct Shown {
     /// Those that have not ended, and the last ended one of each slot while it matters.
