@@ -13,15 +13,25 @@ use crate::args::Args;
 use crate::cluster::{Cluster, program};
 use crate::command::{Output, Running, TIMEOUT, run};
 use crate::host::{Host, binary};
-use crate::{images, wait};
+use crate::{images, leaks, wait};
 
-/// A running `mini-docker-api`. It is killed when this is dropped.
+/// A running `mini-docker-api`. When this is dropped, it gets time to clean up after clients that have left, and is then killed.
 #[derive(Debug)]
 pub struct DockerSocket<'a> {
     host: &'a Host,
     path: PathBuf,
     /// The process.
     pub server: Running,
+}
+
+impl Drop for DockerSocket<'_> {
+    fn drop(&mut self) {
+        // Files that remain are reported by the host's check for leaks.
+        wait::within(TIMEOUT, || {
+            let is_idle = leaks::temporary_files(&self.host.resources()).is_empty();
+            (is_idle || self.server.has_ended() || std::thread::panicking()).then_some(())
+        });
+    }
 }
 
 impl<'a> DockerSocket<'a> {

@@ -195,24 +195,13 @@ fn network(resources: &HostResources<'_>) -> Vec<String> {
 
 /// Files that belong to a container or to an unfinished operation. Images, volumes and networks may stay.
 pub(crate) fn files(resources: &HostResources<'_>) -> Vec<String> {
-    let mut found = Vec::new();
-    let data = [
-        "containers",
-        "names",
-        "workspaces",
-        "images/active",
-        "images/staging",
-        "images/ingest",
-        "images/trash",
-        "images/leases",
-    ];
-    for directory in data {
+    let mut found = temporary_files(resources);
+    for directory in ["containers", "names", "images/active"] {
         entries(&resources.data, directory, &mut found);
     }
     let run = [
         "containers",
         "restarts",
-        "workspaces",
         "runtime",
         "network/endpoints",
         "network/netns",
@@ -232,6 +221,22 @@ pub(crate) fn files(resources: &HostResources<'_>) -> Vec<String> {
         entries(&resources.run, &directory, &mut found);
     }
     found.retain(|file| !file.starts_with("file network/leases/") || !file.ends_with("/last"));
+    found
+}
+
+/// Files that exist only while a process builds, pulls, loads or removes something.
+pub(crate) fn temporary_files(resources: &HostResources<'_>) -> Vec<String> {
+    let mut found = Vec::new();
+    for directory in ["staging", "ingest", "trash", "leases"] {
+        entries(
+            &resources.data,
+            Path::new("images").join(directory),
+            &mut found,
+        );
+    }
+    for root in [&resources.data, &resources.run] {
+        entries(root, "workspaces", &mut found);
+    }
     found
 }
 
