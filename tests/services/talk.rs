@@ -90,6 +90,30 @@ fn service_logs_combine_the_logs_of_all_nodes() {
 }
 
 #[test]
+fn service_logs_end_with_an_error_when_their_leader_is_replaced() {
+    let Some(cluster) = cluster(3, 0) else {
+        return;
+    };
+    let command = ["--init", BUSYBOX, "sh", "-c", "echo up; exec sleep 1000"];
+    create(&cluster, "web", "", &command).ok();
+    let old = cluster.leader("node1");
+    let followed = cluster.spawn(&old, "service logs -f web");
+    cluster.eventually("the log is followed", || {
+        followed.stdout().contains("up").then_some(())
+    });
+    // Unlike a leader that is killed, this one keeps the stream open.
+    cluster.lab("partition", [old.as_str()]).ok();
+    let other = if old == "node1" { "node2" } else { "node1" };
+    cluster.eventually("another leader", || {
+        (cluster.leader(other) != old).then_some(())
+    });
+    cluster.lab("heal", "").ok();
+    let ended = followed.wait().code(1);
+    assert!(ended.stderr.contains("the leader has changed"), "{ended}");
+    cluster.wait_until_ready(other, &old);
+}
+
+#[test]
 fn service_exec_runs_commands_on_other_nodes() {
     let Some(cluster) = cluster(1, 1) else {
         return;

@@ -158,6 +158,7 @@ impl Collector {
 
     /// Requests the logs of tasks that are not being read yet.
     async fn start_new(&mut self, view: &View) -> Result<(), ()> {
+        self.started.retain(|id, _| view.tasks().get(id).is_some());
         for task in self.target.tasks(view) {
             let progress = self.started.get(&task.id).copied().unwrap_or_default();
             let is_asked = follow::has_log(&task) && !self.target.passes_over(view, &task);
@@ -242,15 +243,20 @@ impl Collector {
                     .await?;
                 self.go_on(source);
             }
-            SourceEvent::Message(LogMessage::End) => self.merge.close(number),
+            SourceEvent::Message(LogMessage::End) => self.close(number),
             SourceEvent::Lost(reason) => {
-                self.merge.close(number);
+                self.close(number);
                 self.settle(&task_id, !self.request.follow);
                 self.warn(&task_id, format!("{task_name}: {reason}"))
                     .await?;
             }
         }
         Ok(())
+    }
+
+    fn close(&mut self, number: usize) {
+        self.merge.close(number);
+        self.labels.remove(&number);
     }
 
     /// Continues to read a source, unless too many of its lines are waiting.

@@ -8,6 +8,7 @@ use tokio_stream::Stream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::request::request_id;
+use super::while_leading::while_leading;
 use super::{
     cluster, configs, images, networks, nodes, overview, secrets, services, stacks, tasks, watch,
 };
@@ -208,7 +209,7 @@ impl Service for Control {
 
     async fn logs(&self, request: Request<LogsRequest>) -> Answer<Self::LogsStream> {
         let stream = logs::logs(&self.0, request.into_inner()).await?;
-        Ok(Response::new(Box::pin(stream)))
+        Ok(Response::new(Box::pin(while_leading(&self.0, stream))))
     }
 
     async fn list_images(&self, request: Request<ImageRequest>) -> Answer<ListImagesReply> {
@@ -336,7 +337,8 @@ impl Service for Control {
         &self,
         _: Request<WatchOverviewRequest>,
     ) -> Answer<Self::WatchOverviewStream> {
-        Ok(Response::new(Box::pin(overview::watch(&self.0).await?)))
+        let stream = overview::watch(&self.0).await?;
+        Ok(Response::new(Box::pin(while_leading(&self.0, stream))))
     }
 
     async fn get_details(&self, request: Request<SubjectRef>) -> Answer<Details> {

@@ -29,6 +29,7 @@ mod strip;
 mod tasks;
 mod uses;
 mod watch;
+mod while_leading;
 
 use api::MAX_MESSAGE_BYTES;
 use api::v1::authority_server::AuthorityServer;

@@ -28,22 +28,14 @@ const MIN_PAUSE: Duration = Duration::from_millis(25);
 /// A pause is at least this many times as long as the work before it, so that a large cluster doesn't keep its leader busy.
 const PAUSE_FACTOR: u32 = 4;
 
-/// Streams the overview while this manager leads.
+/// Streams the overview.
 pub(super) async fn watch(
     manager: &Manager,
 ) -> Result<ReceiverStream<Result<Overview, Status>>, Status> {
-    let mut term = manager.consensus().leadership();
-    let leadership = *term.borrow_and_update();
     manager.read().await?;
     let manager = manager.clone();
     let (sender, receiver) = mpsc::channel(1);
-    tokio::spawn(async move {
-        let deposed = async { drop(term.wait_for(|now| *now != leadership).await) };
-        tokio::select! {
-            () = send_changes(&manager, &sender) => {}
-            () = deposed => drop(sender.send(Err(Status::unavailable("the leader has changed"))).await),
-        }
-    });
+    tokio::spawn(async move { send_changes(&manager, &sender).await });
     Ok(ReceiverStream::new(receiver))
 }
 
