@@ -46,7 +46,8 @@ function forgetTask(id) {
 function remove(id) {
   forgetTask(id);
   for (const table of [nodes, services, boxes, columns, serviceRows, updateRows]) table.delete(id);
-  dirty.add(id);
+  // Nothing is drawn in a background tab, so nothing else would empty the set.
+  dirty.delete(id);
 }
 
 on("board", (reply) => {
