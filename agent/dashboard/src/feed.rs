@@ -100,6 +100,12 @@ impl Dashboard {
         command
             .args(words)
             .args(arguments)
+            .envs(
+                self.0
+                    .host
+                    .as_ref()
+                    .map(|it| ("MINI_MINIRUN", it.runtime())),
+            )
             .env_remove("NOTIFY_SOCKET");
         command
     }

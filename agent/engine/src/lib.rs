@@ -128,3 +128,9 @@ pub use writable_layer::ContainerSize;
 
 /// The label of this host's part of a network of the cluster. Its value is the cluster's ID of the network.
 pub const CLUSTER_NETWORK_LABEL: &str = "mini.network.id";
+/// The label of a container that runs a task of a cluster: the ID of the task.
+pub const TASK_LABEL: &str = "mini.task.id";
+/// The label with which Docker Compose and `minictl up` name the project of a container, a network or a volume.
+pub const COMPOSE_PROJECT_LABEL: &str = "com.docker.compose.project";
+/// The label with which they name the service of a container.
+pub const COMPOSE_SERVICE_LABEL: &str = "com.docker.compose.service";

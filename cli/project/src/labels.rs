@@ -5,13 +5,13 @@ use model::{Dependency, DependencyCondition};
 use orchestrator::gate::condition_name;
 
 /// The name of the project. Containers, networks and volumes have it.
-pub const PROJECT: &str = "com.docker.compose.project";
+pub const PROJECT: &str = engine::COMPOSE_PROJECT_LABEL;
 /// The directory of the project.
 pub const DIRECTORY: &str = "com.docker.compose.project.working_dir";
 /// The compose files, separated by commas.
 pub const FILES: &str = "com.docker.compose.project.config_files";
 /// The name of the service.
-pub const SERVICE: &str = "com.docker.compose.service";
+pub const SERVICE: &str = engine::COMPOSE_SERVICE_LABEL;
 pub(crate) const NUMBER: &str = "com.docker.compose.container-number";
 /// `True` for a container of `compose run`, else `False`.
 pub(crate) const ONE_OFF: &str = "com.docker.compose.oneoff";

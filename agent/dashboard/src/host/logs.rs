@@ -3,7 +3,6 @@
 use std::io::{self, PipeReader};
 use std::os::fd::AsFd;
 use std::sync::Arc;
-use std::time::Duration;
 
 use api::overview::Subject;
 use api::v1::{LogLine, LogsReply};
@@ -14,8 +13,6 @@ use super::Host;
 
 /// The maximum number of containers whose logs are merged.
 const MAX_CONTAINERS: usize = 50;
-/// How often the last list of containers is checked for new and restarted ones.
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Host {
     /// Sends the last `tail` lines of each container of a subject, and later ones. Returns when a container of it has started or was
@@ -32,6 +29,7 @@ impl Host {
                 .map(|it| (it.record.id.clone(), it.state.started_at))
                 .collect()
         };
+        let mut listed = self.0.containers.subscribe();
         let containers = self.containers_of(subject);
         // The threads stop when this future is dropped, which closes the pipe.
         let (stop, _open) = io::pipe()?;
@@ -49,9 +47,9 @@ impl Host {
                 )))
                 .await;
         }
-        while starts(&self.containers_of(subject)) == starts(&containers) {
-            tokio::time::sleep(CHECK_INTERVAL).await;
-        }
+        while listed.changed().await.is_ok()
+            && starts(&self.containers_of(subject)) == starts(&containers)
+        {}
         Ok(())
     }
 

@@ -5,6 +5,7 @@ mod summaries;
 
 use std::collections::HashMap;
 use std::os::fd::AsFd;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use api::overview::{Histories, Subject};
 use api::v1::{Details, NodeUsage, Overview, UsageSample};
 use engine::{Container, Engine, Stats};
 use sys::error::chain;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::host_meter::HostMeter;
@@ -30,7 +32,7 @@ pub(crate) struct Host(Arc<Inner>);
 struct Inner {
     engine: Engine,
     /// As they were listed last.
-    containers: Mutex<Arc<[Container]>>,
+    containers: watch::Sender<Arc<[Container]>>,
     histories: Mutex<Histories>,
     meters: Mutex<Meters>,
 }
@@ -47,10 +49,15 @@ impl Host {
     pub(crate) fn new(engine: Engine) -> Host {
         Host(Arc::new(Inner {
             engine,
-            containers: Mutex::default(),
+            containers: watch::Sender::default(),
             histories: Mutex::default(),
             meters: Mutex::default(),
         }))
+    }
+
+    /// The path of `minirun`.
+    pub(crate) fn runtime(&self) -> &Path {
+        &self.0.engine.config().minirun
     }
 
     /// Whether it has joined a cluster, according to the files of `minid`.
@@ -97,7 +104,7 @@ impl Host {
         }
         let usage = lock(&self.0.meters).usage;
         let overview = summaries::overview(&engine::system::name(), usage, &containers, now_ms());
-        *lock(&self.0.containers) = containers;
+        self.0.containers.send_replace(containers);
         Ok(overview)
     }
 
@@ -138,7 +145,7 @@ impl Host {
 
     /// The containers of a subject, as they were listed last.
     fn containers_of(&self, subject: &Subject) -> Vec<Container> {
-        let containers = lock(&self.0.containers).clone();
+        let containers = self.0.containers.borrow().clone();
         let is_part =
             |container: &&Container| summaries::subjects(container).any(|it| it == *subject);
         containers.iter().filter(is_part).cloned().collect()

@@ -7,18 +7,21 @@ use api::v1::{
     Details, Fact, HealthResult, Link, NodeSummary, NodeUsage, Overview, ServiceSummary,
     TaskSummary,
 };
-use engine::{Container, HealthStatus, State, Status};
+use engine::{
+    COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, Container, HealthStatus, State, Status,
+    TASK_LABEL,
+};
 
 /// The ID of the only node.
 pub(super) const HOST_ID: &str = "host";
-/// The labels of Docker Compose, which `minictl up` sets too.
-const PROJECT: &str = "com.docker.compose.project";
-const SERVICE: &str = "com.docker.compose.service";
 
-/// The project and the service of a container.
+/// The project and the service of a container. Labels that it only has from its image don't count.
 fn compose_names(container: &Container) -> Option<(&String, &String)> {
-    let labels = &container.record.labels;
-    Some((labels.get(PROJECT)?, labels.get(SERVICE)?))
+    let labels = &container.record.spec.container.labels;
+    Some((
+        labels.get(COMPOSE_PROJECT_LABEL)?,
+        labels.get(COMPOSE_SERVICE_LABEL)?,
+    ))
 }
 
 fn service_id((project, service): (&String, &String)) -> String {
@@ -80,7 +83,12 @@ pub(super) fn overview(
 
 fn summary(container: &Container) -> TaskSummary {
     let (record, state) = (&container.record, &container.state);
-    let (phase, detail) = phase(state);
+    let (mut phase, detail) = phase(state);
+    // The managers replace a task, and keep its container for its log.
+    let is_task = record.spec.container.labels.contains_key(TASK_LABEL);
+    if is_task && phase == Phase::Failed && state.status != Status::Running {
+        phase = Phase::Stopped;
+    }
     let since = state
         .finished_at
         .max(state.started_at)

@@ -29,7 +29,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use api::v1::{ExecInput, ExecOutput, ExecSpec};
-use engine::{Config, Engine, ErrorKind, Status, Stdio};
+use engine::{Config, Engine, ErrorKind, Status, Stdio, TASK_LABEL};
 use model::TaskAddress;
 use spec::network::NetworkAttach;
 use tokio::sync::{Semaphore, mpsc};
@@ -49,7 +49,7 @@ use networks::Networks;
 use programmer::NetworkProgrammer;
 use proxy::Proxy;
 use pull::Pulls;
-use run_spec::{TASK_LABEL, run_spec};
+use run_spec::run_spec;
 pub use template::NodeInfo;
 use template::NodeInfoSource;
 pub use tunnel::Tunnel;

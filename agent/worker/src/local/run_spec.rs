@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use engine::RunSpec;
+use engine::TASK_LABEL;
 use model::{
     ContainerSpec, MountedFile, NetworkAttachment, PortProtocol, PublishMode, STACK_LABEL,
 };
@@ -17,9 +18,6 @@ use super::memory_files::MemoryFile;
 use super::template::TemplateValues;
 use crate::assigned_task::AssignedTask;
 use crate::failure::Failure;
-
-/// Marks the container of a task.
-pub(super) const TASK_LABEL: &str = "mini.task.id";
 
 /// What the engine needs to create the container of a task.
 pub(super) fn run_spec(
