@@ -143,7 +143,7 @@ withPage(async (page, step) => {
   await step("the reason of a failing task is found by clicking, also on a phone", async () => {
     await page.keyboard.press("Escape");
     await page.setViewportSize({ width: 360, height: 700 });
-    minictl("service create -d --name broken --restart-condition none", IMAGE, "sh", "-c", "echo no database configured; exit 3");
+    minictl("service create -d --name broken --restart-condition none -e URL=db://ada:hunter2@db --limit-pids 50", IMAGE, "sh", "-c", "echo no database configured; exit 3");
     await shows(page, "#verdict", "1 problem");
     assert(await page.evaluate(() => [document.body, board].every((it) => it.scrollWidth <= innerWidth)), "nothing is cut off");
     await checkAccessibility(page);
@@ -151,5 +151,7 @@ withPage(async (page, step) => {
     await page.locator(".box.failed").click();
     await shows(page, "#facts", /Exit code\s*3/);
     await shows(page, "#lines", "no database configured");
+    await click(page, "link", "Service broken");
+    await shows(page, "#facts", /Variables\s*URL\s*Resources\s*limit pids=50/);
   });
 });

@@ -304,7 +304,8 @@ fn health(check: &Option<HealthCheck>) -> String {
     parts.join(" ")
 }
 
-fn resources(resources: &ResourceSpec) -> String {
+/// Reservations and limits: `limit cpus=0.5 limit pids=100`; empty if there are none.
+pub fn resources(resources: &ResourceSpec) -> String {
     let mut parts = Vec::new();
     for (what, of) in [
         ("reserved", &resources.reservations),

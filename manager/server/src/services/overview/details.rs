@@ -134,8 +134,15 @@ fn of_service(view: &View, service: &Service, status: &ServiceStatus, now_ms: i6
         .mounts
         .iter()
         .map(|it| format!("{}:{}", it.source, it.target));
+    // Only names: a value may be secret whatever its name is, such as a URL with a password.
+    let variables = container.env.iter().filter_map(|it| it.split('=').next());
     facts.extend([
         Fact::new("Command", command.collect::<Vec<_>>().join(" ")),
+        Fact::new("Variables", variables.collect::<Vec<_>>().join(", ")),
+        Fact::new(
+            "Resources",
+            orchestrator::service::resources(&service.spec.task.resources),
+        ),
         Fact::new("Ports", ports(service)),
         Fact::new("Mounts", mounts.collect::<Vec<_>>().join(", ")),
         Fact::new(
