@@ -5,6 +5,18 @@ use std::sync::Arc;
 
 /// Digits of a random ID: 128 bits in base 36.
 const LENGTH: usize = 25;
+const DIGITS: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
+/// A bit that the value of no digit has.
+const NOT_A_DIGIT: u8 = 64;
+/// The value of each byte as a digit.
+const VALUES: [u8; 256] = {
+    let (mut values, mut value) = ([NOT_A_DIGIT; 256], 0);
+    while value < 36 {
+        values[DIGITS[value as usize] as usize] = value;
+        value += 1;
+    }
+    values
+};
 
 /// A compact key for an ID or a name. Only texts that are not random IDs are allocated. Random IDs sort before those with a number
 /// (`<random ID>.<number>`, as revisions have), and those before others. Within each group, keys sort like their texts.
@@ -28,6 +40,14 @@ impl Key {
             return Key::random(number);
         }
         Key(numbered(bytes).unwrap_or_else(|| Form::Other(Arc::from(text))))
+    }
+
+    /// The key of `<id>.<number>`, without building that text.
+    pub(crate) fn of_numbered(id: &str, after: u64) -> Self {
+        match (number(id.as_bytes()).map(halves), u32::try_from(after)) {
+            (Some((upper, lower)), Ok(after)) => Key(Form::Numbered(upper, lower, after)),
+            _ => Key::of(&format!("{id}.{after}")),
+        }
     }
 
     fn random(number: u128) -> Self {
@@ -81,7 +101,7 @@ fn write_random(f: &mut std::fmt::Formatter<'_>, upper: u64, lower: u64) -> std:
     let mut number = u128::from(upper) << 64 | u128::from(lower);
     let mut digits = [0; LENGTH];
     for digit in digits.iter_mut().rev() {
-        *digit = b"0123456789abcdefghijklmnopqrstuvwxyz"[(number % 36) as usize];
+        *digit = DIGITS[(number % 36) as usize];
         number /= 36;
     }
     f.write_str(std::str::from_utf8(&digits).unwrap_or_default())
@@ -126,16 +146,19 @@ fn number(text: &[u8]) -> Option<u128> {
     if text.len() != LENGTH {
         return None;
     }
+    // No branch depends on a digit: digits and letters alternate at random, so half of them would be mispredicted.
+    let mut seen = 0;
+    let mut parse = |digits: &[u8]| {
+        digits.iter().fold(0u64, |number, character| {
+            let value = VALUES[usize::from(*character)];
+            seen |= value;
+            number * 36 + u64::from(value)
+        })
+    };
     // Twelve digits at a time fit into 64 bits.
-    let mut parts = [0u64; 3];
-    for (at, character) in text.iter().enumerate() {
-        let digit = match character {
-            b'0'..=b'9' => character - b'0',
-            b'a'..=b'z' => character - b'a' + 10,
-            _ => return None,
-        };
-        let part = &mut parts[at / 12];
-        *part = *part * 36 + u64::from(digit);
+    let parts = [&text[..12], &text[12..24], &text[24..]].map(&mut parse);
+    if seen & NOT_A_DIGIT != 0 {
+        return None;
     }
     const TWELVE: u128 = 36u128.pow(12);
     let upper = u128::from(parts[0]) * TWELVE + u128::from(parts[1]);
@@ -172,6 +195,7 @@ mod tests {
             "280jh8959hd5cao5jd0s67fpH",
             "f5lxx1zz5pnorynqglhzmsp34",
             "web",
+            "-------------------------",
             "zzzzzzzzzzzzzzzzzzzzzzzzz",
         ];
         for other in others {
@@ -193,6 +217,14 @@ mod tests {
             assert!(Key::of(pair[0]) < Key::of(pair[1]), "{pair:?}");
         }
         assert_eq!(size_of::<Key>(), 24);
+        for (id, after) in [
+            (&numbered[0][..25], 10),
+            (&numbered[0][..25], 1 << 32),
+            ("web", 1),
+        ] {
+            let text = model::Revision::id_of(id, after);
+            assert_eq!(Key::of_numbered(id, after), Key::of(&text));
+        }
     }
 
     #[test]

@@ -10,6 +10,7 @@ use model::{
 
 use crate::change::{Action, Change, Kind, Object, Removal};
 use crate::events::{Event, EventKind, EventObject};
+use crate::key::Key;
 use crate::object::{BY_NODE, BY_OWNER, Stored};
 use crate::table::Table;
 use crate::transaction::{Refusal, Transaction, TransactionReply};
@@ -107,7 +108,7 @@ impl State {
 
     /// A revision of a service.
     pub fn revision(&self, service_id: &str, number: u64) -> Option<&Arc<Revision>> {
-        self.revisions.get(&Revision::id_of(service_id, number))
+        self.revisions.at(&Key::of_numbered(service_id, number))
     }
 
     /// The revisions of a service, by ID.
