@@ -21,10 +21,10 @@ use super::{nodes, services};
 use crate::clock::now_ms;
 use crate::manager::Manager;
 
-/// How often everything is summarized again: usage, reachability and time change without events.
+/// How often nodes and unsettled services are summarized again: usage, reachability and time change without events.
 const REFRESH: Duration = Duration::from_secs(2);
 /// The minimum pause between two messages. Changes of that time are sent together.
-const MIN_PAUSE: Duration = Duration::from_millis(25);
+const MIN_PAUSE: Duration = Duration::from_millis(50);
 /// A pause is at least this many times as long as the work before it, so that a large cluster doesn't keep its leader busy.
 const PAUSE_FACTOR: u32 = 4;
 
@@ -42,27 +42,31 @@ pub(super) async fn watch(
 /// Returns when the client is gone or the manager stops.
 async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, Status>>) {
     let (mut follower, mut version) = (manager.replica().follow(), manager.replica().version());
-    let mut sent = Sent::default();
+    let (mut sent, mut problems) = (Sent::default(), Problems::default());
     let mut refreshed: Option<Instant> = None;
     // Summarize only when there is room, so that a slow client gets fewer messages and no stale ones.
     while let Ok(permit) = sender.reserve().await {
         let started = Instant::now();
         version.borrow_and_update();
         let (view, batches) = follower.take();
-        let is_due = refreshed.is_none_or(|at| at.elapsed() >= REFRESH);
-        let changed = batches
-            .filter(|_| !is_due)
-            .and_then(|batches| changed_services(batches.iter().flat_map(|batch| batch.iter())));
         let mut message = Overview {
             complete: refreshed.is_none(),
             now_ms: now_ms(),
             requests: manager.dispatcher().requests().recent(),
             ..Overview::default()
         };
-        let problems = Problems::of(&view, manager);
-        let services = changed.unwrap_or_else(|| {
+        let mut changed = batches
+            .filter(|_| !message.complete)
+            .and_then(|batches| changed_services(batches.iter().flat_map(|batch| batch.iter())));
+        if changed.is_none() || refreshed.is_some_and(|at| at.elapsed() >= REFRESH) {
             refreshed = Some(started);
+            let before = std::mem::replace(&mut problems, Problems::of(&view, manager));
             sent.add_nodes(manager, &view, &problems, &mut message);
+            changed = changed
+                .filter(|_| before == problems)
+                .map(|ids| &ids | &sent.unsettled);
+        }
+        let services = changed.unwrap_or_else(|| {
             let existing = view.services().iter().map(|service| &service.id);
             existing.chain(sent.services.keys()).cloned().collect()
         });
@@ -103,6 +107,8 @@ struct Sent {
     nodes: Hashes,
     /// By service ID: the service and its tasks.
     services: HashMap<String, Hashes>,
+    /// The IDs of the services whose summaries may change without an event.
+    unsettled: BTreeSet<String>,
 }
 
 impl Sent {
@@ -134,6 +140,7 @@ impl Sent {
         message: &mut Overview,
     ) {
         let mut diff = Diff::new(&self.hasher, self.services.remove(&id).unwrap_or_default());
+        self.unsettled.remove(&id);
         let Some(service) = view.services().get(&id) else {
             diff.finish(message);
             return;
@@ -149,6 +156,9 @@ impl Sent {
             requests,
             message.now_ms,
         );
+        if !summaries::is_settled(&status, &summary, &shown.tasks) {
+            self.unsettled.insert(id.clone());
+        }
         message.services.extend(diff.changed(&id, summary));
         for task in shown.tasks {
             message.tasks.extend(diff.changed(&task.id.clone(), task));

@@ -12,8 +12,10 @@ use super::nodes;
 use crate::manager::Manager;
 
 /// The problems of all nodes. Only the leader knows them, because nodes report them again in every session.
+#[derive(Default, PartialEq)]
 pub(super) struct Problems(Vec<OfNode>);
 
+#[derive(PartialEq)]
 struct OfNode {
     node_id: String,
     hostname: String,

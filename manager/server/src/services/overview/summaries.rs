@@ -1,6 +1,9 @@
 //! Summarizes nodes and services, and decides what needs a person. Pure.
 
-use api::v1::{NodeSummary, NodeUsage, NodeView, RequestCount, ServiceSummary, UpdateSummary};
+use api::overview::Phase;
+use api::v1::{
+    NodeSummary, NodeUsage, NodeView, RequestCount, ServiceSummary, TaskSummary, UpdateSummary,
+};
 use model::{
     Availability, Node, NodeRole, NodeState, PortProtocol, PublishMode, Service, ServiceMode,
 };
@@ -105,6 +108,19 @@ pub(super) fn service(
             _ => String::new(),
         },
     }
+}
+
+/// Whether a service and its tasks look the same however much time passes.
+pub(super) fn is_settled(
+    status: &ServiceStatus,
+    summary: &ServiceSummary,
+    tasks: &[TaskSummary],
+) -> bool {
+    let is_at_rest = |task: &TaskSummary| matches!(task.phase(), Phase::Running | Phase::Done);
+    status.converged
+        && summary.update.is_none()
+        && summary.problem.is_empty()
+        && tasks.iter().all(is_at_rest)
 }
 
 /// The published ports: `8080->80/tcp, 443->80/http`.
