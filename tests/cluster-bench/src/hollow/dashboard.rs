@@ -5,12 +5,13 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use api::v1::UpdateServiceRequest;
 use api::v1::control_client::ControlClient;
+use api::v1::watch_event::Object;
+use api::v1::{UpdateServiceRequest, WatchRequest};
 use model::{Replicated, ServiceMode, ServiceSpec};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
-use tokio::time::{MissedTickBehavior, interval, sleep};
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout_at};
 use tonic::transport::Channel;
 
 use super::fleet::Fleets;
@@ -21,18 +22,22 @@ use crate::ours::{daemon, init, socket};
 use crate::services::{create, sleeper};
 use crate::table::{Bar, Row};
 
-/// A service gains or loses this many tasks, this often. Viewers see about one change for each.
+/// A service gains or loses this many tasks at a time. A task changes about five times between its creation and its removal.
 const SCALE_STEP: u64 = 3;
-const SCALE_INTERVAL: Duration = Duration::from_millis(58);
+/// With this time between two steps, the manager stores 50 changes of tasks a second.
+const NORMAL: Duration = Duration::from_millis(140);
+/// With this, a page gets 50 a second, although changes of a task that come close together reach it as one.
+const BUSY: Duration = Duration::from_millis(58);
 const SETTLE: Duration = Duration::from_secs(3);
 const BASELINE: Duration = Duration::from_secs(15);
 
-/// The size of a cluster.
+/// The size of a cluster, and how often it is scaled.
 #[derive(Clone, Copy)]
 struct Scene {
     nodes: usize,
     services: usize,
     replicas: u64,
+    interval: Duration,
 }
 
 pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
@@ -40,24 +45,36 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
         nodes: 5,
         services: 14,
         replicas: 3,
+        interval: NORMAL,
     };
     let large = Scene {
         nodes: 100,
         services: 100,
         replicas: 50,
+        interval: NORMAL,
     };
+    let busy = Scene {
+        interval: BUSY,
+        ..large
+    };
+    // The limits of the first picture and of memory are for the small cluster, and that of the CPU is for 50 changes a second.
+    let is_at_rest = |row: &Row| row.work.contains("first picture") || row.unit.ends_with('B');
     let mut rows = measure(&directory.join("small"), small).await;
-    // The limit of the CPU is for the large cluster, and those of the first picture and of memory are for the small one.
-    rows.retain(|row| row.unit != "%");
-    let mut of_large = measure(&directory.join("large"), large).await;
-    of_large.retain(|row| row.unit != "KB");
-    for row in of_large
-        .iter_mut()
-        .filter(|row| row.work.contains("first picture") || row.unit == "MB")
-    {
-        row.bar = Bar::Told;
+    for mut row in measure(&directory.join("large"), large).await {
+        if is_at_rest(&row) {
+            row.bar = Bar::Told;
+        }
+        rows.push(row);
     }
-    rows.extend(of_large);
+    for mut row in measure(&directory.join("busy"), busy).await {
+        row.rounds += ", busy";
+        if row.unit == "%" {
+            row.bar = Bar::Told;
+        } else if row.work.contains("the page gets") {
+            row.bar = Bar::Above(50.0);
+        }
+        rows.extend(Some(row).filter(|row| !is_at_rest(row)));
+    }
     rows
 }
 
@@ -105,10 +122,11 @@ async fn measure(home: &Path, scene: Scene) -> Vec<Row> {
             seen.here == scene.nodes
         })
         .await;
-    let changes = tokio::spawn(keep_scaling(control, scene));
+    let changes = tokio::spawn(keep_scaling(control.clone(), scene));
     let cpu = CpuMeter::start(minid.pid());
     sleep(BASELINE).await;
     let cpu_without = cpu.percent();
+    let stored = task_changes_per_second(control).await;
     changes.abort();
 
     let rows = [
@@ -131,9 +149,10 @@ async fn measure(home: &Path, scene: Scene) -> Vec<Row> {
             "MB",
             Bar::Below(5.0),
         ),
+        ("changes of tasks that the page gets", rate, "/s", Bar::Told),
         (
-            "changes of tasks that the page gets",
-            rate,
+            "changes of tasks that the manager stores",
+            stored,
             "/s",
             Bar::Above(50.0),
         ),
@@ -181,7 +200,7 @@ fn service(number: usize, replicas: u64) -> ServiceSpec {
 }
 
 async fn keep_scaling(mut control: ControlClient<Channel>, scene: Scene) {
-    let mut ticks = interval(SCALE_INTERVAL);
+    let mut ticks = interval(scene.interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for step in 0.. {
         ticks.tick().await;
@@ -197,6 +216,17 @@ async fn keep_scaling(mut control: ControlClient<Channel>, scene: Scene) {
         };
         control.update_service(request).await.expect("scaled");
     }
+}
+
+async fn task_changes_per_second(mut control: ControlClient<Channel>) -> f64 {
+    let events = control.watch(WatchRequest::default()).await;
+    let (mut events, mut count) = (events.expect("events").into_inner(), 0);
+    let end = tokio::time::Instant::now() + BASELINE;
+    while let Ok(event) = timeout_at(end, events.message()).await {
+        let object = event.expect("an event").and_then(|event| event.object);
+        count += u32::from(matches!(object, Some(Object::Task(_))));
+    }
+    f64::from(count) / BASELINE.as_secs_f64()
 }
 
 /// `bench.js`: it reads the name of a measurement, and prints its numbers.
