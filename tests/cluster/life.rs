@@ -92,10 +92,7 @@ fn a_cluster_is_created_step_by_step_and_survives_its_leader() {
         .has("Managers:          3")
         .has("Nodes:             4")
         .has("Leads:             yes");
-    cluster
-        .on("node1", "cluster status")
-        .ok()
-        .has("3 managers, quorum 2, tolerates the loss of 1");
+    cluster.wait_for_status("node1", "3 managers, quorum 2, tolerates the loss of 1");
 
     // Before the managers notice it.
     cluster.lab("kill", "node4").ok();

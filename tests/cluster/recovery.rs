@@ -38,10 +38,7 @@ fn a_cluster_that_lost_its_quorum_can_be_forced_and_extended() {
             .on(node, ["cluster", "join", "--token", &token, "10.66.0.11"])
             .ok();
     }
-    cluster
-        .on("node3", "cluster status")
-        .ok()
-        .has("3 managers, quorum 2, tolerates the loss of 1");
+    cluster.wait_for_status("node3", "3 managers, quorum 2, tolerates the loss of 1");
     assert_eq!(cluster.configs("node3"), ["from-before"]);
 }
 

@@ -224,6 +224,17 @@ impl Cluster {
         });
     }
 
+    /// Waits until `cluster status` on a node has this text. On a busy machine, there may be an election at any time.
+    #[track_caller]
+    pub fn wait_for_status(&self, asked: &str, text: &str) {
+        self.eventually(&format!("the status on {asked} has {text:?}"), || {
+            self.on(asked, "cluster status")
+                .stdout
+                .contains(text)
+                .then_some(())
+        });
+    }
+
     /// Calls `probe` until it returns a value. Panics with the daemons' logs if it never does.
     #[track_caller]
     pub fn eventually<T>(&self, what: &str, probe: impl FnMut() -> Option<T>) -> T {
