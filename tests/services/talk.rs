@@ -90,6 +90,38 @@ fn service_logs_combine_the_logs_of_all_nodes() {
 }
 
 #[test]
+fn service_logs_follow_a_node_again_when_its_daemon_is_back() {
+    let Some(cluster) = cluster(1, 1) else {
+        return;
+    };
+    // The other task never pauses for long.
+    let script =
+        "while [ ! -e /tmp/more ]; do echo tick; sleep 0.2; done; echo and more; exec sleep 1000";
+    create(
+        &cluster,
+        "web",
+        "--mode global",
+        &["--init", BUSYBOX, "sh", "-c", script],
+    )
+    .ok();
+    let followed = cluster.spawn("node1", "service logs -f web");
+    cluster.eventually("node2 is followed", || {
+        followed.stdout().contains("@node2").then_some(())
+    });
+    cluster.lab("kill", "node2").ok();
+    cluster.eventually("the loss is reported", || {
+        followed.stderr().contains("node2").then_some(())
+    });
+    cluster
+        .sh("node2", "minictl exec $(minictl ps -q) touch /tmp/more")
+        .ok();
+    cluster.lab("start", "node2").ok();
+    cluster.eventually("the lines of the meantime are printed", || {
+        followed.stdout().contains("and more").then_some(())
+    });
+}
+
+#[test]
 fn service_logs_end_with_an_error_when_their_leader_is_replaced() {
     let Some(cluster) = cluster(3, 0) else {
         return;

@@ -192,7 +192,13 @@ async fn send_lines(
             return;
         }
     };
-    if tx.send(std::mem::take(&mut message)).await.is_err() {
+    let send = |message: NodeLogs| {
+        tx.send(NodeLogs {
+            more: true,
+            ..message
+        })
+    };
+    if send(std::mem::take(&mut message)).await.is_err() {
         return;
     }
     while let Some(first) = logs.lines.recv().await {
@@ -210,10 +216,11 @@ async fn send_lines(
                 next = logs.lines.try_recv().ok();
             }
         }
-        if tx.send(std::mem::take(&mut message)).await.is_err() {
+        if send(std::mem::take(&mut message)).await.is_err() {
             return;
         }
     }
+    let _ = tx.send(NodeLogs::default()).await;
 }
 
 fn wire(line: LogLine) -> NodeLogLine {

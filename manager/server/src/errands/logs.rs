@@ -11,6 +11,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use store::View;
 use tokio::sync::mpsc;
+use tokio::time::MissedTickBehavior;
 use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
@@ -30,7 +31,7 @@ const MAX_WAITING: usize = 1000;
 /// Most lines, and most bytes, of one reply.
 const MAX_LINES: usize = 256;
 const MAX_LINES_BYTES: usize = 64 << 10;
-/// How often to look for new tasks, at least.
+/// How often to look for new tasks and for nodes that are back, at least.
 const TASKS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The logs that are asked for, as they come.
@@ -120,6 +121,8 @@ impl Collector {
         let mut version = self.manager.replica().version();
         let mut follower = self.request.follow.then(|| self.manager.replica().follow());
         let mut look = true;
+        let mut retries = tokio::time::interval(TASKS_INTERVAL);
+        retries.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             version.borrow_and_update();
             let view = match &mut follower {
@@ -150,7 +153,7 @@ impl Collector {
                 }
                 () = tokio::time::sleep_until(due.unwrap_or_else(tokio::time::Instant::now)), if due.is_some() => {}
                 changed = version.changed(), if self.request.follow => if changed.is_err() { return },
-                () = tokio::time::sleep(TASKS_INTERVAL), if self.request.follow => look = true,
+                _ = retries.tick(), if self.request.follow => look = true,
                 () = self.tx.closed() => return,
             }
         }

@@ -230,8 +230,9 @@ impl Service for Dispatcher {
         let CallerChannels::Logs(tx) = self.0.errands().take(&errand, &node_id)? else {
             return Err(Status::invalid_argument("this errand is not for logs"));
         };
-        let mut message = Some(first);
+        let (mut message, mut is_complete) = (Some(first), false);
         while let Some(part) = message {
+            is_complete = !part.more;
             if !part.error.is_empty() && tx.send(LogMessage::Error(part.error)).await.is_err() {
                 return Ok(Response::new(SendLogsReply {}));
             }
@@ -244,7 +245,9 @@ impl Service for Dispatcher {
             };
         }
         self.0.errands().done(&errand);
-        let _ = tx.send(LogMessage::End).await;
+        if is_complete {
+            let _ = tx.send(LogMessage::End).await;
+        }
         Ok(Response::new(SendLogsReply {}))
     }
 
