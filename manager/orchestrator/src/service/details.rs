@@ -103,10 +103,14 @@ impl Lines {
         self.value("image", &old.image, &new.image);
         self.value(
             "entrypoint",
-            &words(&old.entrypoint),
-            &words(&new.entrypoint),
+            &command_line(&old.entrypoint),
+            &command_line(&new.entrypoint),
         );
-        self.value("command", &words(&old.command), &words(&new.command));
+        self.value(
+            "command",
+            &command_line(&old.command),
+            &command_line(&new.command),
+        );
         let count = self.0.len();
         self.map("env", &variables(&old.env), &variables(&new.env));
         self.differs("env", self.0.len() == count && old.env != new.env);
@@ -238,10 +242,11 @@ fn mode(spec: &ServiceSpec) -> String {
     }
 }
 
-fn words(words: &Option<CommandLine>) -> String {
+/// An entrypoint or a command, quoted as for a shell; empty if the image decides.
+pub fn command_line(words: &Option<CommandLine>) -> String {
     words
         .as_ref()
-        .map_or_else(String::new, |words| words.words.join(" "))
+        .map_or_else(String::new, |words| spec::shell_words::join(&words.words))
 }
 
 fn variables(env: &[String]) -> BTreeMap<String, String> {
@@ -304,7 +309,7 @@ fn health(check: &Option<HealthCheck>) -> String {
     parts.join(" ")
 }
 
-/// Reservations and limits: `limit cpus=0.5 limit pids=100`; empty if there are none.
+/// Reservations and limits: `limit cpus=0.5, limit pids=100`; empty if there are none.
 pub fn resources(resources: &ResourceSpec) -> String {
     let mut parts = Vec::new();
     for (what, of) in [
@@ -315,13 +320,17 @@ pub fn resources(resources: &ResourceSpec) -> String {
             parts.push(format!("{what} cpus={}", of.nano_cpus as f64 / 1e9));
         }
         if of.memory_bytes != 0 {
-            parts.push(format!("{what} memory={}", of.memory_bytes));
+            // Exactly, because two amounts that differ must not look the same.
+            parts.push(match of.memory_bytes {
+                bytes if bytes % (1 << 20) == 0 => format!("{what} memory={}MiB", bytes >> 20),
+                bytes => format!("{what} memory={bytes}"),
+            });
         }
     }
     if resources.pids != 0 {
         parts.push(format!("limit pids={}", resources.pids));
     }
-    parts.join(" ")
+    parts.join(", ")
 }
 
 fn restart(policy: &RestartPolicy) -> String {

@@ -47,7 +47,7 @@ use slots::Slots;
 
 pub(crate) use apply_spec::matches_spec;
 pub use apply_spec::{AppliedSpec, apply_spec, remove};
-pub use details::{of_change as changes, resources};
+pub use details::{command_line, of_change as changes, resources};
 pub use promote::{holding, promote};
 pub(crate) use replicated::remaining_slots;
 pub(crate) use revision::is_of;

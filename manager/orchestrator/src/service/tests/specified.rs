@@ -118,7 +118,7 @@ fn what_replaces_tasks_and_what_does_not() {
             true,
             &[
                 "command: none -> run -v",
-                "resources: none -> reserved cpus=0.5 limit memory=1048576",
+                "resources: none -> reserved cpus=0.5, limit memory=1MiB",
             ],
         ),
         (
