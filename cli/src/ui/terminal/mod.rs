@@ -82,7 +82,12 @@ async fn interact(
         tokio::select! {
             biased;
             signal = signals.next() => match signal? {
-                Signal::SIGWINCH | Signal::SIGCONT => (display.shown, next_frame) = (Vec::new(), Instant::now()),
+                Signal::SIGWINCH => (display.shown, next_frame) = (Vec::new(), Instant::now()),
+                // The shell has reset the terminal meanwhile.
+                Signal::SIGCONT => {
+                    drop(display);
+                    (display, next_frame) = (Display::enter()?, Instant::now());
+                }
                 _ => return Ok(None),
             },
             ready = keyboard.readable() => {
