@@ -12,12 +12,14 @@ use serde::Serialize;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::protocol::Reply;
 
 /// The pause between two screens.
 const PAUSE: Duration = Duration::from_millis(30);
+/// How much of that time is spent on reading. With less, a flood goes on long after Ctrl-C; with more, it takes a whole processor.
+const READING: Duration = Duration::from_millis(15);
 const MAX_COLUMNS: u16 = 300;
 const MAX_ROWS: u16 = 100;
 
@@ -88,18 +90,28 @@ async fn write_all(master: &AsyncFd<OwnedFd>, mut bytes: &[u8]) -> io::Result<()
     Ok(())
 }
 
-/// Returns when the terminal is closed. At most one buffer is read for each screen, so a flood of output costs little.
+/// Returns when the terminal is closed.
 async fn show(master: &AsyncFd<OwnedFd>, terminal: &mut Terminal, replies: &mpsc::Sender<Reply>) {
     let (mut buffer, mut undecoded) = (vec![0; 16 << 10], Vec::new());
     let mut parser = Parser::new();
-    loop {
+    let mut read = async || {
         let read = |master: &OwnedFd| Ok(nix::unistd::read(master, &mut buffer)?);
-        let Ok(count @ 1..) = master.async_io(Interest::READABLE, read).await else {
-            return;
-        };
-        let next = Instant::now() + PAUSE;
+        let count = master
+            .async_io(Interest::READABLE, read)
+            .await
+            .ok()
+            .filter(|count| *count > 0)?;
         undecoded.extend(&buffer[..count]);
-        feed(&mut parser, terminal, &decode(&mut undecoded)).await;
+        Some(decode(&mut undecoded))
+    };
+    while let Some(text) = read().await {
+        let began = Instant::now();
+        feed(&mut parser, terminal, &text).await;
+        while began.elapsed() < READING
+            && let Ok(Some(text)) = timeout_at(began + READING, read()).await
+        {
+            feed(&mut parser, terminal, &text).await;
+        }
         if replies
             .send(Reply::Screen(screen(terminal, false)))
             .await
@@ -107,7 +119,7 @@ async fn show(master: &AsyncFd<OwnedFd>, terminal: &mut Terminal, replies: &mpsc
         {
             return;
         }
-        sleep_until(next).await;
+        sleep_until(began + PAUSE).await;
     }
 }
 
