@@ -1,6 +1,6 @@
 // A read-only page, with hostile text, strangers, and daemons that are killed.
 
-const { IMAGE, assert, click, eventually, execute, lab, minictl, on, shows, withPage } = require("./kit.js");
+const { IMAGE, assert, click, eventually, lab, leaderFor, minictl, shows, withPage } = require("./kit.js");
 
 const PAGE = "http://127.0.0.1:8000/";
 const MARKUP = "<img src=x onerror=alert(1)>";
@@ -67,24 +67,26 @@ withPage(async (page, step) => {
     await other.close();
   });
 
-  await step("a lost daemon is reported, and the page comes back by itself under another leader", async () => {
+  await step("a leader that is cut off says that its page is out of date", async () => {
+    lab("partition", "node1");
+    await shows(page, "#stale", "out of date");
+    await eventually("another leader", () => ["node2", "node3"].includes(leaderFor("node2")));
+    lab("heal");
+    await shows(page, ".node", /node[23].*leader/);
+    await page.locator("#stale").waitFor({ state: "hidden" });
+  });
+
+  await step("a lost daemon is reported, and the page comes back by itself", async () => {
     lab("kill", "node1");
     await shows(page, "#stale", "The connection is lost");
-    await eventually("another leader", () => {
-      try {
-        return /node[23].*Leader/.test(execute(on("node2", ["minictl", "node", "ls"])));
-      } catch {
-        return false;
-      }
-    });
     lab("start", "node1");
-    await shows(page, ".node", /node[23].*leader/);
     await page.locator("#stale").waitFor({ state: "hidden" });
   });
 
   await step("a lost leader is a problem until it is back", async () => {
     await shows(page, "#headline", "3 of 3 managers");
-    const leader = minictl("node ls").match(/(node\d).*Leader/)[1];
+    // On a busy machine, node1 may have won an election. It serves the page.
+    const leader = (await eventually("a leader", () => leaderFor("node1"))).replace("node1", "node2");
     lab("kill", leader);
     await shows(page, "#problems", `${leader}: the`);
     await shows(page, "#headline", "2 of 3 managers");

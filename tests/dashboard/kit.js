@@ -17,7 +17,16 @@ const execute = ([program, ...words]) => execFileSync(program, words, { encoding
 /** Runs minictl with the words of `line` and further arguments, and returns its output. */
 const minictl = (line, ...more) => execute(on("node1", ["minictl", ...line.split(" "), ...more]));
 
-const lab = (verb, node) => execute(["minictl", "lab", verb, "--name", LAB, node]);
+const lab = (verb, ...nodes) => execute(["minictl", "lab", verb, "--name", LAB, ...nodes]);
+
+/** The leader, as a node sees it. */
+function leaderFor(node) {
+  try {
+    return execute(on(node, ["minictl", "node", "ls"])).match(/(node\d).*Leader/)?.[1];
+  } catch {
+    return undefined;
+  }
+}
 
 /** Starts a program that runs until the script ends. */
 function start(words, options = {}) {
@@ -82,4 +91,4 @@ async function withPage(steps, viewport = { width: 1400, height: 900 }) {
   process.exit();
 }
 
-module.exports = { IMAGE, assert, checkAccessibility, click, eventually, execute, lab, minictl, on, shows, start, withPage, writeFile };
+module.exports = { IMAGE, assert, checkAccessibility, click, eventually, execute, lab, leaderFor, minictl, on, shows, start, withPage, writeFile };

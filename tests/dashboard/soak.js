@@ -3,7 +3,7 @@
 // `make soak-dashboard` runs it in the demo's shell.
 
 process.env.LAB = "soak";
-const { assert, click, eventually, execute, lab, minictl, on, shows, withPage, writeFile } = require("./kit.js");
+const { assert, click, eventually, execute, lab, leaderFor, minictl, on, shows, withPage, writeFile } = require("./kit.js");
 const { execSync } = require("node:child_process");
 const fs = require("node:fs");
 
@@ -17,15 +17,6 @@ const minid = writeFile("minid", '#!/bin/sh\nexec minid "$@" --ui 127.0.0.1:8000
 execSync(`minictl lab up --name soak --managers 3 --workers 0 --minid ${minid} && lab-images --name soak`, { stdio: "inherit" });
 const script = "while :; do date; sleep 0.5; done";
 minictl(`service create -q --init --name clock --replicas ${REPLICAS} --update-parallelism 0 --update-monitor 100ms`, "127.0.0.1:5000/redis", "sh", "-c", script);
-
-/** The leader, as a node sees it. */
-function leaderFor(node) {
-  try {
-    return execute(on(node, ["minictl", "node", "ls"])).match(/(node\d).*Leader/)?.[1];
-  } catch {
-    return undefined;
-  }
-}
 
 /** node1 serves the page. It is only paused, so that whatever it leaks adds up. */
 async function changeLeader(round) {

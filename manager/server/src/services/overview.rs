@@ -39,13 +39,17 @@ pub(super) async fn watch(
     Ok(ReceiverStream::new(receiver))
 }
 
-/// Returns when the client is gone or the manager stops.
+/// Returns when the client is gone, or the manager stops or loses its quorum.
 async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, Status>>) {
     let (mut follower, mut version) = (manager.replica().follow(), manager.replica().version());
     let (mut sent, mut problems) = (Sent::default(), Problems::default());
     let mut refreshed: Option<Instant> = None;
     // Summarize only when there is room, so that a slow client gets fewer messages and no stale ones.
     while let Ok(permit) = sender.reserve().await {
+        // A leader that is cut off doesn't learn that it has a successor.
+        if let Err(status) = manager.leader(Duration::ZERO, false).await {
+            return permit.send(Err(status));
+        }
         let started = Instant::now();
         version.borrow_and_update();
         let (view, batches) = follower.take();
