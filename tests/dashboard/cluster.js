@@ -143,7 +143,7 @@ withPage(async (page, step) => {
   await step("the reason of a failing task is found by clicking, also on a phone", async () => {
     await page.keyboard.press("Escape");
     await page.setViewportSize({ width: 360, height: 700 });
-    minictl("service create -d --name broken --restart-condition none -e URL=db://ada:hunter2@db --limit-pids 50", IMAGE, "sh", "-c", "echo no database configured; exit 3");
+    minictl("service create -d --name broken --restart-condition none -e URL=db://ada:hunter2@db --limit-memory 64m", IMAGE, "sh", "-c", "echo no database configured; exit 3");
     await shows(page, "#verdict", "1 problem");
     assert(await page.evaluate(() => [document.body, board].every((it) => it.scrollWidth <= innerWidth)), "nothing is cut off");
     await checkAccessibility(page);
@@ -152,6 +152,17 @@ withPage(async (page, step) => {
     await shows(page, "#facts", /Exit code\s*3/);
     await shows(page, "#lines", "no database configured");
     await click(page, "link", "Service broken");
-    await shows(page, "#facts", /Variables\s*URL\s*Resources\s*limit pids=50/);
+    await shows(page, "#facts", /Variables\s*URL\s*Resources\s*limit memory=64MiB/);
+  });
+
+  await step("the rollback of a service shows what it will change, and a service without tasks is no problem", async () => {
+    minictl("service update -d --env-add COLOR=red broken");
+    await click(page, "button", "Abort");
+    await shows(page, "#preview", "env: -COLOR");
+    await click(page, "button", "Cancel");
+    await shows(page, "#facts", "update paused");
+    await shows(page, "#verdict", "1 problem");
+    minictl("service scale -d broken=0");
+    await shows(page, "#verdict", "All is well");
   });
 });

@@ -190,7 +190,9 @@ fn of_service(service: &ServiceSummary, action: Action) -> Option<Step> {
         Action::Scale(wanted) => {
             let now = service.replicas?;
             let warning = match wanted {
-                0 if now > 0 => "All of its tasks will be stopped.".to_owned(),
+                0 if now > 0 => {
+                    "All of its tasks will be stopped, and their logs removed.".to_owned()
+                }
                 _ if wanted < now => format!("{} will be stopped.", plural(now - wanted, "task")),
                 _ => String::new(),
             };
@@ -456,7 +458,7 @@ mod tests {
         assert_eq!(
             [0, 2, 4].map(warning),
             [
-                "All of its tasks will be stopped.",
+                "All of its tasks will be stopped, and their logs removed.",
                 "1 task will be stopped.",
                 ""
             ]

@@ -236,14 +236,8 @@ async fn preview(dashboard: &Dashboard, plan: &Plan) -> Result<Vec<String>, Stri
                 .collect()
         }
         (Subject::Service(_), Action::RollBack | Action::Abort) => {
-            let last = dashboard
-                .details(&plan.subject)
-                .await?
-                .deployments
-                .into_iter();
-            last.flat_map(|it| it.changes)
-                .map(|line| printable(&format!("reverts {line}")))
-                .collect()
+            let changes = dashboard.details(&plan.subject).await?.rollback;
+            changes.iter().map(|line| printable(line)).collect()
         }
         _ => Vec::new(),
     };

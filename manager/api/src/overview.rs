@@ -79,7 +79,7 @@ impl AddAssign for UsageSample {
     }
 }
 
-/// The usage of the last hour, for at most 1,000 subjects of each kind.
+/// The usage of the last hour, for at most 1,000 subjects of each kind. After two minutes, a minute is one sample with its peaks.
 #[derive(Debug, Default)]
 pub struct Histories(HashMap<Subject, History>);
 
@@ -146,16 +146,23 @@ impl History {
             }
             let in_minute = |sample: &&UsageSample| sample.at_ms / MINUTE_MS == minute;
             let count = self.recent.iter().take_while(in_minute).count();
-            let mut sum = UsageSample::default();
-            self.recent.drain(..count).for_each(|sample| sum += sample);
-            let count = count as f32;
-            self.minutes.push_back(UsageSample {
+            let middle = UsageSample {
                 at_ms: minute * MINUTE_MS + MINUTE_MS / 2,
-                cpus: sum.cpus / count,
-                memory_bytes: sum.memory_bytes / count,
-                network_bytes_per_second: sum.network_bytes_per_second / count,
-                requests_per_second: sum.requests_per_second / count,
-            });
+                ..UsageSample::default()
+            };
+            let peaks = self
+                .recent
+                .drain(..count)
+                .fold(middle, |peak, it| UsageSample {
+                    at_ms: peak.at_ms,
+                    cpus: peak.cpus.max(it.cpus),
+                    memory_bytes: peak.memory_bytes.max(it.memory_bytes),
+                    network_bytes_per_second: peak
+                        .network_bytes_per_second
+                        .max(it.network_bytes_per_second),
+                    requests_per_second: peak.requests_per_second.max(it.requests_per_second),
+                });
+            self.minutes.push_back(peaks);
         }
         let last_hour = now_ms - HOUR_MS..now_ms;
         self.minutes.retain(|it| last_hour.contains(&it.at_ms));
@@ -186,7 +193,7 @@ mod tests {
         assert!(samples.is_sorted_by_key(|sample| sample.at_ms));
         assert_eq!(
             (samples[0].at_ms, samples[0].cpus),
-            (day_ms - HOUR_MS + 30_000, 1.5)
+            (day_ms - HOUR_MS + 30_000, 2.0)
         );
         assert_eq!(
             samples.last().map(|it| (it.at_ms, it.cpus)),

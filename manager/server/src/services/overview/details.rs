@@ -125,11 +125,8 @@ fn of_service(view: &View, service: &Service, status: &ServiceStatus, now_ms: i6
         Fact::new("Image", without_digest(&service.spec.task.container.image)),
     ];
     let container = &service.spec.task.container;
-    let command = container
-        .entrypoint
-        .iter()
-        .chain(&container.command)
-        .flat_map(|it| it.words.clone());
+    let command =
+        [&container.entrypoint, &container.command].map(orchestrator::service::command_line);
     let mounts = container
         .mounts
         .iter()
@@ -137,7 +134,7 @@ fn of_service(view: &View, service: &Service, status: &ServiceStatus, now_ms: i6
     // Only names: a value may be secret whatever its name is, such as a URL with a password.
     let variables = container.env.iter().filter_map(|it| it.split('=').next());
     facts.extend([
-        Fact::new("Command", command.collect::<Vec<_>>().join(" ")),
+        Fact::new("Command", command.join(" ").trim()),
         Fact::new("Variables", variables.collect::<Vec<_>>().join(", ")),
         Fact::new(
             "Resources",
@@ -173,11 +170,16 @@ fn of_service(view: &View, service: &Service, status: &ServiceStatus, now_ms: i6
         at_ms: 0,
         changes: orchestrator::service::changes(previous, &service.spec),
     });
+    let rollback = service
+        .previous
+        .as_ref()
+        .map(|previous| orchestrator::service::changes(&service.spec, previous));
     Details {
         title: service.spec.name.clone(),
         facts,
         links: stack_link(view, service).into_iter().chain(tasks).collect(),
         deployments: last_change.into_iter().collect(),
+        rollback: rollback.unwrap_or_default(),
         ..Details::default()
     }
 }

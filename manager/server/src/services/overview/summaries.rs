@@ -67,6 +67,10 @@ pub(super) fn service(
 ) -> ServiceSummary {
     let stack = view.stacks().get(&service.stack_id);
     let is_job = service.spec.is_job();
+    let replicas = match &service.spec.mode {
+        Some(ServiceMode::Replicated(mode)) => Some(mode.replicas),
+        _ => None,
+    };
     let can_abort = unfinished(service).is_some();
     let update = service.rollout.as_ref().and_then(|rollout| {
         let in_progress = rollout.state().moves();
@@ -91,16 +95,13 @@ pub(super) fn service(
         },
         wanted: if service.removing { 0 } else { status.wanted },
         is_job,
-        replicas: match &service.spec.mode {
-            Some(ServiceMode::Replicated(mode)) => Some(mode.replicas),
-            _ => None,
-        },
+        replicas,
         can_roll_back: service.previous.is_some(),
         deployment: stack.map_or(0, |stack| stack.deployment),
         update,
         ports: ports(service),
         problem: match problem_of_task {
-            _ if service.removing => String::new(),
+            _ if service.removing || replicas == Some(0) => String::new(),
             Some(problem) if !status.failed => problem,
             _ if status.failed || status.failing || !service.trouble.is_empty() => {
                 status.reasons.join("; ")

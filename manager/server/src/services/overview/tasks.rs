@@ -158,6 +158,7 @@ pub(super) fn summary(view: &View, service: &Service, task: &Task, now_ms: i64) 
             (Phase::Waiting, "waits to restart".to_owned())
         }
         TaskState::New | TaskState::Pending if !status.message.is_empty() => {
+            since_ms = task.meta.created_ms;
             (Phase::Waiting, status.message.clone())
         }
         _ => match status::gate_wait(view, task) {
