@@ -138,6 +138,28 @@ async fn who_follows_sees_lines_as_they_come_and_takes_the_errand_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_log_that_breaks_off_is_reported_and_requested_again() {
+    let (mut place, mut node) = place().await;
+    let tasks = place.running("web", 2).await;
+    let asked = LogsRequest {
+        task: tasks[0].id.clone(),
+        follow: true,
+        ..LogsRequest::default()
+    };
+    let mut replies = place.control.logs(asked).await.expect("logs").into_inner();
+    let first = NodeLogs {
+        errand: node.errand().await.id,
+        more: true,
+        ..NodeLogs::default()
+    };
+    let sent = node.dispatcher.send_logs(tokio_stream::iter([first])).await;
+    sent.expect("taken");
+    let reply = replies.message().await.expect("a reply").expect("one");
+    assert!(reply.warning.ends_with("was lost"), "{reply:?}");
+    assert!(matches!(node.errand().await.what, Some(What::Logs(_))));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_process_in_a_task_is_joined_with_its_caller() {
     let (mut place, mut node) = place().await;
     let (types, typed) = mpsc::channel(4);
