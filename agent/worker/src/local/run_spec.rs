@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use engine::RunSpec;
-use engine::TASK_LABEL;
+use engine::{RunSpec, TASK_LABEL};
 use model::{
     ContainerSpec, MountedFile, NetworkAttachment, PortProtocol, PublishMode, STACK_LABEL,
 };
