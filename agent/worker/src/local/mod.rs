@@ -254,19 +254,19 @@ impl Inner {
         }
     }
 
-    /// Waits until an exit is recorded. Before that, the container looks as if it was never started.
-    fn settled(&self, container: Container) -> Result<Container, Failure> {
-        if container.observed != Observed::Created {
-            return Ok(container);
+    /// Waits until an exit is recorded: before that, the container looks as if it was never started. After an exit, removes its files.
+    fn settled(&self, mut container: Container) -> Result<Container, Failure> {
+        if container.observed == Observed::Created {
+            absent(self.engine.wait(&container.id))?;
+            match absent(self.engine.container(&container.id))? {
+                Some(found) => container = observed(&found),
+                None => container.observed = Observed::Missing,
+            }
         }
-        absent(self.engine.wait(&container.id))?;
-        Ok(match absent(self.engine.container(&container.id))? {
-            Some(found) => observed(&found),
-            None => Container {
-                observed: Observed::Missing,
-                ..container
-            },
-        })
+        if matches!(container.observed, Observed::Exited { .. }) {
+            self.forget_files(&container.id)?;
+        }
+        Ok(container)
     }
 
     /// Finds a task's existing container by its unique name.
