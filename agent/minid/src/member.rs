@@ -211,16 +211,9 @@ impl Member {
 
     /// Uses another credential from now on, on disk first.
     pub(crate) fn replace_credential(&self, credential: Credential) -> Result<(), String> {
-        let unlock_key = lock(&self.0.unlock_key).clone();
-        let identity = Identity {
-            credential: credential.clone(),
-            data_key: self.0.data_key.clone(),
-        };
-        self.0
-            .files
-            .vault()
-            .save(&identity, unlock_key.as_ref())
-            .map_err(|error| error.to_string())?;
+        // Both writers of the identity hold this lock to the end, or each could overwrite the other's change.
+        let unlock_key = lock(&self.0.unlock_key);
+        self.save_identity(credential.clone(), unlock_key.as_ref())?;
         self.0
             .tls
             .replace(credential)
@@ -229,13 +222,20 @@ impl Member {
 
     /// Encrypts the identity on disk with this key from now on, or not at all.
     pub(crate) fn set_unlock_key(&self, key: Option<UnlockKey>) -> Result<(), String> {
-        {
-            let mut known = lock(&self.0.unlock_key);
-            if *known == key {
-                return Ok(());
-            }
+        let mut known = lock(&self.0.unlock_key);
+        if *known != key {
+            self.save_identity(self.0.tls.credential(), key.as_ref())?;
             *known = key;
         }
-        self.replace_credential(self.0.tls.credential())
+        Ok(())
+    }
+
+    fn save_identity(&self, credential: Credential, key: Option<&UnlockKey>) -> Result<(), String> {
+        let identity = Identity {
+            credential,
+            data_key: self.0.data_key.clone(),
+        };
+        let saved = self.0.files.vault().save(&identity, key);
+        saved.map_err(|error| error.to_string())
     }
 }
