@@ -264,7 +264,7 @@ async fn a_secret_is_read_in_the_container_and_lies_in_memory() {
     );
     let left = bench.dir.path().join("run/secrets/t1");
     assert!(!left.exists(), "it is forgotten with the end of the task");
-    // Also if nobody waits for that end.
+    // The secret is also removed when nobody waits for the exit.
     executor.start(&assigned, &id).await.unwrap();
     while let Observed::Running(_) = executor.find().await.unwrap()["t1"].observed {
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
