@@ -150,6 +150,8 @@ struct Bench {
 
 impl Drop for Bench {
     fn drop(&mut self) {
+        // A test that fails may leave this mounted.
+        let _ = nix::mount::umount(&self.dir.path().join("run/secrets"));
         for hierarchy in std::fs::read_dir("/sys/fs/cgroup")
             .into_iter()
             .flatten()
