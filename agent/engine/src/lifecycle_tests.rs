@@ -11,7 +11,7 @@ use serde_json::json;
 use spec::mount::MountSpec;
 use spec::volume::VolumeSpec;
 
-use crate::{Config, Engine, ErrorKind, MountKind, RunSpec, Status};
+use crate::{Config, Engine, ErrorKind, MountKind, RunSpec, Status, remove};
 
 struct Fixture {
     engine: Engine,
@@ -296,6 +296,37 @@ fn what_a_death_leaves_is_healed() {
     let each = begun.elapsed() / 20;
     println!("heal with nothing to do: {each:?}");
     assert!(each < std::time::Duration::from_millis(20), "{each:?}");
+}
+
+#[test]
+fn a_late_exit_command_leaves_a_container_that_restart_has_kept() {
+    let Some(Fixture { engine, dir: _dir }) = fixture() else {
+        return;
+    };
+    let spec = RunSpec {
+        remove: true,
+        ..RunSpec::new("app")
+    };
+    let record = engine.create(&spec).unwrap().record;
+    let id = &record.id;
+    let run = engine.layout.run_container(id);
+    fs::create_dir(&run).unwrap();
+    fs::write(engine.layout.monitor_lock(id), "").unwrap();
+    fs::write(engine.layout.started_mark(id), "").unwrap();
+
+    let kept = remove::keep_after_exit(&engine, &record).unwrap();
+    engine.stop(id, Some(0)).unwrap();
+    drop(kept);
+    remove::cleanup(&engine, id).unwrap();
+    assert_eq!(engine.container(id).unwrap().state.status, Status::Exited);
+
+    // The next run ends without a restart.
+    fs::create_dir(&run).unwrap();
+    remove::cleanup(&engine, id).unwrap();
+    assert_eq!(
+        engine.container(id).unwrap_err().kind(),
+        ErrorKind::NotFound
+    );
 }
 
 #[test]

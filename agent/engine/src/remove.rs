@@ -228,7 +228,7 @@ pub(crate) fn free_name(engine: &Engine, name: &str) -> Result<bool> {
     Ok(true)
 }
 
-/// The exit command's work.
+/// Does the exit command's work, unless a command that waited for the exit has done it.
 pub(crate) fn cleanup(engine: &Engine, id: &str) -> Result<()> {
     if !id::is_id(id) {
         return Err(Error::container(id));
@@ -238,6 +238,8 @@ pub(crate) fn cleanup(engine: &Engine, id: &str) -> Result<()> {
         && let Some(exit) = records::exit(layout, id)?
     {
         match records::read(layout, id)? {
+            // Deciding again would remove a container with `--rm` that `restart` has kept and is about to start.
+            Some(_) if !layout.run_container(id).exists() => {}
             Some(record) => after_exit(engine, &record, &exit)?,
             None => remove_incomplete(engine, id)?,
         }

@@ -1,5 +1,7 @@
-//! Stopping a container and waiting for its exit. There is no polling: a pidfd reports the exit, and the monitor's lock the end of the
-//! cleanup.
+//! Stopping a container and waiting for its exit. There is no polling: a pidfd reports the exit, and the monitor's lock that it is recorded.
+//!
+//! The monitor releases its lock when it executes the exit command. That command and whoever waits then race for the container's lock, and
+//! the winner cleans up. So the exit command may still be on its way after a stop has returned.
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
@@ -121,7 +123,7 @@ fn wait_for(engine: &Engine, record: &Record) -> Result<ExitStatus> {
     let layout = &engine.layout;
     if let Some((mut file, path)) = monitor_lock(engine, record)? {
         wait_until_free(&file).map_err(Error::io("wait for the lock on", &path))?;
-        // Its exit command leaves word in the file; when that was killed too, we do its work.
+        // The cleanup writes the exit status to the file. If the exit command hasn't done that yet, we do.
         for attempt in 0..2 {
             let mut word = Vec::new();
             file.rewind()
@@ -153,8 +155,7 @@ fn wait_for(engine: &Engine, record: &Record) -> Result<ExitStatus> {
     }
 }
 
-/// Waits until the monitor and its exit command are done, and does their work if they died over it. Doesn't wait for a
-/// container that runs again.
+/// Waits until the monitor is done, and cleans up unless its exit command has done so. Doesn't wait for a container that runs again.
 pub(crate) fn wait_for_cleanup(engine: &Engine, record: &Record) -> Result<()> {
     if let Some((file, path)) = monitor_lock(engine, record)?
         && run::status(&engine.runtime, &record.id).is_none()
