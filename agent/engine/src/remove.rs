@@ -123,9 +123,7 @@ pub(crate) fn end_run(engine: &Engine, record: &Record) -> Result<()> {
 /// Removes everything that a run of the container has created: network, runtime state, cgroup, files below /run.
 pub(crate) fn tear_down(engine: &Engine, id: &str) -> Result<()> {
     let layout = &engine.layout;
-    let run_directory = layout.run_container(id);
-    let mark = layout.started_mark(id);
-    if !run_directory.exists() && !mark.exists() {
+    if is_torn_down(engine, id) {
         return Ok(());
     }
     run::delete(&engine.runtime, id)?;
@@ -134,8 +132,14 @@ pub(crate) fn tear_down(engine: &Engine, id: &str) -> Result<()> {
     for endpoint in &endpoints {
         engine.record_event(Event::endpoint("disconnect", endpoint));
     }
-    json::remove_tree(&run_directory)?;
-    json::remove(&mark)
+    json::remove_tree(&layout.run_container(id))?;
+    json::remove(&layout.started_mark(id))
+}
+
+/// Whether nothing is left of the last run of a container.
+fn is_torn_down(engine: &Engine, id: &str) -> bool {
+    let layout = &engine.layout;
+    !layout.run_container(id).exists() && !layout.started_mark(id).exists()
 }
 
 fn remove_anonymous_volumes(engine: &Engine, record: &Record) -> Result<()> {
@@ -239,7 +243,7 @@ pub(crate) fn cleanup(engine: &Engine, id: &str) -> Result<()> {
     {
         match records::read(layout, id)? {
             // Deciding again would remove a container with `--rm` that `restart` has kept and is about to start.
-            Some(_) if !layout.run_container(id).exists() => {}
+            Some(_) if is_torn_down(engine, id) => {}
             Some(record) => after_exit(engine, &record, &exit)?,
             None => remove_incomplete(engine, id)?,
         }
