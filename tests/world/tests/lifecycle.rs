@@ -110,6 +110,30 @@ fn a_host_port_is_updated_though_it_has_no_second_place() {
     assert_eq!(ports, [(2, 80); 3]);
 }
 
+#[test]
+fn an_update_keeps_the_replicas_on_different_nodes() {
+    let orders = [UpdateOrder::StartFirst, UpdateOrder::StopFirst];
+    for (seed, (order, parallelism)) in (0..).zip(orders.map(|o| [(o, 1), (o, 2)]).concat()) {
+        for replicas in [3, 6] {
+            let mut world = three_nodes(seed);
+            // Other tasks make one node less attractive.
+            let others = where_(replicated("db", "db:1", 2), "node.labels.zone == b");
+            world.create(others).expect("a valid service");
+            let web = updated(replicated("web", "web:1", replicas), order, parallelism);
+            world.create(web).expect("a valid service");
+            assert!(world.settle(MINUTE_MS));
+            let before = places(&world, "web");
+            for version in 2..6 {
+                let image = format!("web:{version}");
+                world.update("web", |spec| spec.task.container.image = image);
+                assert!(world.settle(10 * MINUTE_MS), "{:?}", world.status("web"));
+                let after = places(&world, "web");
+                assert_eq!(after, before, "{order:?}, {parallelism} at once");
+            }
+        }
+    }
+}
+
 /// A database with a health check, a migration that waits for it, and a server that waits for both.
 fn blog(version: u32) -> model::StackSpec {
     let image = |name: &str| format!("{name}:{version}");

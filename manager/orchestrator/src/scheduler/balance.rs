@@ -1,6 +1,7 @@
 //! Finds a node from which a task can be moved so that the service is spread more evenly.
 
 use std::cmp::Reverse;
+use std::collections::HashMap;
 
 use model::{Node, Revision};
 use store::View;
@@ -21,7 +22,7 @@ pub(crate) fn crowded_node(view: &View, revision: &Revision, now_ms: i64) -> Opt
         return None;
     }
     let node_set = Scheduler::new(view).node_set;
-    let to = Chooser::new(&node_set, &group, now_ms).next(&node_set, &group)?;
+    let to = Chooser::new(&node_set, &group, &HashMap::new(), now_ms).next(&node_set, &group)?;
     let target = node_set.at(to);
     let to = target.node.as_deref()?;
     if fails(&group, target, now_ms) {

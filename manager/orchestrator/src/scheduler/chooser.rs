@@ -3,10 +3,13 @@
 //!
 //! Nodes on which the service failed recently come last. Then the spread preferences decide, level by level: the value with the fewest
 //! tasks of the same revision wins. Then the node with the fewest tasks of the service, then the fewest tasks at all, then the lowest ID.
+//!
+//! A task that is being replaced doesn't count for its service. Otherwise a start-first update would push each new task away from the node
+//! that is about to have one fewer.
 
 use std::cmp::Reverse;
 use std::collections::binary_heap::PeekMut;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BinaryHeap, HashMap};
 
 use super::filter::{CAPACITY_FILTERS, STATIC_FILTERS, passes};
 use super::group::Group;
@@ -30,6 +33,8 @@ struct Candidate {
     place: usize,
     fit: bool,
     failing: bool,
+    /// Tasks of the service that stay on it.
+    staying: u32,
 }
 
 enum Branch {
@@ -48,13 +53,20 @@ struct Split {
 }
 
 impl Chooser {
-    pub(super) fn new(node_set: &NodeSet, group: &Group, now_ms: i64) -> Self {
+    /// `replaced` has the number of tasks that are being replaced, by the place of their node.
+    pub(super) fn new(
+        node_set: &NodeSet,
+        group: &Group,
+        replaced: &HashMap<usize, u32>,
+        now_ms: i64,
+    ) -> Self {
         let nodes: Vec<_> = node_set
             .nodes()
             .map(|(place, _, info)| Candidate {
                 place,
                 fit: passes(STATIC_FILTERS, group, info),
                 failing: fails(group, info, now_ms),
+                staying: info.wanted(group) - replaced.get(&place).unwrap_or(&0),
             })
             .collect();
         let avoids_failing = nodes.iter().any(|node| node.fit && node.failing);
@@ -147,7 +159,7 @@ fn branch(
         let known = |rank: &usize| {
             let node = &nodes[*rank];
             let info = node_set.at(node.place);
-            take(node).then(|| Reverse((node.failing, info.wanted(group), info.tasks, *rank)))
+            take(node).then(|| Reverse((node.failing, node.staying, info.tasks, *rank)))
         };
         return Branch::Leaf(ranks.iter().filter_map(known).collect());
     };

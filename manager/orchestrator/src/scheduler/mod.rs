@@ -14,7 +14,7 @@ mod node_set;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use model::{Node, Resources, Revision, Task, TaskState};
@@ -231,6 +231,7 @@ impl Scheduler {
             let reason = Arc::<str>::from(reason);
             return vec![Decision::Wait(reason); pending_tasks.len()];
         }
+        let replaced = self.replaced(view, group, pending_tasks);
         let previous_nodes = previous_nodes(view, group, pending_tasks);
         let mut decisions: Vec<Option<Decision>> = pending_tasks
             .iter()
@@ -241,7 +242,7 @@ impl Scheduler {
             })
             .collect();
         if decisions.iter().any(Option::is_none) {
-            let mut chooser = Chooser::new(&self.node_set, group, now_ms);
+            let mut chooser = Chooser::new(&self.node_set, group, &replaced, now_ms);
             let mut reason: Option<Arc<str>> = None;
             for (pending, decision) in pending_tasks.iter().zip(&mut decisions) {
                 if decision.is_some() {
@@ -258,6 +259,30 @@ impl Scheduler {
             }
         }
         decisions.into_iter().flatten().collect()
+    }
+
+    /// Counts, by the place of their node, the tasks of a service that should still run but have a successor: one of `pending_tasks`, or a
+    /// newer task in their slot.
+    fn replaced(
+        &self,
+        view: &View,
+        group: &Group,
+        pending_tasks: &[PendingTask<'_>],
+    ) -> HashMap<usize, u32> {
+        let placed = view.tasks_of(&group.service_id).filter_map(|task| {
+            let place = self.node_set.place_of_wanted(&task.id)?;
+            Some((task.slot, task.meta.created_ms, place))
+        });
+        let mut newest_first: Vec<_> = placed.collect();
+        newest_first.sort_unstable_by(|a, b| b.cmp(a));
+        let mut taken: HashSet<u64> = pending_tasks.iter().map(|task| task.slot).collect();
+        let mut replaced = HashMap::new();
+        for (slot, _, place) in newest_first {
+            if !taken.insert(slot) {
+                *replaced.entry(place).or_default() += 1;
+            }
+        }
+        replaced
     }
 
     /// Of a task that may run on one node only.

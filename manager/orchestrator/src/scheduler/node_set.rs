@@ -123,6 +123,12 @@ impl NodeSet {
         self.by_id.get(node_id).copied()
     }
 
+    /// The place of a task's node, if the task should run there.
+    pub(super) fn place_of_wanted(&self, task_id: &str) -> Option<usize> {
+        let load = self.loads.get(&Key::of(task_id))?;
+        (load.held && load.wanted).then(|| load.place())
+    }
+
     /// Adds or updates a task. Returns whether this changes the free resources of a node.
     pub(super) fn put(&mut self, task: &Task, group: Arc<Group>) -> bool {
         let state = task.status.state();
