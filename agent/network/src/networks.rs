@@ -346,32 +346,28 @@ fn overlapped(network: &Network, used: &[(IpNet, String)]) -> Option<String> {
 
 /// Addresses and routes, but for those of the links whose names are `besides` or of a bridge of ours, and name servers.
 fn used_by_host(route: &mut Route, besides: &[&str]) -> Result<Vec<(IpNet, String)>> {
+    // Other processes add and delete our bridges meanwhile. The links are listed last, so one that is missing from the list is gone, and
+    // its routes and addresses with it.
+    let (routes, addresses) = (route.routes()?, route.addresses()?);
+    let mut links = route.links()?;
+    links.retain(|link| !besides.contains(&link.name.as_str()) && !names::is_our_bridge(link));
+    let other_link = |index: u32| links.iter().find(|link| link.index == index);
     let mut used: Vec<(IpNet, String)> = Vec::new();
-    let links = route.links()?;
-    for entry in route.routes()? {
-        let mut ours = links
-            .iter()
-            .filter(|link| besides.contains(&link.name.as_str()) || names::is_our_bridge(link));
-        if ours.any(|link| Some(link.index) == entry.link) || ipam::is_catch_all(&entry.destination)
-        {
+    for entry in routes {
+        if ipam::is_catch_all(&entry.destination) {
             continue;
         }
-        let owner = match links.iter().find(|link| Some(link.index) == entry.link) {
-            Some(link) if is_transport(link) => "a network of the cluster".to_owned(),
-            Some(link) => format!("a route of this host by {}", link.name),
+        let owner = match entry.link.map(other_link) {
+            Some(None) => continue,
+            Some(Some(link)) if is_transport(link) => "a network of the cluster".to_owned(),
+            Some(Some(link)) => format!("a route of this host by {}", link.name),
             None => "a route of this host".to_owned(),
         };
         used.push((entry.destination, owner));
     }
     // A host may have an address and no route to what is beside it.
-    for (index, address, _) in route.addresses()? {
-        let mut named = links.iter().filter(|link| link.index == index);
-        let is_ours = named.any(|link| {
-            besides.contains(&link.name.as_str())
-                || names::is_our_bridge(link)
-                || is_transport(link)
-        });
-        if !is_ours && !address.is_loopback() {
+    for (index, address, _) in addresses {
+        if other_link(index).is_some_and(|link| !is_transport(link)) && !address.is_loopback() {
             let owner = "an address of this host".to_owned();
             used.push((Ipv4Net::from(address).into(), owner));
         }

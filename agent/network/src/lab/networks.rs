@@ -442,6 +442,27 @@ fn networks_are_made_and_refused() {
 }
 
 #[test]
+fn a_bridge_of_ours_that_comes_and_goes_is_never_taken_for_a_range_of_the_host() {
+    let Some(host) = Host::new("a_bridge_of_ours_that_comes_and_goes") else {
+        return;
+    };
+    let ranges = || host.on(|networks| networks.ranges_of_host()).unwrap();
+    let expected = ranges();
+    let add =
+        "link add mini-00000000$i up type bridge\\naddress add 10.0.$i.1/24 dev mini-00000000$i";
+    let for_each = |line: &str| format!(r#"for i in $(seq 10 49); do printf "{line}\n"; done"#);
+    let delete = for_each("link delete mini-00000000$i");
+    let script = format!("{{ {}; {delete}; }} | ip -batch -", for_each(add));
+    std::thread::scope(|scope| {
+        let changes = scope.spawn(|| sh(&host.netns, &script));
+        while !changes.is_finished() {
+            assert_eq!(ranges(), expected);
+        }
+        assert!(changes.join().unwrap());
+    });
+}
+
+#[test]
 fn a_route_that_came_later_is_told() {
     let Some(host) = Host::new("a_route_that_came_later_is_told") else {
         return;
