@@ -8,6 +8,8 @@
 //! Clients are spread evenly over the URLs. Without `-d` it reads lines from its input: each begins a phase of that name, and the end of
 //! the input ends it. A request has failed when its connection is refused or reset, ends early, is silent for longer than the timeout, or
 //! when its answer is not 2xx. Ends with 1 when one has.
+//!
+//! With `--json`, it prints `phase started: NAME` to standard error when the first request of a phase starts.
 
 mod client;
 mod tally;
@@ -53,7 +55,7 @@ fn main() -> ExitCode {
             std::thread::spawn(move || {
                 let mut tally = Tally::default();
                 while !over.load(Ordering::Relaxed) {
-                    let phase = phases.current();
+                    let phase = phases.start_request();
                     let begun = Instant::now();
                     let outcome = client.request();
                     tally.count(phase, begun.elapsed(), outcome);
@@ -73,6 +75,10 @@ fn main() -> ExitCode {
         None => {
             for line in std::io::stdin().lock().lines().map_while(Result::ok) {
                 phases.begin(line.trim());
+                if arguments.json {
+                    phases.wait_for_request();
+                    eprintln!("phase started: {}", line.trim());
+                }
             }
         }
     }

@@ -13,13 +13,24 @@ use crate::client::Failure;
 pub(crate) struct Phases {
     /// Number of the current one, from 1; 0 before the first.
     current: AtomicUsize,
+    /// Number of the latest one in which a request has started.
+    requested: AtomicUsize,
     begun: Mutex<Vec<(String, Instant)>>,
 }
 
 impl Phases {
-    /// The number of the current one.
-    pub(crate) fn current(&self) -> usize {
-        self.current.load(Ordering::Relaxed)
+    /// Notes that a request starts, and returns the number of its phase.
+    pub(crate) fn start_request(&self) -> usize {
+        let current = self.current.load(Ordering::Relaxed);
+        self.requested.fetch_max(current, Ordering::Relaxed);
+        current
+    }
+
+    /// Waits until a request has started in the current phase.
+    pub(crate) fn wait_for_request(&self) {
+        while self.requested.load(Ordering::Relaxed) < self.current.load(Ordering::Relaxed) {
+            std::thread::sleep(Duration::from_millis(1));
+        }
     }
 
     /// From now on requests belong to another one.

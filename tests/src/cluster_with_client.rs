@@ -147,10 +147,15 @@ impl ClusterWithClient {
 pub struct Load(Running);
 
 impl Load {
-    /// Starts a phase: results are counted for each phase.
+    /// Starts a phase: results are counted for each phase. Returns after its first request has started, so that what follows is under load.
     #[track_caller]
     pub fn phase(&mut self, name: &str) {
+        let started = |load: &Running| load.stderr().matches("phase started: ").count();
+        let before = started(&self.0);
         self.0.write(&format!("{name}\n"));
+        crate::wait::eventually(&format!("the phase {name} has a request"), || {
+            (started(&self.0) > before).then_some(())
+        });
     }
 
     /// Stops the clients and returns the results of each phase.
