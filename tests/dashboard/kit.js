@@ -65,10 +65,19 @@ async function checkAccessibility(page) {
   }
 }
 
+/** Starts Chromium on the first node. On a busy machine it sometimes crashes before it has opened a page, and is then started once more. */
+function launchBrowser() {
+  const executablePath = writeFile("chromium", `#!/bin/sh\nexec ${on("node1", ["chromium"]).join(" ")} "$@"\n`, 0o755);
+  return chromium.launch({ executablePath }).catch((error) => {
+    if (!error.message.includes("signal=SIGSEGV")) throw error;
+    console.log("Chromium crashed while it was starting; starting it again");
+    return chromium.launch({ executablePath });
+  });
+}
+
 /** Runs `steps` with a page. It fails on an error in the page, on a violation of its policy, and on a request to another host. */
 async function withPage(steps, viewport = { width: 1400, height: 900 }) {
-  const executablePath = writeFile("chromium", `#!/bin/sh\nexec ${on("node1", ["chromium"]).join(" ")} "$@"\n`, 0o755);
-  const browser = await chromium.launch({ executablePath });
+  const browser = await launchBrowser();
   const page = await (await browser.newContext({ viewport })).newPage();
   page.context().setDefaultTimeout(TIMEOUT_MS);
   const faults = [];
