@@ -86,21 +86,18 @@ fn limits_are_enforced_and_volumes_are_kept() {
     let flags = "--limit-memory 48m --limit-pids 40 --limit-cpu 0.5 --mount type=volume,source=data,target=/data \
                  --mount type=tmpfs,target=/scratch --read-only --ulimit nofile=100:200 --cap-drop ALL";
     create(&cluster, "tight", flags, &SLEEP).ok();
-    // Read the limits from any cgroup hierarchy.
+    let asked =
+        |script: &str| cluster.on("node1", ["service", "exec", "tight", "sh", "-c", script]);
+    // Read the limits from any cgroup hierarchy. Inside the container, the cgroups of other tests can't vanish under `find`.
     let limit = |files: &str| {
-        let script = format!(
-            "id=$(minictl ps -q --no-trunc); for f in {files}; do \
-             found=$(find /sys/fs/cgroup -path \"*/$id/$f\"); test -z \"$found\" || cat $found; done"
-        );
-        cluster.sh("node1", &script).ok().text()
+        let script = format!("for f in {files}; do find /sys/fs/cgroup -name $f; done | xargs cat");
+        asked(&script).ok().text()
     };
     assert_eq!(
         limit("memory.max memory.limit_in_bytes"),
         (48 << 20).to_string()
     );
     assert_eq!(limit("pids.max"), "40");
-    let asked =
-        |script: &str| cluster.on("node1", ["service", "exec", "tight", "sh", "-c", script]);
     asked("echo kept >/data/file; echo lost >/scratch/file").ok();
     asked("echo x >/etc/x").code(1);
     asked("ulimit -n; grep CapEff /proc/1/status")
