@@ -125,16 +125,22 @@ fn a_client_that_never_reads_does_not_keep_the_network() {
 
     // The linger time ends.
     run("300ms", &script);
+    let begun = Instant::now();
     let stream = busy();
-    assert_eq!(keepers().len(), 1, "one process keeps the network");
     tests::eventually("the network is released", || {
         keepers().is_empty().then_some(())
     });
+    let kept = begun.elapsed();
+    assert!(
+        kept >= Duration::from_millis(300),
+        "released after {kept:?}"
+    );
     drop(stream);
 
     // Another container needs the address.
     run("1h", &script);
     let _stream = busy();
+    assert_eq!(keepers().len(), 1, "one process keeps the network");
     let begun = Instant::now();
     run("1h", &script);
     assert!(
