@@ -159,7 +159,7 @@ fn branch(
         let known = |rank: &usize| {
             let node = &nodes[*rank];
             let info = node_set.at(node.place);
-            take(node).then(|| Reverse((node.failing, node.staying, info.tasks, *rank)))
+            take(node).then_some(Reverse((node.failing, node.staying, info.tasks, *rank)))
         };
         return Branch::Leaf(ranks.iter().filter_map(known).collect());
     };
