@@ -1,7 +1,7 @@
-//! Stopping a container and waiting for its exit. There is no polling: a pidfd reports the exit, and the monitor's lock that it is recorded.
+//! Stops a container and waits for its exit without polling. A pidfd reports the exit. The monitor's lock is free once the exit is recorded.
 //!
-//! The monitor releases its lock when it executes the exit command. That command and whoever waits then race for the container's lock, and
-//! the winner cleans up. So the exit command may still be on its way after a stop has returned.
+//! The monitor releases its lock when it executes the exit command. Either the exit command or a waiting client then cleans up, whichever
+//! takes the container's lock first. So the exit command may run after a stop has returned.
 
 use std::fs::File;
 use std::io::{self, Read, Seek};

@@ -266,7 +266,7 @@ async fn a_secret_is_read_in_the_container_and_lies_in_memory() {
     );
     let left = bench.dir.path().join("run/secrets/t1");
     assert!(!left.exists(), "it is forgotten with the end of the task");
-    // The secret is also removed when nobody waits for the exit.
+    // The executor removes the secret even if no caller waits for the task.
     executor.start(&assigned, &id).await.unwrap();
     while let Observed::Running(_) = executor.find().await.unwrap()["t1"].observed {
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
