@@ -7,7 +7,6 @@ use std::error::Error as _;
 use std::ffi::OsString;
 use std::num::{IntErrorKind, ParseIntError};
 
-use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::command::CommandLine;
@@ -16,7 +15,7 @@ use crate::failure::{Failure, print, print_error, print_stderr};
 /// Reads a command line. As in Docker, a switch may have a value: `--init=true`, `-d=false`.
 pub(crate) fn parse(mut words: Vec<OsString>) -> Result<CommandLine, clap::Error> {
     loop {
-        match CommandLine::try_parse_from(&words) {
+        match CommandLine::read(&words) {
             Err(error) if resolve_switch(&error, &mut words).is_some() => {}
             parsed => return parsed,
         }
@@ -227,6 +226,8 @@ mod wording;
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+
     use super::*;
 
     #[test]

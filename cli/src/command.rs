@@ -1,8 +1,9 @@
 //! The tree of verbs: what is typed, and the file that does it.
 
+use std::ffi::OsString;
 use std::sync::OnceLock;
 
-use clap::{ArgAction, CommandFactory, Parser, Subcommand};
+use clap::{ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::build_cache::{self, BuilderCommand};
 use crate::cluster::{self, ClusterCommand};
@@ -143,9 +144,22 @@ pub(crate) struct CommandLine {
     version: Option<bool>,
     #[command(subcommand)]
     pub(crate) command: Command,
+    /// The name of the command, with aliases resolved: `volume rm`.
+    #[arg(skip)]
+    pub(crate) verb: String,
 }
 
 impl CommandLine {
+    /// Parses the words, and notes the name of the command.
+    pub(crate) fn read(words: &[OsString]) -> Result<Self, clap::Error> {
+        let mut matches = Self::command().try_get_matches_from(words)?;
+        let levels = std::iter::successors(matches.subcommand(), |(_, below)| below.subcommand());
+        let verb = levels.map(|(name, _)| name).collect::<Vec<_>>().join(" ");
+        let line = Self::from_arg_matches_mut(&mut matches);
+        let line = line.map_err(|error| error.format(&mut Self::command()))?;
+        Ok(CommandLine { verb, ..line })
+    }
+
     /// All commands with their options. A parser describes only the command that was typed, which saves each start a millisecond or two.
     pub(crate) fn tree() -> &'static clap::Command {
         static TREE: OnceLock<clap::Command> = OnceLock::new();

@@ -1,15 +1,15 @@
 //! Where the containers of this command line live: the global flags, and the engine opened from them when a verb needs it.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use engine::{Config, Engine};
 use nix::sys::stat::{Mode, umask};
 
 use crate::failure::{Failure, print_error};
-use crate::remote::Endpoint;
-use crate::remote::saved::{Contexts, DEFAULT};
+use crate::remote::saved::DEFAULT;
+use crate::remote::{Endpoint, Target};
 
 /// Flags that stand before or after any verb.
 #[derive(Debug, Clone, Default, Args)]
@@ -52,7 +52,8 @@ pub(crate) struct Global {
         help_heading = "Global options"
     )]
     pub(crate) insecure_registries: Vec<String>,
-    /// Connect to this daemon: unix:///PATH, ssh://[USER@]HOST or tcp://HOST:PORT [env: MINI_HOST=] [default: this host's]
+    /// Manage the cluster of this daemon: unix:///PATH or ssh://[USER@]HOST; commands of one host,
+    /// such as run and up, refuse another host [env: MINI_HOST=] [default: this host's]
     #[arg(
         short = 'H',
         long,
@@ -61,7 +62,7 @@ pub(crate) struct Global {
         help_heading = "Global options"
     )]
     pub(crate) host: Option<String>,
-    /// Connect to the daemon of this context (see minictl context) [env: MINI_CONTEXT=]
+    /// Use the daemon of this context, as with -H; 'default' is this host [env: MINI_CONTEXT=]
     #[arg(
         long,
         global = true,
@@ -76,33 +77,31 @@ pub(crate) struct Global {
 #[derive(Debug)]
 pub(crate) struct Context {
     global: Global,
+    /// The daemon that was named, unless it is this host's.
+    elsewhere: Option<Target>,
 }
 
 impl Context {
-    /// A context of these flags; nothing is opened yet.
-    pub(crate) fn new(global: Global) -> Self {
-        Context { global }
+    /// A context of these flags, and of the daemon that was named; nothing is opened yet.
+    pub(crate) fn new(global: Global, target: Option<Target>) -> Self {
+        let elsewhere = target.filter(|target| match &target.endpoint {
+            Endpoint::Unix(path) => !is_same_socket(path, &own_socket(&global)),
+            Endpoint::Ssh(_) | Endpoint::Tcp { .. } => true,
+        });
+        Context { global, elsewhere }
     }
 
-    /// The daemon that is asked about the cluster: the one that was named, that of the context, or this host's. What stands on the
-    /// command line wins over the environment, and that over the context in use; a host wins over a context.
-    pub(crate) fn endpoint(&self) -> Result<Endpoint, Failure> {
-        let environment = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-        let mut context = self.global.context.clone();
-        let mut host = self.global.host.clone();
-        if context.is_none() && host.is_none() {
-            host = environment("MINI_HOST");
-            context = environment("MINI_CONTEXT");
+    /// The daemon that is asked about the cluster: the one that was named, or this host's.
+    pub(crate) fn endpoint(&self) -> Endpoint {
+        match &self.elsewhere {
+            Some(target) => target.endpoint.clone(),
+            None => Endpoint::Unix(self.own_socket()),
         }
-        if let Some(host) = host {
-            return Endpoint::parse(&host, None);
-        }
-        let contexts = Contexts::load()?;
-        match context.as_ref().or(contexts.current.as_ref()) {
-            None => Ok(self.own_endpoint()),
-            Some(name) if name == DEFAULT => Ok(self.own_endpoint()),
-            Some(name) => Endpoint::from_saved(contexts.get(name)?),
-        }
+    }
+
+    /// The socket of this host's daemon.
+    pub(crate) fn own_socket(&self) -> PathBuf {
+        own_socket(&self.global)
     }
 
     /// The global options that were given, for another `minictl` that is to use the same daemon and the same containers.
@@ -112,29 +111,43 @@ impl Context {
             ("--data-root", global.data_root.map(OsString::from)),
             ("--run-root", global.run_root.map(OsString::from)),
             ("--cgroup-parent", global.cgroup_parent.map(OsString::from)),
-            ("--host", global.host.map(OsString::from)),
-            ("--context", global.context.map(OsString::from)),
         ];
         let given = values
             .into_iter()
             .filter_map(|(name, value)| Some([name.into(), value?]));
-        given.flatten().collect()
+        // The daemon is always named, because the current context can change in the meantime.
+        let daemon = match &self.elsewhere {
+            Some(target) => target.option.clone().map(OsString::from),
+            None => ["--context", DEFAULT].map(OsString::from),
+        };
+        given.flatten().chain(daemon).collect()
     }
 
     /// Whether commands are meant for this host, and not for the daemon of another one.
-    pub(crate) fn is_local(&self) -> Result<bool, Failure> {
-        Ok(self.endpoint()? == self.own_endpoint())
+    pub(crate) fn is_local(&self) -> bool {
+        self.elsewhere.is_none()
     }
 
-    fn own_endpoint(&self) -> Endpoint {
-        // Also for an ordinary user: the daemon is root's.
-        let run_root = self.global.run_root.as_deref();
-        let run_root = run_root.unwrap_or(Config::RUN_ROOT.as_ref());
-        Endpoint::Unix(run_root.join("minid.sock"))
+    /// Fails if another host was named.
+    pub(crate) fn require_local(&self) -> Result<(), Failure> {
+        let Some(Target { setting, undo, .. }) = &self.elsewhere else {
+            return Ok(());
+        };
+        Err(Failure::new(format!(
+            "{setting} names another host, but this command works only on the host where it runs\n\
+             Log in to that host and run it there. To act on this host, {undo}."
+        )))
+    }
+
+    /// This host's engine even if another host was named, for images that are sent to its cluster.
+    pub(crate) fn engine_for_upload(&self) -> Result<Engine, Failure> {
+        Context::new(self.global.clone(), None).engine()
     }
 
     /// The engine on the roots of the command line, after what a killed command or a reboot has left was put in order.
     /// What resists is told, and no reason not to do what was asked for.
+    ///
+    /// It fails if another host was named, so that no verb can act on this one by mistake.
     ///
     /// Call it before starting threads: for an ordinary user, it enters a user namespace.
     pub(crate) fn engine(&self) -> Result<Engine, Failure> {
@@ -151,6 +164,7 @@ impl Context {
 
     /// The engine without that cleanup, for our own processes and for commands that only enter a running container.
     pub(crate) fn engine_without_heal(&self) -> Result<Engine, Failure> {
+        self.require_local()?;
         // What the engine keeps is the host's: a person's own umask would shut containers out of their volumes, or let others in.
         umask(Mode::S_IWGRP | Mode::S_IWOTH);
         let config = self.config()?;
@@ -171,4 +185,23 @@ impl Context {
             ..defaults
         })
     }
+}
+
+fn own_socket(global: &Global) -> PathBuf {
+    // Also for an ordinary user: the daemon is root's.
+    let run_root = global.run_root.as_deref();
+    run_root
+        .unwrap_or(Config::RUN_ROOT.as_ref())
+        .join("minid.sock")
+}
+
+/// Follows links, such as `/var/run` and that of `minid --socket`. The daemon needn't run.
+fn is_same_socket(named: &Path, own: &Path) -> bool {
+    let resolve = |path: &Path| {
+        let path = path
+            .parent()?
+            .join(path.read_link().unwrap_or(path.file_name()?.into()));
+        Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
+    };
+    named == own || resolve(named).is_some_and(|named| Some(named) == resolve(own))
 }

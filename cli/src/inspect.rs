@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::context::Context;
 use crate::failure::{Failure, Outcome};
-use crate::remote::{Client, manager};
+use crate::remote::{Client, manager, not_in_cluster};
 use crate::{config, container, image, network, node, secret, service, task, volume};
 
 /// Show details of containers, images, networks, volumes, services and other objects
@@ -58,6 +58,17 @@ pub(crate) fn inspect(args: Args, context: &Context) -> Outcome {
         let client = Client::of(context)?;
         return container::inspect::several(&args.names, format, |name| find(&client, name));
     }
+    let in_cluster = |name: &str| match noun {
+        None => find_in_cluster(context, name),
+        Some("network") => network::cluster::find(context, name).transpose(),
+        Some(_) => Ok(None),
+    };
+    let what = noun.unwrap_or("object");
+    if !context.is_local() && matches!(noun, None | Some("network")) {
+        return container::inspect::several(&args.names, format, |name| {
+            in_cluster(name)?.ok_or_else(|| not_in_cluster(what, name))
+        });
+    }
     let engine = context.engine()?;
     container::inspect::several(&args.names, format, |name| {
         if let Some((kind, mut found)) = find_here(&engine, noun, name)? {
@@ -66,15 +77,7 @@ pub(crate) fn inspect(args: Args, context: &Context) -> Outcome {
             }
             return Ok(found);
         }
-        let found = match noun {
-            None => find_in_cluster(context, name)?,
-            Some("network") => network::cluster::find(context, name).transpose()?,
-            Some(_) => None,
-        };
-        found.ok_or_else(|| {
-            let what = noun.unwrap_or("object");
-            Failure::new(format!("no such {what}: {name}"))
-        })
+        in_cluster(name)?.ok_or_else(|| Failure::new(format!("no such {what}: {name}")))
     })
 }
 
@@ -102,7 +105,7 @@ fn find_here(
 
 /// Nothing, too, where there is no manager to ask.
 fn find_in_cluster(context: &Context, name: &str) -> Result<Option<Value>, Failure> {
-    let Some(client) = manager(context) else {
+    let Some(client) = manager(context)? else {
         return Ok(None);
     };
     for (_, find) in IN_CLUSTER {

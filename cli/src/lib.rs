@@ -30,6 +30,7 @@ mod network;
 mod node;
 mod output;
 mod progress;
+mod reach;
 mod registry;
 mod remote;
 mod secret;
@@ -47,7 +48,6 @@ mod why;
 use std::process::ExitCode;
 
 use command::CommandLine;
-use context::Context;
 
 /// The program `minictl`.
 pub fn main() -> ExitCode {
@@ -59,8 +59,8 @@ pub fn main() -> ExitCode {
 }
 
 fn perform(line: CommandLine) -> i32 {
-    let context = Context::new(line.global);
-    match command::perform(line.command, &context) {
+    let context = reach::context_for(&line.verb, line.global);
+    match context.and_then(|context| command::perform(line.command, &context)) {
         Ok(code) => code,
         Err(failure) => failure.report(),
     }

@@ -6,6 +6,7 @@ mod build;
 mod caller;
 mod commit;
 mod compose;
+mod contexts;
 mod copy;
 mod docker_api;
 mod events;

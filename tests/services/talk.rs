@@ -223,15 +223,6 @@ fn container_commands_refer_to_service_commands() {
         on(&format!("service {verb} plain")).refused(1, &["no such service: plain", instead]);
     }
     on("rm plain").ok();
-    // No connection to another host is opened just for a hint.
-    let ssh = cluster
-        .host()
-        .write_file("bin/ssh", "#!/bin/sh\ntouch \"$0.asked\"\n");
-    let elsewhere = "PATH=$(dirname $SSH):$PATH minictl -H ssh://elsewhere rm nobody";
-    let ssh = ssh.display();
-    let script = format!("SSH={ssh}; chmod +x $SSH; {elsewhere}");
-    cluster.sh("node1", &script).refused(1, &["nobody"]);
-    assert!(!cluster.host().path("bin/ssh.asked").exists());
     // Existing services are listed even if another name is wrong.
     let both = on("service ps --format '{{.Name}}' web wrong").refused(1, &["wrong"]);
     assert_eq!(both.text(), "web.1");

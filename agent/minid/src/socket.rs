@@ -1,7 +1,10 @@
 //! The daemon's socket. Requests about the host are answered here, requests about the cluster by the local manager.
 
 use std::convert::Infallible;
+use std::fs::{self, DirBuilder};
 use std::future::Future;
+use std::os::unix::fs::{DirBuilderExt, symlink};
+use std::os::unix::net::UnixStream;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -25,12 +28,29 @@ pub(crate) struct Socket {
 }
 
 impl Socket {
-    /// Opens the socket. Replaces that of a dead daemon, but not that of a running one.
+    /// Opens the socket. Replaces that of a dead daemon, but not that of a running one. A socket
+    /// with another path than the usual one gets a link there.
     pub(crate) fn take(options: &Options) -> Result<Self, String> {
+        // `minictl` takes the daemon at this path for that of its own host.
+        let usual = options.run_root.join("minid.sock");
+        let is_moved = options.socket != usual;
+        let failed = |error| format!("replace {}: {error}", usual.display());
+        let is_in_the_way = usual.is_symlink() || (is_moved && usual.exists());
+        if is_in_the_way && UnixStream::connect(&usual).is_err() {
+            fs::remove_file(&usual).map_err(failed)?;
+        }
         let opened = engine::socket::listen(&options.socket, options.socket_group.as_deref());
         let (listener, file) = opened.map_err(|error| sys::error::chain(&error))?;
         let listener = UnixListener::from_std(listener)
             .map_err(|error| format!("listen on {}: {error}", options.socket.display()))?;
+        if !usual.exists() {
+            DirBuilder::new()
+                .recursive(true)
+                .mode(0o711)
+                .create(&options.run_root)
+                .and_then(|()| symlink(std::path::absolute(&options.socket)?, &usual))
+                .map_err(failed)?;
+        }
         Ok(Socket { listener, file })
     }
 

@@ -3,10 +3,10 @@
 use clap::Subcommand;
 use serde_json::{Value, json};
 
-use crate::failure::{Failure, Outcome, for_each, print};
+use crate::failure::{Failure, Outcome, for_each, print, warn};
 use crate::output::format::{Columns, listing};
-use crate::remote::Endpoint;
 use crate::remote::saved::{Contexts, DEFAULT, SavedContext};
+use crate::remote::{Endpoint, variable};
 use std::path::PathBuf;
 
 mod create;
@@ -33,7 +33,10 @@ pub(crate) enum ContextCommand {
         format: Option<String>,
     },
     /// Set the current context; 'default' is the daemon of this host
-    #[command(after_help = "Example: minictl context use production")]
+    #[command(after_help = "\
+While the context is another host, commands of one host, such as run and up, need --context default.
+
+Example: minictl context use production")]
     Use {
         /// Name of the context
         name: String,
@@ -63,6 +66,12 @@ pub(crate) fn perform(command: ContextCommand) -> Outcome {
         .current
         .clone()
         .unwrap_or_else(|| DEFAULT.to_owned());
+    if matches!(
+        command,
+        ContextCommand::Ls { .. } | ContextCommand::Use { .. } | ContextCommand::Show
+    ) {
+        warn_if_overridden();
+    }
     match command {
         ContextCommand::Create(args) => return create::create(args, contexts),
         ContextCommand::Ls { format } => {
@@ -107,6 +116,13 @@ pub(crate) fn perform(command: ContextCommand) -> Outcome {
         }
     }
     Ok(0)
+}
+
+fn warn_if_overridden() {
+    let mut names = ["MINI_HOST", "MINI_CONTEXT"].into_iter();
+    if let Some((name, value)) = names.find_map(|name| Some((name, variable(name)?))) {
+        warn(&format!("{name}={value} overrides the current context"));
+    }
 }
 
 fn row(name: &str, saved: &SavedContext, current: bool) -> Value {

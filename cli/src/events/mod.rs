@@ -120,7 +120,10 @@ fn sources(
     context: &Context,
     selection: &Selection,
 ) -> Result<(Option<EventReader>, Option<Client>), Failure> {
-    if !selection.admits(Scope::Local) || !context.is_local()? {
+    if !selection.admits(Scope::Swarm) {
+        context.require_local()?;
+    }
+    if !selection.admits(Scope::Local) || !context.is_local() {
         return Ok((None, Some(Client::of(context)?)));
     }
     let history = selection.since.is_some() || selection.until.is_some();
@@ -128,7 +131,7 @@ fn sources(
         .engine()
         .and_then(|engine| Ok(engine.events(history)?));
     let client = selection.admits(Scope::Swarm).then(|| manager(context));
-    match (journal, client.flatten()) {
+    match (journal, client.transpose()?.flatten()) {
         (Err(failure), None) => Err(failure),
         // A member of the socket's group may ask the daemon, but can't read the journal.
         (journal, client) => Ok((journal.ok(), client)),

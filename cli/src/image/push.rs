@@ -33,7 +33,11 @@ pub(crate) struct Args {
 
 /// Checks that all names exist, then pushes one after another.
 pub(crate) fn push(args: &Args, context: &Context) -> Outcome {
-    let engine = context.engine()?;
+    let is_in_cluster = |name: &String| name.parse().is_ok_and(|it: Reference| it.is_in_cluster());
+    let engine = match args.cluster || args.images.iter().all(is_in_cluster) {
+        true => context.engine_for_upload()?,
+        false => context.engine()?,
+    };
     let mut references = Vec::new();
     for name in &args.images {
         match args.all_tags {

@@ -4,8 +4,7 @@ use tokio::io::{copy_bidirectional, join, stdin, stdout};
 use tokio::net::UnixStream;
 
 use crate::context::Context;
-use crate::failure::{Failure, Outcome};
-use crate::remote::Endpoint;
+use crate::failure::Outcome;
 
 /// Connect standard input and output to the daemon's socket
 #[derive(Debug, clap::Args)]
@@ -13,11 +12,7 @@ pub(crate) struct Args {}
 
 /// Until one end closes.
 pub(super) fn dial(_: &Args, context: &Context) -> Outcome {
-    let Endpoint::Unix(path) = context.endpoint()? else {
-        return Err(Failure::new(
-            "through ssh, only the daemon of the remote host itself can be reached",
-        ));
-    };
+    let path = context.own_socket();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;

@@ -16,21 +16,22 @@ use crate::output::age::moment_of;
 use crate::output::{joined, short_id};
 use crate::remote::{hint, once};
 
-/// All networks; `None` if there is no manager. An error is printed, and doesn't keep the caller from listing other networks.
-pub(super) fn all(context: &Context) -> Option<Vec<Network>> {
+/// All networks; `None` if there is no manager. An error of this host's manager is only printed,
+/// so that the caller can list the other networks.
+pub(super) fn all(context: &Context) -> Result<Option<Vec<Network>>, Failure> {
     let listed = once(context, async |mut control| {
         let reply = control.list_networks(ListNetworksRequest {}).await?;
         Ok(reply.into_inner().networks)
     });
-    match listed? {
-        Ok(networks) => Some(networks),
-        Err(failure) => {
+    match listed.transpose() {
+        Err(failure) if context.is_local() => {
             print_error(&format!(
                 "can't list the cluster's networks: {}",
                 failure.into_message()
             ));
-            None
+            Ok(None)
         }
+        listed => listed,
     }
 }
 

@@ -9,6 +9,7 @@ use crate::container::inspect::several;
 use crate::context::Context;
 use crate::failure::Outcome;
 use crate::network::{cluster, predefined};
+use crate::remote::not_in_cluster;
 
 /// Show details of networks
 #[derive(Debug, clap::Args)]
@@ -24,6 +25,11 @@ pub(crate) struct Args {
 
 /// Prints those that are there; 1 when one is not.
 pub(crate) fn inspect(args: Args, context: &Context) -> Outcome {
+    if !context.is_local() {
+        return several(&args.networks, args.format.as_deref(), |name| {
+            cluster::find(context, name).ok_or_else(|| not_in_cluster("network", name))?
+        });
+    }
     let engine = context.engine()?;
     several(
         &args.networks,

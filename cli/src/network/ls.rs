@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::container::view::moment;
 use crate::context::Context;
-use crate::failure::{Failure, Outcome, print, print_error};
+use crate::failure::{Failure, Outcome, print, print_error, warn};
 use crate::network::cluster;
 use crate::network::inspect::scope;
 use crate::network::predefined;
@@ -47,12 +47,18 @@ const COLUMNS: Columns = Columns {
 
 pub(crate) fn list(args: Args, context: &Context) -> Outcome {
     let filters = filter::parse_all(&args.filters, &["name", "id", "label", "driver", "scope"])?;
-    let engine = context.engine()?;
-    let networks = engine.networks()?;
-    for error in engine.damaged_networks()? {
-        Failure::from(error).report();
+    let mut networks = Vec::new();
+    if context.is_local() {
+        let engine = context.engine()?;
+        networks = engine.networks()?;
+        for error in engine.damaged_networks()? {
+            Failure::from(error).report();
+        }
     }
-    let of_cluster = cluster::all(context);
+    let of_cluster = cluster::all(context)?;
+    if !context.is_local() {
+        warn("only the networks of the cluster are listed, not those of the other host itself");
+    }
     // The cluster lists its own networks: one may have been removed a moment ago.
     let is_shown = |network: &&Network| {
         of_cluster.is_none() || !network.labels.contains_key(CLUSTER_NETWORK_LABEL)
@@ -65,6 +71,7 @@ pub(crate) fn list(args: Args, context: &Context) -> Outcome {
     rows.extend(
         engine::predefined::ALL
             .iter()
+            .filter(|_| context.is_local())
             .map(|network| predefined::row(network, short_id(network.id, args.no_trunc))),
     );
     let of_cluster = of_cluster.iter().flatten();

@@ -5,6 +5,7 @@ use engine::{CLUSTER_NETWORK_LABEL, predefined};
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, for_each, print};
 use crate::network::cluster;
+use crate::remote::not_in_cluster;
 
 /// Remove networks
 #[derive(Debug, clap::Args)]
@@ -19,6 +20,13 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn remove(args: Args, context: &Context) -> Outcome {
+    if !context.is_local() {
+        // Even with --force, a missing network is an error: the other host may have its own.
+        return for_each(&args.networks, |name| {
+            cluster::remove(context, name).ok_or_else(|| not_in_cluster("network", name))??;
+            print(&format!("{name}\n"))
+        });
+    }
     let engine = context.engine()?;
     for_each(&args.networks, |name| {
         if predefined::find(name).is_some() {

@@ -9,20 +9,29 @@ use model::NodeRole;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::{Client, Endpoint};
+use super::Client;
 use crate::context::Context;
 use crate::failure::Failure;
 
 /// A daemon that answers does so well within this.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// For another host, the time includes the login through ssh.
+const REMOTE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A client for the manager on this endpoint, if there is one.
-pub(crate) fn manager(context: &Context) -> Option<Client> {
-    let endpoint = context.endpoint().ok()?;
-    if matches!(&endpoint, Endpoint::Unix(path) if !path.exists()) {
+/// A client for this host's manager, if there is one. The daemon of another host is not optional:
+/// if it is no manager or can't be reached, requests fail and say so.
+pub(crate) fn manager(context: &Context) -> Result<Option<Client>, Failure> {
+    match context.is_local() {
+        true => Ok(own_manager(context)),
+        false => Client::of(context).map(Some),
+    }
+}
+
+fn own_manager(context: &Context) -> Option<Client> {
+    if !context.own_socket().exists() {
         return None;
     }
-    let client = Client::to(endpoint).ok()?;
+    let client = Client::of(context).ok()?;
     let reply = client.run(async {
         let mut host = HostClient::new(client.channel());
         tokio::time::timeout(TIMEOUT, host.get_host(GetHostRequest {})).await
@@ -37,9 +46,17 @@ pub(crate) fn once<A>(
     context: &Context,
     ask: impl AsyncFnOnce(ControlClient<Channel>) -> Result<A, Status>,
 ) -> Option<Result<A, Failure>> {
-    let client = manager(context)?;
+    let client = match manager(context) {
+        Ok(client) => client?,
+        Err(failure) => return Some(Err(failure)),
+    };
+    let limit = if context.is_local() {
+        TIMEOUT
+    } else {
+        REMOTE_TIMEOUT
+    };
     let control = api::control(client.channel());
-    let answer = client.run(async { tokio::time::timeout(TIMEOUT, ask(control)).await });
+    let answer = client.run(async { tokio::time::timeout(limit, ask(control)).await });
     let answer = answer.unwrap_or_else(|_| Err(Status::unavailable("the managers do not answer")));
     match answer {
         Ok(answer) => Some(Ok(answer)),
@@ -53,8 +70,15 @@ pub(crate) fn hint<A>(
     context: &Context,
     ask: impl AsyncFnOnce(ControlClient<Channel>) -> Result<A, Status>,
 ) -> Option<A> {
-    match context.endpoint() {
-        Ok(Endpoint::Unix(_)) => once(context, ask)?.ok(),
-        _ => None,
+    match context.is_local() {
+        true => once(context, ask)?.ok(),
+        false => None,
     }
+}
+
+/// The error for a name that the cluster of another host doesn't know. That host itself may.
+pub(crate) fn not_in_cluster(noun: &str, name: &str) -> Failure {
+    Failure::new(format!(
+        "no such {noun} in the cluster: {name}; if it belongs to one host, run this command there"
+    ))
 }

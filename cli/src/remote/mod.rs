@@ -4,6 +4,7 @@ mod dial;
 mod endpoint;
 mod manager;
 pub(crate) mod saved;
+mod target;
 
 use std::future::Future;
 
@@ -15,7 +16,8 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
 pub(crate) use endpoint::{Endpoint, TlsFiles};
-pub(crate) use manager::{hint, manager, once};
+pub(crate) use manager::{hint, manager, not_in_cluster, once};
+pub(crate) use target::{Target, variable};
 
 use crate::context::Context;
 use crate::failure::Failure;
@@ -30,7 +32,7 @@ pub(crate) struct Client {
 impl Client {
     /// The daemon that the command line names, or the context, or this host's.
     pub(crate) fn of(context: &Context) -> Result<Self, Failure> {
-        Client::to(context.endpoint()?)
+        Client::to(context.endpoint())
     }
 
     pub(crate) fn to(endpoint: Endpoint) -> Result<Self, Failure> {

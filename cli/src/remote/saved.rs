@@ -1,6 +1,7 @@
 //! Contexts: daemons with names, in `~/.config/minictl/contexts.json`.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -48,9 +49,18 @@ impl Contexts {
             return Ok(Contexts::default());
         };
         match std::fs::read(&path) {
-            Ok(bytes) => serde_json::from_slice(&bytes)
-                .map_err(|error| Failure::new(format!("{} is damaged: {error}", path.display()))),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Contexts::default()),
+            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
+                Failure::new(format!(
+                    "{} is damaged: {error}; repair or remove it",
+                    path.display()
+                ))
+            }),
+            // The home of a system user may be /dev/null.
+            Err(error)
+                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
+            {
+                Ok(Contexts::default())
+            }
             Err(error) => Err(Failure::new(format!("read {}: {error}", path.display()))),
         }
     }

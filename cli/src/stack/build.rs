@@ -24,7 +24,7 @@ pub(super) fn build(
     if built.is_empty() {
         return Ok(());
     }
-    let engine = context.engine()?;
+    let engine = context.engine_for_upload()?;
     build_all(&engine, project, &built, &BuildOptions::default())?;
     let is_built = |name: &str| built.iter().any(|service| service.spec.name == name);
     for spec in stack

@@ -8,7 +8,7 @@ use crate::failure::{Failure, Outcome, print, print_error};
 #[command(after_help = "\
 mini-containers.service runs this command at boot. Without systemd, let your init system run it.
 
-Example: minictl system start-containers")]
+Example: minictl --context default system start-containers")]
 pub(crate) struct Args {}
 
 pub(crate) fn start(context: &Context) -> Outcome {

@@ -9,7 +9,7 @@ use crate::failure::Outcome;
 #[command(after_help = "\
 mini-containers.service runs this command at shutdown. The tasks of a cluster keep running.
 
-Example: minictl system stop-containers")]
+Example: minictl --context default system stop-containers")]
 pub(crate) struct Args {}
 
 pub(crate) fn stop(context: &Context) -> Outcome {

@@ -11,7 +11,7 @@ use dashboard::{Access, Dashboard, Setup};
 
 use crate::context::Context;
 use crate::failure::Outcome;
-use crate::remote::{self, Client, Endpoint};
+use crate::remote::{self, Client};
 
 /// Show a live dashboard of the cluster, or of this host's containers
 #[derive(Debug, clap::Args)]
@@ -45,12 +45,12 @@ pub(crate) fn ui(args: Args, context: &Context) -> Outcome {
         }
         return token::perform(verb, &Client::of(context)?);
     }
-    let is_local = context.is_local()?;
+    let is_local = context.is_local();
     // An ordinary user who may use the cluster needs no engine, and may be unable to open one.
-    let needs_engine = is_local && remote::manager(context).is_none();
+    let needs_engine = is_local && remote::manager(context)?.is_none();
     let engine = needs_engine.then(|| context.engine()).transpose();
     let client = Client::of(context)?;
-    if engine.is_err() && matches!(context.endpoint()?, Endpoint::Unix(socket) if socket.exists()) {
+    if engine.is_err() && context.own_socket().exists() {
         // More likely, the user wants the cluster and may not use its socket.
         client.host()?;
     }

@@ -14,7 +14,7 @@ use project::labels;
 use crate::compose_files;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
-use crate::remote::manager;
+use crate::remote::{manager, not_in_cluster};
 use report::{Finding, Report};
 
 /// Explain why a container, service or project is not running or not answering
@@ -45,6 +45,7 @@ pub(crate) fn why(args: &Args, context: &Context) -> Outcome {
 
 /// One report for each container of the project in the working directory, and one for each of its services that has none.
 fn of_this_project(context: &Context) -> Result<Vec<Report>, Failure> {
+    context.require_local()?;
     let mut request = compose_files::request(&[], None, "").map_err(|_| {
         Failure::new("there is no compose file here; name a container, project or service, such as `minictl why web`")
     })?;
@@ -73,7 +74,7 @@ fn of_this_project(context: &Context) -> Result<Vec<Report>, Failure> {
 /// One report for each object that the name stands for. This host is searched first.
 fn reports(name: &str, context: &Context) -> Result<Vec<Report>, Failure> {
     let now = Timestamp::now();
-    let engine = context.is_local()?.then(|| context.engine()).transpose();
+    let engine = context.is_local().then(|| context.engine()).transpose();
     let here = engine.as_ref().ok().and_then(Option::as_ref);
     if let Some(engine) = here {
         let found = gather::containers(engine, name)?;
@@ -82,12 +83,15 @@ fn reports(name: &str, context: &Context) -> Result<Vec<Report>, Failure> {
             return Ok(found.iter().map(diagnose).collect());
         }
     }
-    if let Some(client) = manager(context) {
+    if let Some(client) = manager(context)? {
         let found = gather::services(&client, here, name)?;
         if !found.is_empty() {
             let diagnose = |facts| service::diagnose(facts, now);
             return Ok(found.iter().map(diagnose).collect());
         }
+    }
+    if !context.is_local() {
+        return Err(not_in_cluster("service, task or stack", name));
     }
     // Without access to this host's containers, the name may be one of them.
     engine?;

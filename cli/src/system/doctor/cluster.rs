@@ -15,7 +15,7 @@ use super::services;
 use crate::cluster::messages::{fault_tolerance, no_quorum, voters};
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::remote::{Client, Endpoint};
+use crate::remote::Client;
 
 /// Where every node takes connections of the others.
 const GOSSIP_PORT: u16 = 7946;
@@ -24,16 +24,17 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of concurrent checks.
 const MAX_CHECKS: usize = 256;
 
-/// Checks the cluster. Returns the problems, and what was checked.
-pub(super) fn check(context: &Context) -> (Vec<Finding>, &'static str) {
-    let this = |problem: String| vec![Finding::of("this host", problem)];
+/// Checks the cluster. Returns the problems, and what was checked. `subject` is what the problems
+/// of the daemon itself are reported under.
+pub(super) fn check(context: &Context, subject: &str) -> (Vec<Finding>, &'static str) {
+    let this = |problem: String| vec![Finding::of(subject, problem)];
     let connected = Client::of(context).and_then(|client| {
         let host = client.host_once()?;
         Ok((client, host))
     });
     let (client, host) = match connected {
         Ok(connected) => connected,
-        Err(failure) if is_member(context) || !is_own(context) => {
+        Err(failure) if is_member(context) || !context.is_local() => {
             return (this(failure.into_message()), "");
         }
         Err(_) => {
@@ -61,7 +62,7 @@ pub(super) fn check(context: &Context) -> (Vec<Finding>, &'static str) {
             " and its session with the managers; the cluster is checked on a manager",
         );
     }
-    match examine(&client, is_own(context)) {
+    match examine(&client, context.is_local()) {
         Ok(findings) => (findings, " and the nodes and services of its cluster"),
         Err(failure) => (this(failure.into_message()), ""),
     }
@@ -124,11 +125,6 @@ async fn suspect_silent(nodes: &mut [NodeView], port: u16) {
 fn is_member(context: &Context) -> bool {
     let config = context.config();
     config.is_ok_and(|config| config.data_root.join("cluster/node.json").exists())
-}
-
-/// Whether the endpoint is the daemon of this host, which needn't run.
-fn is_own(context: &Context) -> bool {
-    matches!(context.endpoint(), Ok(Endpoint::Unix(_)))
 }
 
 /// What keeps the host from taking part in its cluster.
@@ -216,18 +212,6 @@ mod tests {
     use model::ManagerMember;
 
     use super::*;
-    use crate::context::Global;
-
-    #[test]
-    fn a_daemon_that_was_named_has_to_answer() {
-        let context = Context::new(Global {
-            host: Some("nowhere".to_owned()),
-            ..Global::default()
-        });
-        let (found, _) = check(&context);
-        assert_eq!(found.len(), 1, "{found:?}");
-        assert!(found[0].problem.contains("`nowhere`"), "{found:?}");
-    }
 
     fn view(id: &str, address: &str, state: NodeState) -> NodeView {
         let mut node = Node {

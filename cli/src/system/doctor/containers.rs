@@ -67,7 +67,7 @@ pub(super) fn check(
                 "containers with a restart policy start at boot only after `systemctl --user enable --now mini-containers`",
             )),
             BootUnit::Unknown => Some(Finding::note(
-                "containers with a restart policy start at boot only if something runs `minictl system start-containers` for this data root",
+                "containers with a restart policy start at boot only if something runs `minictl --context default system start-containers` for this data root",
             )),
         });
     }

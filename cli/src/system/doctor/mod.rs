@@ -29,9 +29,12 @@ pub(crate) struct Args {
 
 /// Runs all checks and prints the problems.
 pub(crate) fn doctor(args: &Args, context: &Context) -> Outcome {
-    let (notes, mut findings): (Vec<_>, Vec<_>) =
-        host::check(context).into_iter().partition(|it| it.is_note);
-    let (of_cluster, checked) = cluster::check(context);
+    let (subject, of_host) = match context.is_local() {
+        true => ("this host", host::check(context)),
+        false => ("the daemon of the other host", Vec::new()),
+    };
+    let (notes, mut findings): (Vec<_>, Vec<_>) = of_host.into_iter().partition(|it| it.is_note);
+    let (of_cluster, checked) = cluster::check(context, subject);
     findings.extend(of_cluster);
     let code = i32::from(!findings.is_empty());
     if args.format.is_some() {
@@ -48,7 +51,7 @@ pub(crate) fn doctor(args: &Args, context: &Context) -> Outcome {
         print(&format!("{subject}: {problem}\n"))?;
     }
     if findings.is_empty() {
-        print(&format!("No problems found. Checked: this host{checked}\n"))?;
+        print(&format!("No problems found. Checked: {subject}{checked}\n"))?;
     }
     Ok(code)
 }

@@ -1,0 +1,59 @@
+//! Which verbs can act on another host. A command acts on the host that was named, or fails.
+//!
+//! Only the cluster can be reached from elsewhere. A verb that is not listed here is refused before
+//! it begins. A listed one is refused when it asks for this host's engine: see [`Context::engine`].
+
+use crate::context::{Context, Global};
+use crate::failure::Failure;
+use crate::remote::Target;
+
+/// What a verb does if another host is named.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Reach {
+    /// It fails.
+    ThisHost,
+    /// It asks the daemon of that host.
+    Daemon,
+    /// It belongs to this machine, whatever the environment and the current context say. It fails
+    /// only if an option names the host.
+    ThisMachine,
+    /// It acts on no host, so the name doesn't matter.
+    NoHost,
+}
+
+/// The context for a verb such as `volume rm`, unless it can't act on the host that was named.
+pub(crate) fn context_for(verb: &str, global: Global) -> Result<Context, Failure> {
+    let reach = reach(verb);
+    let (host, name) = (global.host.as_deref(), global.context.as_deref());
+    let target = match reach {
+        Reach::ThisHost | Reach::Daemon => Target::find(host, name),
+        Reach::ThisMachine => Target::of_options(host, name),
+        Reach::NoHost => Ok(None),
+    };
+    // The codes below 125 are those of the container.
+    let code = match verb.trim_start_matches("container ") {
+        "run" | "create" => 125,
+        _ => 1,
+    };
+    let failed = |failure: Failure| failure.with_code(code);
+    let context = Context::new(global, target.map_err(failed)?);
+    if reach != Reach::Daemon {
+        context.require_local().map_err(failed)?;
+    }
+    Ok(context)
+}
+
+fn reach(verb: &str) -> Reach {
+    match verb.split_once(' ').unwrap_or((verb, "")) {
+        ("completion" | "context" | "login" | "logout" | "search", _)
+        | ("compose", "config" | "version")
+        | ("stack", "config") => Reach::NoHost,
+        ("internal" | "lab", _) => Reach::ThisMachine,
+        ("cluster" | "node" | "stack" | "service" | "task" | "secret" | "config", _)
+        | ("doctor" | "events" | "inspect" | "ui" | "why" | "images" | "push" | "rmi", _)
+        | ("image", "ls" | "push" | "rm")
+        | ("network", "create" | "inspect" | "ls" | "rm")
+        | ("system", "doctor" | "events") => Reach::Daemon,
+        _ => Reach::ThisHost,
+    }
+}
