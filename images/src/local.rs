@@ -17,8 +17,8 @@ use crate::media_type;
 use crate::reference::Reference;
 use crate::snapshot::{Access, Snapshot};
 use crate::store::{
-    Image, ImageCommit, Layer, LayerMeta, Lease, StagingDir, Store, StoreError, StoreResult,
-    chain_id, parse_digest, to_json,
+    Image, ImageCommit, Layer, LayerMeta, Lease, RefRecord, StagingDir, Store, StoreError,
+    StoreResult, chain_id, parse_digest, to_json,
 };
 
 /// A writable layer that is to become a [`Layer`]. It is deleted on drop, or by the next process if this one is killed.
@@ -179,10 +179,57 @@ impl Store {
     /// An invalid configuration, [`StoreError::Missing`] if a layer is missing, or I/O errors.
     pub fn create_image(
         &self,
-        mut config: Value,
+        config: Value,
         layers: &[Layer],
         names: &[Reference],
     ) -> StoreResult<Image> {
+        let lease = self.lease("new image")?;
+        let manifest = self.put_manifest(config, layers, &lease)?;
+        let image = self.commit_image(ImageCommit {
+            reference: names.first(),
+            target: &manifest,
+            manifest: &manifest,
+            layers: layers.iter().map(|_| None).collect(),
+        })?;
+        for name in names.iter().skip(1) {
+            self.tag(&image, name)?;
+        }
+        Ok(image)
+    }
+
+    /// Calls `work` with an image that exists only meanwhile. It is never listed, so no other command
+    /// can remove it, and an equal image that another command stores is not affected.
+    ///
+    /// # Errors
+    /// As [`Store::create_image`].
+    pub fn with_temporary_image<T>(
+        &self,
+        config: Value,
+        layers: &[Layer],
+        work: impl FnOnce(Image) -> T,
+    ) -> StoreResult<T> {
+        let lease = self.lease("temporary image")?;
+        let manifest = self.put_manifest(config, layers, &lease)?.to_string();
+        let result = work(self.image(&RefRecord {
+            reference: None,
+            target: manifest.clone(),
+            manifest,
+            tagged: 0,
+        })?);
+        let locked = self.lock()?;
+        let before = self.reachable(&locked)?;
+        drop(lease);
+        self.finish_removal(locked, &before, Vec::new())?;
+        Ok(result)
+    }
+
+    /// Stores the configuration and the manifest of an image, and returns the manifest's digest.
+    fn put_manifest(
+        &self,
+        mut config: Value,
+        layers: &[Layer],
+        lease: &Lease,
+    ) -> StoreResult<Digest> {
         let Some(fields) = config.as_object_mut() else {
             return Err(StoreError::malformed(
                 "image configuration",
@@ -195,24 +242,13 @@ impl Store {
         let config = config.to_string().into_bytes();
         let manifest = manifest(&config, layers);
 
-        let lease = self.lease("new image")?;
         lease.keep(layers)?;
         for blob in [&config, &manifest] {
             let digest = Digest::of(blob);
             lease.add([&digest])?;
             self.put_blob(&digest, blob)?;
         }
-        let manifest = Digest::of(&manifest);
-        let image = self.commit_image(ImageCommit {
-            reference: names.first(),
-            target: &manifest,
-            manifest: &manifest,
-            layers: layers.iter().map(|_| None).collect(),
-        })?;
-        for name in names.iter().skip(1) {
-            self.tag(&image, name)?;
-        }
-        Ok(image)
+        Ok(Digest::of(&manifest))
     }
 
     /// Moves the blob and the files in `staging` to their final names.

@@ -134,28 +134,27 @@ fn store(session: &Session<'_>, document: &Document, names: &[Reference]) -> Res
     Ok(image)
 }
 
-/// The image is in the store only while the archive is written, and without its names.
+/// Only the archive gets the image and its names.
 fn archive(
     session: &Session<'_>,
     document: &Document,
     names: &[Reference],
     path: Option<&Path>,
 ) -> Result<Image> {
-    let before = session.store.list()?;
-    let image = store(session, document, &[])?;
-    let named = |name: &Reference| Image {
-        reference: Some(name.clone()),
-        ..image.clone()
+    let save = |image: Image| {
+        let named = |name: &Reference| Image {
+            reference: Some(name.clone()),
+            ..image.clone()
+        };
+        let mut saved: Vec<Image> = names.iter().map(named).collect();
+        if saved.is_empty() {
+            saved.push(image.clone());
+        }
+        write_file(path, |out| Ok(images::save(session.store, &saved, out)?)).map(|()| image)
     };
-    let mut saved: Vec<Image> = names.iter().map(named).collect();
-    if saved.is_empty() {
-        saved.push(image.clone());
-    }
-    let written = write_file(path, |out| Ok(images::save(session.store, &saved, out)?));
-    if before.iter().all(|known| known.id != image.id) {
-        session.store.remove(&image.id)?;
-    }
-    written.map(|()| image)
+    session
+        .store
+        .with_temporary_image(document.to_json(), &document.layers, save)?
 }
 
 /// Writes to standard output, or to a file that gets its name when it is complete.

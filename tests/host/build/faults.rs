@@ -95,3 +95,22 @@ fn a_context_may_have_many_files_and_special_ones() {
     host.minictl(format!("build {path}"))
         .refused(1, &["Dockerfile:2", "/d/gone"]);
 }
+
+#[test]
+fn writing_an_archive_leaves_the_same_image_of_another_build_alone() {
+    let mut host = tests::host!();
+    let context = context(&mut host, "FROM BASE\nCOPY Dockerfile /\n");
+    // The first build waits in the middle of its archive, which is larger than a pipe.
+    let script = format!(
+        "minictl={}
+        $minictl build -o type=oci,dest=- {context} | {{
+            head -c 1 >/dev/null
+            $minictl build -t keep:1 {context}
+            cat >/dev/null
+        }}",
+        tests::host::binary("minictl").display()
+    );
+    host.sh(&script).ok();
+    host.minictl("run --rm --pull never keep:1 cat /Dockerfile")
+        .ok();
+}
