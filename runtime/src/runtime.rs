@@ -152,13 +152,19 @@ impl Runtime {
         Ok(states)
     }
 
-    /// Sends a signal to init, or to all processes.
+    /// Sends a signal to init, or to all processes. SIGKILL ends all of them even without a PID
+    /// namespace, also those that have survived init.
     ///
     /// # Errors
     /// [`ErrorKind::WrongStatus`] if the container is stopped, unless `all` is set, because other processes may still run.
     pub fn kill(&self, id: &ContainerId, signal: i32, all: bool) -> Result<()> {
         let record = self.record(id)?;
         let cgroups = Cgroups::from_paths(&record.cgroups);
+        if signal == libc::SIGKILL && record.shares_pids && !cgroups.pids()?.is_empty() {
+            // Init goes first. Otherwise it could see its children die, and exit with its own code.
+            record.init.map_or(Ok(()), kill)?;
+            return cgroups.kill_all();
+        }
         if all {
             for pid in self.pids(id)? {
                 // It may have ended meanwhile.

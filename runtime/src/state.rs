@@ -104,6 +104,9 @@ pub(crate) struct Record {
     /// Its processes keep the session keyring of their caller.
     #[serde(default)]
     pub(crate) no_new_keyring: bool,
+    /// It has no PID namespace of its own, so its other processes survive its init.
+    #[serde(default)]
+    pub(crate) shares_pids: bool,
     /// The program of another runtime that runs it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) external: Option<PathBuf>,
@@ -417,6 +420,7 @@ mod tests {
             hooks: false,
             seccomp_agent: false,
             no_new_keyring: false,
+            shares_pids: false,
             external: None,
         };
         made.save(&record).unwrap();

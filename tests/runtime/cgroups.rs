@@ -187,3 +187,44 @@ fn a_pids_limit_of_zero_is_a_limit_since_version_1_3() {
     forks("1.3.0", json!({})).prints("3");
     forks("1.2.0", json!({"limit": 0})).prints("3");
 }
+
+#[test]
+fn two_containers_never_share_a_cgroup() {
+    let host = tests::host!();
+    let path = json!(format!("{}/shared", host.cgroup_parent()));
+    let [first, second] = ["c1", "c2"]
+        .map(|id| Bundle::new(&host, id, "sleep 1000").set("/linux/cgroupsPath", path.clone()));
+    let status = || first.verb("state", &[]).ok().json()["status"].clone();
+    first.start();
+    second.create().refused(1, &["cgroup is not empty"]);
+    second.delete();
+    assert_eq!(status(), "running");
+    first.verb("kill", &["KILL"]).ok();
+    tests::eventually("it has stopped", || (status() == "stopped").then_some(()));
+    second.create().refused(1, &["belongs to container c1"]);
+    first.delete();
+    second.start();
+    second.delete();
+}
+
+#[test]
+fn sigkill_ends_all_processes_without_a_pid_namespace() {
+    let host = tests::host!();
+    for (end, status) in [("wait", "running"), ("exit", "stopped")] {
+        let bundle = Bundle::new(&host, "c1", &format!("sleep 1000 & echo forked; {end}")).set(
+            "/linux/namespaces",
+            json!([{"type": "mount"}, {"type": "uts"}]),
+        );
+        bundle.start();
+        tests::eventually("it has forked", || {
+            let state = bundle.verb("state", &[]).ok().json();
+            (state["status"] == status && bundle.output().contains("forked")).then_some(())
+        });
+        bundle.verb("kill", &["KILL"]).ok();
+        bundle
+            .verb_with("ps", &["--format", "json"], &[])
+            .ok()
+            .prints("[]");
+        bundle.delete();
+    }
+}

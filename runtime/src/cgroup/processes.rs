@@ -37,14 +37,7 @@ impl Cgroups {
     }
 
     fn processes(&self) -> Result<BTreeSet<i32>> {
-        let Some(group) = self.listing() else {
-            return Ok(BTreeSet::new());
-        };
-        let mut pids = BTreeSet::new();
-        for directory in files::tree(&group.path) {
-            pids.extend(files::pids(&directory.join("cgroup.procs"))?);
-        }
-        Ok(pids)
+        self.listing().map_or(Ok(BTreeSet::new()), processes_in)
     }
 
     /// Kills all processes and waits for their end, even if they fork quickly. A frozen container is thawed.
@@ -118,6 +111,23 @@ impl Cgroups {
             Some(group) => files::number(&group.path.join("cgroup.freeze")) == Some(1),
             None => false,
         }
+    }
+
+    /// Fails if these cgroups have processes already: they would be killed with the container.
+    pub(crate) fn refuse_populated(&self) -> crate::Result<()> {
+        for group in self.listing().into_iter().chain(self.unified()) {
+            if !processes_in(group)?.is_empty() {
+                self.refuse_frozen()?;
+                let path = group.path.display();
+                return Err(crate::Error::new(
+                    crate::ErrorKind::WrongStatus,
+                    format!(
+                        "container's cgroup is not empty: {path} has processes; use another one"
+                    ),
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Fails if a new process would be frozen in these cgroups, which need not exist yet.
@@ -202,6 +212,14 @@ impl Cgroups {
             None => Ok(()),
         }
     }
+}
+
+fn processes_in(group: &Group) -> Result<BTreeSet<i32>> {
+    let mut pids = BTreeSet::new();
+    for directory in files::tree(&group.path) {
+        pids.extend(files::pids(&directory.join("cgroup.procs"))?);
+    }
+    Ok(pids)
 }
 
 /// Writes a value, and ignores that the directory is gone.

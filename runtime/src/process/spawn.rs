@@ -64,7 +64,7 @@ pub(crate) fn create(
         external: None,
         poststop: None,
     };
-    let created = make(id, &bundle, plan, options, &mut partial).map_err(failed);
+    let created = make(runtime, id, &bundle, plan, options, &mut partial).map_err(failed);
     if created.is_err() {
         partial.remove();
     }
@@ -126,7 +126,32 @@ fn choose_cgroup(
     }
 }
 
+/// Fails if another container has the same cgroup, even a stopped one: deleting either would kill
+/// both. `record` is saved already, so of two that are created at once, at least one sees the other.
+fn refuse_shared_cgroup(runtime: &Runtime, record: &Record) -> Result<()> {
+    let Some(path) = record.cgroups.values().next() else {
+        return Ok(());
+    };
+    // Engines name a new cgroup after its container. They needn't pay for reading all records.
+    if path.to_string_lossy().contains(&record.id) && !path.exists() {
+        return Ok(());
+    }
+    let mut others = runtime.list()?.into_iter();
+    match others.find(|other| other.id != record.id && other.cgroup_paths == record.cgroups) {
+        None => Ok(()),
+        Some(other) => Err(Error::new(
+            ErrorKind::WrongStatus,
+            format!(
+                "cgroup {} belongs to container {}; delete that first, or use another cgroup",
+                path.display(),
+                other.id
+            ),
+        )),
+    }
+}
+
 fn make(
+    runtime: &Runtime,
     id: &ContainerId,
     bundle: &Bundle,
     mut plan: Plan,
@@ -135,6 +160,7 @@ fn make(
 ) -> Result<Created> {
     let (path, _scope) = choose_cgroup(id, plan.cgroups_path.as_deref(), options.cgroup_driver)?;
     let mut cgroups = Cgroups::plan(&path, plan.resources.as_ref())?;
+    cgroups.refuse_populated()?;
     let since = SystemTime::now()
         .duration_since(SystemTime::UNIX_EPOCH)
         .unwrap_or_default();
@@ -149,11 +175,13 @@ fn make(
         hooks: hooks::any_later(&plan.hooks) && options.external.is_none(),
         seccomp_agent: plan.process.seccomp_agent().is_some(),
         no_new_keyring: options.no_new_keyring,
+        shares_pids: !plan.namespaces.is_new(Kind::Pid),
         external: options.external.clone(),
     };
     // First, so that everything after it can be found and removed.
     let directory = partial.directory()?;
     directory.save(&record)?;
+    refuse_shared_cgroup(runtime, &record)?;
     if let Some(runtime) = record.external_runtime(directory.path()) {
         directory.write(
             "config.json",
