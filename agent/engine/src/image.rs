@@ -1,7 +1,7 @@
 //! Images as the engine uses them: found by name or id, pulled, listed, removed.
 
 use dockerfile::Pattern;
-use images::{Image, ImageSummary, Progress, PullOptions, Reference, Removed};
+use images::{Image, ImageSummary, Progress, PullOptions, Reference, Removed, StoreError};
 use oci_spec::image::Config as ImageConfig;
 use spec::mode::PullPolicy;
 
@@ -81,8 +81,23 @@ impl Engine {
                 ),
             });
         }
-        store
-            .remove(&image.id)
+        let id = image.id.to_string();
+        let removed = match store.remove(&image.id) {
+            // Stopped containers keep the files, but the names can go.
+            Err(StoreError::InUse { .. })
+                if force
+                    && !names.is_empty()
+                    && self
+                        .containers(false)?
+                        .iter()
+                        .all(|it| it.record.image_id != id) =>
+            {
+                let each = names.iter().map(|name| self.remove_image(name, true));
+                return Ok(each.collect::<Result<Vec<_>>>()?.concat());
+            }
+            removed => removed,
+        };
+        removed
             .inspect(|removed| self.record_removal(&image, removed))
             .map_err(|error| conflicts::of_image(self, error))
     }
@@ -130,6 +145,11 @@ impl Engine {
         }
         let options = self.pull_options(spec.platform.as_deref())?;
         self.pull(&spec.container.image, &options, &images::NoProgress)
+    }
+
+    /// The ID of the image with this reference or beginning of an ID, if there is one.
+    pub fn image_id(&self, name: &str) -> Result<Option<String>> {
+        Ok(self.find_image(name)?.map(|image| image.id.to_string()))
     }
 
     fn find_image(&self, name: &str) -> Result<Option<Image>> {

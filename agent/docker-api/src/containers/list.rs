@@ -24,7 +24,11 @@ pub(super) async fn list(call: Call) -> Result<Response> {
     let (all, with_size) = (call.query.flag("all"), call.query.flag("size"));
     let state = Arc::clone(&call.state);
     call.blocking(move |engine, _| {
-        let filter = ContainerFilter::new(filters, |name| engine.container(name))?;
+        let filter = ContainerFilter::new(
+            filters,
+            |name| engine.container(name),
+            |name| engine.image_id(name),
+        )?;
         let all = all || limit.is_some() || filter.asks_for_state();
         let mut chosen = state.containers.list(engine, &state.events)?;
         chosen.retain(|one| (all || one.container.is_active()) && filter.matches(&one.container));

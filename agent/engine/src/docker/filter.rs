@@ -28,6 +28,8 @@ pub struct ContainerFilter {
     filters: Vec<Filter>,
     /// When the containers were created that `before` and `since` name.
     created: BTreeMap<String, Timestamp>,
+    /// The IDs of the images that `ancestor` names.
+    images: Vec<String>,
 }
 
 impl ContainerFilter {
@@ -37,15 +39,17 @@ impl ContainerFilter {
         "before", "since", "expose", "publish", "is-task",
     ];
 
-    /// Checks the filters. `find` looks up a container by its name.
+    /// Checks the filters. `find` looks up a container by its name, and `image_id` an image.
     ///
     /// # Errors
-    /// An invalid value, or the error of `find`.
+    /// An invalid value, or the error of a lookup.
     pub fn new(
         filters: Vec<Filter>,
         find: impl Fn(&str) -> Result<Container>,
+        image_id: impl Fn(&str) -> Result<Option<String>>,
     ) -> Result<ContainerFilter> {
         let mut created = BTreeMap::new();
+        let mut images = Vec::new();
         for Filter { key, value } in &filters {
             let one_of = |known: &[&str]| match known.contains(&value.as_str()) {
                 true => Ok(()),
@@ -55,6 +59,7 @@ impl ContainerFilter {
                 ))),
             };
             match key.as_str() {
+                "ancestor" => images.extend(image_id(value)?),
                 "health" => one_of(&HEALTHS)?,
                 "status" => one_of(&STATUSES)?,
                 "is-task" => one_of(&["true", "false"])?,
@@ -67,7 +72,11 @@ impl ContainerFilter {
                 _ => {}
             }
         }
-        Ok(ContainerFilter { filters, created })
+        Ok(ContainerFilter {
+            filters,
+            created,
+            images,
+        })
     }
 
     /// Whether the filters decide if stopped containers are listed.
@@ -81,7 +90,7 @@ impl ContainerFilter {
         let record = &container.record;
         passes(&self.filters, |key, value| match key {
             "name" => name_matches(&record.name, value),
-            "id" => record.id.starts_with(value),
+            "id" => !value.is_empty() && record.id.starts_with(value),
             "status" => container.state.status.to_string() == value,
             "exited" => container
                 .state
@@ -89,7 +98,7 @@ impl ContainerFilter {
                 .is_some_and(|code| !container.is_alive() && code.to_string() == value),
             "health" => health(container) == value,
             "label" => has_label(&record.labels, value),
-            "ancestor" => image_matches(&record.image, &record.image_id, value),
+            "ancestor" => self.images.contains(&record.image_id),
             "network" => network_matches(container, value),
             "volume" => record.mounts.iter().any(|mount| match &mount.kind {
                 MountKind::Volume { name, .. } => {
@@ -140,14 +149,4 @@ fn publishes(container: &Container, wanted: ExposedPort) -> bool {
 pub fn name_matches(name: &str, filter: &str) -> bool {
     Regex::new(filter)
         .is_ok_and(|filter| filter.is_match(name) || filter.is_match(&format!("/{name}")))
-}
-
-fn image_matches(image: &str, image_id: &str, filter: &str) -> bool {
-    let untagged = |text: &str| match text.rsplit_once(':') {
-        Some((name, tag)) if !tag.contains('/') => name.to_owned(),
-        _ => text.to_owned(),
-    };
-    let id = filter.strip_prefix("sha256:").unwrap_or(filter);
-    let by_id = id.len() >= 4 && image_id.trim_start_matches("sha256:").starts_with(id);
-    image == filter || untagged(image) == filter || by_id
 }
