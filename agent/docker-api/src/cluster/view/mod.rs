@@ -113,7 +113,11 @@ fn forwarded(
 /// The node that has a container; `None` if this host has it, or no node.
 async fn locate(managers: &Managers, call: &mut Call, name: &str) -> Result<Option<String>> {
     let wanted = name.to_owned();
-    let is_local = call.blocking(move |engine, _| Ok(engine.container(&wanted).is_ok()));
+    // A name that is ambiguous here, or whose record is damaged, must not lead to another node.
+    let is_local = call.blocking(move |engine, _| {
+        let found = engine.container(&wanted);
+        Ok(!found.is_err_and(|error| error.kind() == engine::ErrorKind::NotFound))
+    });
     if is_local.await? {
         return Ok(None);
     }
