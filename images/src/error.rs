@@ -237,7 +237,7 @@ fn store_kind(error: &StoreError) -> ErrorKind {
         StoreError::Io { .. } => ErrorKind::Io,
         StoreError::Mismatch { .. } => ErrorKind::DigestMismatch,
         StoreError::Missing { .. } => ErrorKind::NotFound,
-        StoreError::InUse { .. } => ErrorKind::InUse,
+        StoreError::InUse { .. } | StoreError::DamagedSnapshot { .. } => ErrorKind::InUse,
         StoreError::Ambiguous { .. } => ErrorKind::Ambiguous,
         _ => ErrorKind::Invalid,
     }

@@ -1,6 +1,6 @@
 //! Garbage collection: deletes unreachable objects, and says why the others are kept.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,8 +9,8 @@ use std::time::{Duration, SystemTime};
 use crate::digest::Digest;
 use crate::reference::Reference;
 use crate::store::{
-    BUILD_CACHE, Image, RefRecord, Store, StoreLock, StoreResult, disk_size, is_locked, names_in,
-    parse_digest,
+    BUILD_CACHE, Image, RefRecord, Store, StoreError, StoreLock, StoreResult, disk_size, is_locked,
+    names_in, parse_digest,
 };
 
 /// Returns a reason if an image is to be kept.
@@ -27,6 +27,11 @@ pub struct GcOptions<'a> {
     pub unused: bool,
     /// Asked about each image that would be removed. It is called under the store's lock.
     pub keep: Option<KeepImage<'a>>,
+    /// Keep images that can't be read, and that `keep` therefore can't be asked about.
+    pub keep_damaged: bool,
+    /// The canonical names that containers were created with. If they are given, `unused` also
+    /// removes the other names of an image in use, but never its last one.
+    pub names_in_use: Option<BTreeSet<String>>,
     /// Also remove partial downloads that were not written to for this long.
     pub downloads_older_than: Option<Duration>,
     /// Also remove snapshots of containers for which this returns false. It is called under the store's lock, which is needed to create a
@@ -262,7 +267,7 @@ impl Store {
             reason,
         );
         mark(&mut reachable.blobs, manifest_digest.clone(), reason);
-        let Ok(manifest) = self.manifest(&manifest_digest) else {
+        let Some(manifest) = unless_damaged(self.manifest(&manifest_digest))? else {
             return Ok(());
         };
         for descriptor in std::iter::once(&manifest.config).chain(&manifest.layers) {
@@ -272,7 +277,7 @@ impl Store {
                 reason,
             );
         }
-        if let Ok(image) = self.image(record) {
+        if let Some(image) = unless_damaged(self.image(record))? {
             for chain in image.layers {
                 mark(&mut reachable.layers, chain, reason);
             }
@@ -289,18 +294,20 @@ impl Store {
         report: &mut GcReport,
     ) -> StoreResult<Vec<RefRecord>> {
         let mut kept = Vec::new();
-        for (file, record) in self.ref_records()? {
-            let user = self.container_using(&record.manifest)?.filter(|container| {
-                options
-                    .container_exists
-                    .is_none_or(|exists| exists(container))
-            });
+        let users = self.users(options.container_exists.unwrap_or(&|_| true))?;
+        let mut records = VecDeque::from(self.ref_records()?);
+        while let Some((file, record)) = records.pop_front() {
+            let others = kept.iter().chain(records.iter().map(|(_, other)| other));
+            let user = users
+                .get(&record.manifest)
+                .filter(|_| !is_spare(&record, others, options));
             let outcome = match (&user, &record.reference) {
                 (Some(container), _) => GcOutcome::Kept(vec![format!("container {container}")]),
                 (None, name) if options.unused || (name.is_none() && options.untagged) => {
-                    let reason = options
-                        .keep
-                        .and_then(|keep| keep(&self.image(&record).ok()?));
+                    let reason = match unless_damaged(self.image(&record))? {
+                        Some(image) => options.keep.and_then(|keep| keep(&image)),
+                        None => options.keep_damaged.then(|| "it is damaged".to_owned()),
+                    };
                     reason.map_or(GcOutcome::Removed, |reason| GcOutcome::Kept(vec![reason]))
                 }
                 (None, Some(_)) => GcOutcome::Kept(vec!["it has a name".to_owned()]),
@@ -420,6 +427,27 @@ impl Store {
             });
         }
         Ok(())
+    }
+}
+
+/// Whether an image that containers use can do without this name. `others` are the remaining names.
+fn is_spare<'a>(
+    record: &RefRecord,
+    mut others: impl Iterator<Item = &'a RefRecord>,
+    options: &GcOptions<'_>,
+) -> bool {
+    let (Some(name), Some(in_use)) = (&record.reference, &options.names_in_use) else {
+        return false;
+    };
+    !in_use.contains(name)
+        && others.any(|other| other.manifest == record.manifest && other.reference.is_some())
+}
+
+/// `None` for what is missing or damaged. An I/O error may pass, and is no reason to delete content.
+fn unless_damaged<T>(read: StoreResult<T>) -> StoreResult<Option<T>> {
+    match read {
+        Err(error @ StoreError::Io { .. }) => Err(error),
+        read => Ok(read.ok()),
     }
 }
 

@@ -44,6 +44,26 @@ pub fn parse_all(texts: &[String], known: &[&str]) -> Result<Vec<Filter>, String
         .collect()
 }
 
+/// The value of a filter that can have only one. `keys` are its names.
+pub fn only<'a>(filters: &'a [Filter], keys: &[&str]) -> Result<Option<&'a str>, String> {
+    let mut found = filters.iter().filter(|it| keys.contains(&it.key.as_str()));
+    let first = found.next().map(|filter| filter.value.as_str());
+    match found.find(|other| Some(other.value.as_str()) != first) {
+        Some(Filter { key, .. }) => Err(format!("invalid filter {key}: give it only one value")),
+        None => Ok(first),
+    }
+}
+
+/// The value of a filter that is true or false, if it is given.
+pub fn switch(filters: &[Filter], key: &str) -> Result<Option<bool>, String> {
+    let parse = |value: &str| match value.to_ascii_lowercase().as_str() {
+        "true" | "1" => Ok(true),
+        "false" | "0" => Ok(false),
+        other => Err(format!("invalid filter {key}={other}: use true or false")),
+    };
+    only(filters, &[key])?.map(parse).transpose()
+}
+
 /// Whether an object matches. One filter of each key must match, but all filters for labels.
 pub fn passes(filters: &[Filter], holds: impl Fn(&str, &str) -> bool) -> bool {
     filters.iter().all(|filter| match filter.key.as_str() {

@@ -10,7 +10,7 @@ use rustix::io::{Errno, retry_on_intr};
 
 use crate::files::if_there;
 
-/// An exclusively locked file. It is unlocked when this is dropped, even if a process that was just forked has the descriptor
+/// A locked file. It is unlocked when this is dropped, even if a process that was just forked has the descriptor
 /// for another moment.
 #[derive(Debug)]
 pub struct Lock(File);
@@ -19,6 +19,12 @@ impl Lock {
     /// Waits for the lock.
     pub fn wait(file: File) -> io::Result<Lock> {
         retry_on_intr(|| flock(&file, FlockOperation::LockExclusive))?;
+        Ok(Lock(file))
+    }
+
+    /// Waits for a lock that others can share. All other locks are exclusive.
+    pub fn share(file: File) -> io::Result<Lock> {
+        retry_on_intr(|| flock(&file, FlockOperation::LockShared))?;
         Ok(Lock(file))
     }
 

@@ -102,7 +102,7 @@ fn every_byte_is_explained_and_every_image_stays_for_a_reason() {
     assert_eq!(count(), 3);
     host.minictl("image prune -af --filter until=24h --filter label!=keep --min-free-space 1p")
         .ok()
-        .has(&format!("Deleted Images:\n{plain}\n\n"));
+        .has(&format!("Deleted Images:\n{plain}\nsha256:"));
     assert_eq!(count(), 2);
     host.minictl("rm user").ok();
 }

@@ -77,6 +77,7 @@ fn tasks_reach_each_other_by_service_name() {
     on("network create -d overlay idle").ok();
     on("network create -d overlay --attachable open").ok();
     on("network create local").ok();
+    on("network prune -f --filter until=1h").ok();
     let pruned = on("network prune -f").ok();
     assert_eq!(pruned.lines()[..3], ["Deleted Networks:", "local", "idle"]);
     on("service rm -q db web").ok();

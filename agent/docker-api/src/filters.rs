@@ -10,16 +10,8 @@ use crate::http::parse_time;
 
 /// The conditions that the filters `until`, `label` and `label!` set for pruning. Other filters are skipped.
 pub(crate) fn prune_conditions(filters: &[Filter], now: Timestamp) -> Result<Vec<PruneCondition>> {
-    let mut conditions = Vec::new();
-    for Filter { key, value } in filters {
-        conditions.push(match key.as_str() {
-            "until" => PruneCondition::CreatedBefore(moment(value, now)?),
-            "label" => PruneCondition::HasLabel(value.clone()),
-            "label!" => PruneCondition::LacksLabel(value.clone()),
-            _ => continue,
-        });
-    }
-    Ok(conditions)
+    let moment = |text: &str| moment(text, now).map_err(|error| error.message);
+    PruneCondition::parse_all(filters, moment).map_err(ApiError::invalid)
 }
 
 /// Reads a time, or an age such as `24h`.
@@ -34,13 +26,5 @@ pub(crate) fn moment(text: &str, now: Timestamp) -> Result<Timestamp> {
 
 /// The value of a filter that is true or false, if it is given.
 pub(crate) fn switch(filters: &[Filter], key: &str) -> Result<Option<bool>> {
-    let found = filters.iter().find(|filter| filter.key == key);
-    let parse = |filter: &Filter| match filter.value.to_ascii_lowercase().as_str() {
-        "true" | "1" => Ok(true),
-        "false" | "0" => Ok(false),
-        other => Err(ApiError::invalid(format!(
-            "invalid filter {key}={other}: use true or false"
-        ))),
-    };
-    found.map(parse).transpose()
+    spec::filter::switch(filters, key).map_err(ApiError::invalid)
 }

@@ -98,7 +98,7 @@ async fn prune(call: Call) -> Result<Response> {
 pub(crate) fn describe(volume: &Volume) -> Value {
     let mut labels = volume.labels.clone();
     if volume.anonymous_of.is_some() {
-        labels.insert("com.docker.volume.anonymous".to_owned(), String::new());
+        labels.insert(Volume::ANONYMOUS_LABEL.to_owned(), String::new());
     }
     json!({
         "Name": volume.name,

@@ -171,7 +171,9 @@ fn make(
     let rootfs = layout.file(id, "rootfs");
     fs::create_dir(&rootfs).map_err(Error::io("make", &rootfs))?;
     let snapshot = engine.store()?.prepare(id, image)?;
-    let mounts = mounts(engine, spec, &merged.volumes, id)?;
+    // These locks keep the volumes until the record says that they are in use.
+    let mut reserved = Vec::new();
+    let mounts = mounts(engine, spec, &merged.volumes, id, &mut reserved)?;
     fill_volumes(engine, spec, &mounts, &snapshot)?;
     let allocated = match spec.userns {
         UsernsMode::Auto => Some(userns::allocate(layout)?),
@@ -243,10 +245,16 @@ fn name(engine: &Engine, spec: &RunSpec, id: &str) -> Result<String> {
 }
 
 /// The requested mounts, those of `--volumes-from`, then the image's other volumes. Creates the volumes.
-fn mounts(engine: &Engine, spec: &RunSpec, of_image: &[PathBuf], id: &str) -> Result<Vec<Mount>> {
+fn mounts(
+    engine: &Engine,
+    spec: &RunSpec,
+    of_image: &[PathBuf],
+    id: &str,
+    reserved: &mut Vec<Lock>,
+) -> Result<Vec<Mount>> {
     let mut mounts: Vec<Mount> = Vec::new();
     for requested in &spec.container.mounts {
-        mounts.push(mount(engine, requested, id)?);
+        mounts.push(mount(engine, requested, id, reserved)?);
     }
     for from in &spec.volumes_from {
         let other = records::find(&engine.layout, &from.container)?;
@@ -255,6 +263,10 @@ fn mounts(engine: &Engine, spec: &RunSpec, of_image: &[PathBuf], id: &str) -> Re
                 || mounts.iter().any(|mount| mount.target == theirs.target)
             {
                 continue;
+            }
+            if let MountKind::Volume { name, .. } = &theirs.kind {
+                let lock = volume::reserve(&engine.layout.volumes(), name)?;
+                reserved.push(lock.ok_or_else(|| missing_volume(name))?);
             }
             mounts.push(Mount {
                 read_only: from.read_only.unwrap_or(theirs.read_only),
@@ -276,12 +288,17 @@ fn mounts(engine: &Engine, spec: &RunSpec, of_image: &[PathBuf], id: &str) -> Re
             read_only: false,
             propagation: None,
         };
-        mounts.push(mount(engine, &anonymous, id)?);
+        mounts.push(mount(engine, &anonymous, id, reserved)?);
     }
     Ok(mounts)
 }
 
-fn mount(engine: &Engine, requested: &MountSpec, id: &str) -> Result<Mount> {
+fn mount(
+    engine: &Engine,
+    requested: &MountSpec,
+    id: &str,
+    reserved: &mut Vec<Lock>,
+) -> Result<Mount> {
     let kind = match &requested.source {
         MountSource::Bind {
             source,
@@ -297,6 +314,11 @@ fn mount(engine: &Engine, requested: &MountSpec, id: &str) -> Result<Mount> {
         MountSource::Volume { name, made, .. } => {
             let owner = name.is_none().then_some(id);
             let volume = engine.ensure_volume(name.as_deref(), made, owner)?;
+            let Some(lock) = volume::reserve(&engine.layout.volumes(), &volume.name)? else {
+                // Another command has just removed it.
+                return mount(engine, requested, id, reserved);
+            };
+            reserved.push(lock);
             volume.check_options(&made.options)?;
             MountKind::Volume {
                 anonymous: name.is_none(),
@@ -320,6 +342,13 @@ fn mount(engine: &Engine, requested: &MountSpec, id: &str) -> Result<Mount> {
             .clone()
             .unwrap_or_else(|| "rprivate".to_owned()),
     })
+}
+
+fn missing_volume(name: &str) -> Error {
+    Error::NotFound {
+        what: "volume",
+        name: name.to_owned(),
+    }
 }
 
 fn tmpfs_options(size: Option<u64>, mode: Option<u32>, given: &[String]) -> Vec<String> {
@@ -370,10 +399,7 @@ fn fill_volumes(
 fn fill(engine: &Engine, source: &OwnedFd, target: &Path, name: &str) -> Result<()> {
     let volumes = engine.layout.volumes();
     let path = volumes.join(name);
-    let missing = || Error::NotFound {
-        what: "volume",
-        name: name.to_owned(),
-    };
+    let missing = || missing_volume(name);
     let _lock = Lock::wait(&path)?.ok_or_else(missing)?;
     let volume = volume::get(&volumes, name)?.ok_or_else(missing)?;
     if volume.options.is_read_only() {

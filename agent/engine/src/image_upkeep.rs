@@ -1,14 +1,16 @@
 //! Keeps the image store in order: removes unused images, and repairs damage.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use images::{Damage, Digest, GcKind, GcOptions, GcOutcome, Image, KeepImage, VerifyOptions};
+use images::{Damage, Digest, GcKind, GcOptions, GcOutcome, Image, Reference, VerifyOptions};
 
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::events::{Event, EventKind};
 use crate::image_copy::is_cluster_copy;
+use crate::prune::PruneCondition;
+use crate::records;
 
 /// How long an interrupted download is kept for a later pull to resume it.
 const STALE_DOWNLOAD: Duration = Duration::from_secs(24 * 3600);
@@ -22,8 +24,8 @@ pub struct ImagePrune<'a> {
     pub dry_run: bool,
     /// Remove only as many images as it takes to have this many bytes free, first those that have been on the host the longest.
     pub min_free_space: Option<u64>,
-    /// Returns a reason if an image is to stay.
-    pub keep: Option<KeepImage<'a>>,
+    /// Remove only images that meet all of these.
+    pub conditions: &'a [PruneCondition],
 }
 
 impl ImagePrune<'_> {
@@ -31,7 +33,7 @@ impl ImagePrune<'_> {
         // Other nodes get it from this host. The daemon removes it when the cluster no longer needs it here.
         match &image.reference {
             Some(name) if is_cluster_copy(name) => Some("it was pushed to the cluster".to_owned()),
-            _ => self.keep.and_then(|keep| keep(image)),
+            _ => PruneCondition::keeps_image(self.conditions, image),
         }
     }
 }
@@ -39,7 +41,7 @@ impl ImagePrune<'_> {
 /// What became of each name of an image, and of each image without one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ImagePruneReport {
-    /// Those that were removed.
+    /// The names that were removed, and the IDs of the images that are gone.
     pub removed: Vec<String>,
     /// Those that stay, each with the reason.
     pub kept: Vec<(String, String)>,
@@ -61,11 +63,14 @@ impl Engine {
             let reason = prune.reason_to_keep(image);
             reason.or_else(|| is_spared.then(|| "enough space is free".to_owned()))
         };
+        let before = self.images()?;
         let collected = self.store()?.gc(&GcOptions {
             dry_run: prune.dry_run,
             untagged: true,
             unused: prune.all,
             keep: Some(&keep),
+            keep_damaged: !prune.conditions.is_empty() || needed.is_some(),
+            names_in_use: self.image_names_in_use(),
             downloads_older_than: Some(STALE_DOWNLOAD),
             container_exists: Some(&|id| self.layout.container(id).exists()),
         })?;
@@ -82,9 +87,23 @@ impl Engine {
                 _ => {}
             }
         }
+        let mut ids = BTreeMap::new();
+        for image in before.iter().filter(|image| !image.references.is_empty()) {
+            let id = image.id.to_string();
+            let names: Vec<String> = image.references.iter().map(Reference::canonical).collect();
+            // An image with names can have a record without one too.
+            report.removed.retain(|name| *name != id);
+            if names.iter().all(|name| report.removed.contains(name)) {
+                report.removed.push(id.clone());
+            }
+            ids.extend(names.into_iter().map(|name| (name, id.clone())));
+        }
         if !prune.dry_run {
             for name in &report.removed {
-                self.record_event(Event::image("delete", name, name));
+                self.record_event(match ids.get(name) {
+                    Some(id) => Event::image("untag", id, name),
+                    None => Event::image("delete", name, name),
+                });
             }
             self.record_event(Event::prune(EventKind::Image, report.space));
         }
@@ -99,6 +118,15 @@ impl Engine {
             .map(|container| container.id().to_owned())
             .collect();
         Ok(self.store()?.verify(&VerifyOptions { repair, running })?)
+    }
+
+    /// The names that containers were created with; `None` if a record can't be read.
+    fn image_names_in_use(&self) -> Option<BTreeSet<String>> {
+        let records = records::all(&self.layout).ok()?;
+        let names = records
+            .iter()
+            .filter_map(|it| it.image.parse::<Reference>().ok());
+        Some(names.map(|name| name.canonical()).collect())
     }
 
     /// The images that have to go so that `bytes` are free.

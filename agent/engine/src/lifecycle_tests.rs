@@ -453,6 +453,6 @@ fn volumes_and_unused_things_are_pruned() {
     };
     let report = engine.prune(&spec).unwrap();
     assert_eq!(report.volumes, ["data"]);
-    assert_eq!(report.images.len(), 1);
+    assert_eq!(report.images.len(), 2, "its name and its ID");
     assert!(report.space > 0);
 }

@@ -18,6 +18,11 @@ impl Lock {
         take(path, |file| sys::lock::Lock::wait(file).map(Some))
     }
 
+    /// The same for a lock that others can share.
+    pub(crate) fn share(path: &Path) -> Result<Option<Lock>> {
+        take(path, |file| sys::lock::Lock::share(file).map(Some))
+    }
+
     /// Locks without waiting; `None` also if another process holds the lock.
     pub(crate) fn attempt(path: &Path) -> Result<Option<Lock>> {
         take(path, sys::lock::Lock::attempt)

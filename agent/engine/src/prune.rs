@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use images::Image;
 use jiff::Timestamp;
-use spec::filter::has_label;
+use spec::filter::{Filter, has_label};
 use spec::network::NetworkAttach;
 
 use crate::container::Status;
@@ -37,7 +37,8 @@ pub struct PruneSpec {
 }
 
 impl PruneSpec {
-    fn keeps(&self, created: Timestamp, labels: &BTreeMap<String, String>) -> bool {
+    /// Whether an object stays because it does not meet the conditions.
+    pub fn keeps(&self, created: Timestamp, labels: &BTreeMap<String, String>) -> bool {
         let mut conditions = self.conditions.iter();
         conditions.any(|condition| condition.objection(Some(created), labels).is_some())
     }
@@ -55,8 +56,35 @@ pub enum PruneCondition {
 }
 
 impl PruneCondition {
+    /// Reads the filters `until`, `label` and `label!`, and skips others. `moment` reads a time.
+    ///
+    /// # Errors
+    /// A filter is in doubt. A label without a key usually comes from a variable that is not set.
+    pub fn parse_all(
+        filters: &[Filter],
+        moment: impl Fn(&str) -> Result<Timestamp, String>,
+    ) -> Result<Vec<Self>, String> {
+        let until = spec::filter::only(filters, &["until"])?
+            .map(moment)
+            .transpose()?;
+        let mut conditions = Vec::from_iter(until.map(Self::CreatedBefore));
+        for Filter { key, value } in filters {
+            conditions.push(match key.as_str() {
+                "label" | "label!" if value.is_empty() || value.starts_with('=') => {
+                    return Err(format!(
+                        "invalid filter {key}={value}: use {key}=KEY or {key}=KEY=VALUE"
+                    ));
+                }
+                "label" => Self::HasLabel(value.clone()),
+                "label!" => Self::LacksLabel(value.clone()),
+                _ => continue,
+            });
+        }
+        Ok(conditions)
+    }
+
     /// Says why an image stays, if it does not meet all of `conditions`.
-    pub fn keeps_image(conditions: &[PruneCondition], image: &Image) -> Option<String> {
+    pub(crate) fn keeps_image(conditions: &[PruneCondition], image: &Image) -> Option<String> {
         let created = image.config.created().as_deref();
         let created = created.and_then(|text| text.parse().ok());
         let labels = image.config.labels_of_config().cloned().unwrap_or_default();
@@ -121,7 +149,7 @@ pub(crate) fn prune(engine: &Engine, spec: &PruneSpec) -> Result<PruneReport> {
     if spec.images || spec.all_images {
         let images = engine.prune_images(&ImagePrune {
             all: spec.all_images,
-            keep: Some(&|image| PruneCondition::keeps_image(&spec.conditions, image)),
+            conditions: &spec.conditions,
             ..ImagePrune::default()
         })?;
         report.images = images.removed;
@@ -198,17 +226,19 @@ fn volumes(engine: &Engine, spec: &PruneSpec, report: &mut PruneReport) -> Resul
     let volumes = engine.layout.volumes();
     let used = records::all(&engine.layout)?;
     for volume in volume::readable(&volumes)?.0 {
-        let anonymous = volume.anonymous_of.is_some();
         if used.iter().any(|record| uses(record, &volume.name))
-            || !(spec.all_volumes || anonymous)
+            || !(spec.all_volumes || volume.is_anonymous())
             || spec.keeps(volume.created, &volume.labels)
             || belongs_to_new_container(engine, &volume)
         {
             continue;
         }
-        report.space += volume::size(&volume.path);
-        engine.delete_volume(&volume.name)?;
-        report.volumes.push(volume.name);
+        let space = volume::size(&volume.path);
+        // Removing the others has taken time, in which a container may have begun to use this one.
+        if engine.delete_volume_if_unused(&volume.name)? {
+            report.space += space;
+            report.volumes.push(volume.name);
+        }
     }
     report.space += volume::sweep(&volumes)?;
     Ok(())

@@ -27,7 +27,7 @@ pub(crate) fn remove(engine: &Engine, name: &str, force: bool, volumes: bool) ->
     let layout = &engine.layout;
     let id = records::find_id(layout, name)?;
     let record = match records::read(layout, &id) {
-        Err(Error::DamagedContainer { .. }) if force => return damaged(engine, &id),
+        Err(Error::DamagedContainer { .. }) if force => return damaged(engine, &id, volumes),
         other => other?.ok_or_else(|| Error::container(name))?,
     };
     let object = || format!("container {}", record.name);
@@ -63,7 +63,9 @@ pub(crate) fn remove(engine: &Engine, name: &str, force: bool, volumes: bool) ->
                 why: "something keeps restarting it; stop that first".to_owned(),
             });
         }
-        if !force && restart::is_pending(layout, &record.id) {
+        // This includes the moment between an exit and the decision to restart.
+        let now = || records::container(layout, &engine.runtime, record.clone(), &[]);
+        if !force && now()?.state.status == Status::Restarting {
             return Err(in_use(Status::Restarting));
         }
         return locked(engine, &record, volumes);
@@ -71,24 +73,19 @@ pub(crate) fn remove(engine: &Engine, name: &str, force: bool, volumes: bool) ->
 }
 
 /// Removes a container whose record is damaged. Kills it if it runs.
-fn damaged(engine: &Engine, id: &str) -> Result<()> {
+fn damaged(engine: &Engine, id: &str, volumes: bool) -> Result<()> {
     let layout = &engine.layout;
     let Some(_lock) = Lock::wait(&layout.container(id))? else {
         return Ok(());
     };
-    json::remove(&layout.record(id))?;
-    remove_incomplete(engine, id)
+    begin_removal(engine, id)?;
+    remove_without_record(engine, id, volumes)
 }
 
 /// Removes a container that doesn't run; the caller holds its lock.
 pub(crate) fn locked(engine: &Engine, record: &Record, volumes: bool) -> Result<()> {
     let layout = &engine.layout;
-    let (from, to) = (layout.record(&record.id), layout.removed_record(&record.id));
-    match fs::rename(&from, &to) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        other => other.map_err(Error::io("remove", &from))?,
-    }
-    // From here on the container doesn't exist. If this is interrupted, the next command finishes the removal.
+    begin_removal(engine, &record.id)?;
     restart::cancel(layout, &record.id)?;
     end_run(engine, record)?;
     engine.store()?.remove_snapshot(&record.id)?;
@@ -99,6 +96,16 @@ pub(crate) fn locked(engine: &Engine, record: &Record, volumes: bool) -> Result<
     json::remove_tree(&layout.container(&record.id))?;
     engine.record_event(Event::container("destroy", record));
     Ok(())
+}
+
+/// From here on the container doesn't exist. If its removal is interrupted, the next command
+/// finishes it.
+fn begin_removal(engine: &Engine, id: &str) -> Result<()> {
+    let (from, to) = (engine.layout.record(id), engine.layout.removed_record(id));
+    match fs::rename(&from, &to) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other.map_err(Error::io("remove", &from)),
+    }
 }
 
 /// Cleans up after the last run of a container and records its exit as an event, unless that was done. The caller holds its lock.
@@ -143,7 +150,6 @@ fn is_torn_down(engine: &Engine, id: &str) -> bool {
 }
 
 fn remove_anonymous_volumes(engine: &Engine, record: &Record) -> Result<()> {
-    let mut others: Option<Vec<Record>> = None;
     for mount in &record.mounts {
         let MountKind::Volume {
             name,
@@ -152,16 +158,7 @@ fn remove_anonymous_volumes(engine: &Engine, record: &Record) -> Result<()> {
         else {
             continue;
         };
-        let others = match &mut others {
-            Some(others) => others,
-            none => none.insert(records::all(&engine.layout)?),
-        };
-        if !others
-            .iter()
-            .any(|other| other.id != record.id && uses(other, name))
-        {
-            engine.delete_volume(name)?;
-        }
+        engine.delete_volume_if_unused(name)?;
     }
     Ok(())
 }
@@ -180,12 +177,23 @@ pub(crate) fn remove_incomplete(engine: &Engine, id: &str) -> Result<()> {
     if let Some(record) = json::read::<Record>(&layout.removed_record(id)).unwrap_or(None) {
         return locked(engine, &record, record.spec.remove);
     }
+    // If it has only lost its record, its volumes may have data.
+    let traces = [
+        layout.removed_record(id),
+        layout.started_mark(id),
+        layout.exit(id),
+    ];
+    remove_without_record(engine, id, !traces.iter().any(|path| path.exists()))
+}
+
+fn remove_without_record(engine: &Engine, id: &str, volumes: bool) -> Result<()> {
+    let layout = &engine.layout;
     restart::cancel(layout, id)?;
     tear_down(engine, id)?;
     engine.store()?.remove_snapshot(id)?;
     for volume in volume::readable(&layout.volumes())?.0 {
-        if volume.anonymous_of.as_deref() == Some(id) {
-            engine.delete_volume(&volume.name)?;
+        if volumes && volume.anonymous_of.as_deref() == Some(id) {
+            engine.delete_volume_if_unused(&volume.name)?;
         }
     }
     for name in json::names(&layout.names())? {

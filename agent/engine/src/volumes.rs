@@ -31,7 +31,12 @@ impl Engine {
 
     /// Creates a volume (`None` generates a name), or returns the existing one. Fails if that was created with other options.
     pub fn create_volume(&self, name: Option<&str>, spec: &VolumeSpec) -> Result<Volume> {
-        let volume = self.ensure_volume(name, spec, None)?;
+        let mut spec = spec.clone();
+        if name.is_none() {
+            spec.labels
+                .insert(Volume::ANONYMOUS_LABEL.to_owned(), String::new());
+        }
+        let volume = self.ensure_volume(name, &spec, None)?;
         volume.check_options(&spec.options)?;
         Ok(volume)
     }
@@ -44,22 +49,18 @@ impl Engine {
             Err(Error::DamagedVolume { .. }) if force => {}
             other => drop(other?),
         }
-        let users: Vec<String> = records::all(&self.layout)?
-            .into_iter()
-            .filter(|record| uses(record, name))
-            .map(|record| record.name)
-            .collect();
-        if !users.is_empty() {
-            return Err(Error::State {
-                operation: "remove",
-                object: format!("volume {name}"),
-                why: format!(
-                    "it is in use by {}; remove the container first",
-                    users.join(", ")
-                ),
-            });
+        if self.delete_volume_if_unused(name)? {
+            return Ok(());
         }
-        self.delete_volume(name)
+        let users = match self.users_of_volume(name)?.as_slice() {
+            [] => "a container that is being created".to_owned(),
+            names => names.join(", "),
+        };
+        Err(Error::State {
+            operation: "remove",
+            object: format!("volume {name}"),
+            why: format!("it is in use by {users}; remove the container first"),
+        })
     }
 
     /// Returns the volume of this name, and creates it if it is missing. `owner` is the container of an anonymous volume.
@@ -78,11 +79,21 @@ impl Engine {
         Ok(volume)
     }
 
-    /// Deletes a volume. The caller has checked that it isn't used.
-    pub(crate) fn delete_volume(&self, name: &str) -> Result<()> {
-        volume::remove(&self.layout.volumes(), name)?;
-        self.record_event(Event::volume("destroy", name));
-        Ok(())
+    /// Returns whether the volume is gone. Fails if the record of any container can't be read.
+    pub(crate) fn delete_volume_if_unused(&self, name: &str) -> Result<bool> {
+        let is_used = || Ok(!self.users_of_volume(name)?.is_empty());
+        let is_gone = volume::remove(&self.layout.volumes(), name, is_used)?;
+        if is_gone {
+            self.record_event(Event::volume("destroy", name));
+        }
+        Ok(is_gone)
+    }
+
+    /// The names of the containers that mount a volume.
+    fn users_of_volume(&self, name: &str) -> Result<Vec<String>> {
+        let records = records::all(&self.layout)?.into_iter();
+        let users = records.filter(|record| uses(record, name));
+        Ok(users.map(|record| record.name).collect())
     }
 
     /// Removes the rest of interrupted removals. The next command tries again if that fails.

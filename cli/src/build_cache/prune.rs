@@ -34,8 +34,9 @@ pub(crate) fn prune(args: Args, context: &Context) -> Outcome {
         until: None,
         keep_storage: args.keep_storage.map_or(0, |size| size.0),
     };
-    for filter in filter::parse_all(&args.filter, &["until", "unused-for"])? {
-        let until = age::parse_moment(&filter.value, Timestamp::now())?;
+    let keys = ["until", "unused-for"];
+    if let Some(until) = filter::only(&filter::parse_all(&args.filter, &keys)?, &keys)? {
+        let until = age::parse_moment(until, Timestamp::now())?;
         spec.until = Some(until.try_into().map_err(|error| Failure::of(&error))?);
     }
     let warning = match args.all {

@@ -1,6 +1,6 @@
 //! `minictl image prune`: removes images that nothing uses.
 
-use engine::{Container, ImagePrune, PruneCondition, PruneReport};
+use engine::{Container, ImagePrune, PruneReport};
 use jiff::Timestamp;
 use spec::size::ByteSize;
 use spec::units::decimal;
@@ -8,8 +8,7 @@ use spec::units::decimal;
 use crate::context::Context;
 use crate::failure::{Outcome, print};
 use crate::output::table::Table;
-use crate::output::{age, filter};
-use crate::system::prune::summary;
+use crate::system::prune::{conditions, summary};
 use crate::terminal::confirmed;
 
 /// Remove unused images
@@ -50,7 +49,7 @@ pub(crate) fn prune(args: Args, context: &Context) -> Outcome {
         all: args.all,
         dry_run: args.dry_run,
         min_free_space: args.min_free_space.map(|size| size.0),
-        keep: Some(&|image| PruneCondition::keeps_image(&conditions, image)),
+        conditions: &conditions,
     })?;
     if (args.verbose || args.dry_run) && !report.kept.is_empty() {
         print(&format!(
@@ -111,16 +110,6 @@ fn kept(images: &[(String, String)], containers: &[Container]) -> Table {
         table.row([image.clone(), reason]);
     }
     table
-}
-
-fn conditions(filters: &[String], now: Timestamp) -> Result<Vec<PruneCondition>, String> {
-    let filters = filter::parse_all(filters, &["until", "label", "label!"])?;
-    let condition = |filter: filter::Filter| match filter.key.as_str() {
-        "until" => age::parse_moment(&filter.value, now).map(PruneCondition::CreatedBefore),
-        "label" => Ok(PruneCondition::HasLabel(filter.value)),
-        _ => Ok(PruneCondition::LacksLabel(filter.value)),
-    };
-    filters.into_iter().map(condition).collect()
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use api::v1::control_client::ControlClient;
 use api::v1::{GetNetworkRequest, ListNetworksRequest, NetworkReply, RemoveNetworkRequest};
+use engine::PruneSpec;
 use model::Network;
 use model::network::INGRESS;
 use serde_json::{Value, json};
@@ -81,12 +82,20 @@ pub(super) fn remove(context: &Context, name: &str) -> Option<Result<(), Failure
     })
 }
 
-/// Removes unused networks that are not attachable, if there is a manager. Returns their names.
-pub(crate) fn prune(context: &Context) -> Vec<String> {
-    let may_go = |network: &Network| !network.spec.attachable && network.spec.name != INGRESS;
+/// Removes unused networks that are not attachable, if there is a manager. Adds them to `names`.
+pub(crate) fn prune(
+    context: &Context,
+    spec: &PruneSpec,
+    names: &mut Vec<String>,
+) -> Result<(), Failure> {
+    let may_go = |network: &Network| {
+        let created = jiff::Timestamp::from_millisecond(network.meta.created_ms);
+        !network.spec.attachable
+            && network.spec.name != INGRESS
+            && created.is_ok_and(|created| !spec.keeps(created, &network.spec.labels))
+    };
     let removed = once(context, async |mut control| {
         let reply = control.list_networks(ListNetworksRequest {}).await?;
-        let mut names = Vec::new();
         for network in reply.into_inner().networks.into_iter().filter(may_go) {
             let request = RemoveNetworkRequest {
                 network: network.id,
@@ -99,14 +108,13 @@ pub(crate) fn prune(context: &Context) -> Vec<String> {
                 Err(status) => return Err(status),
             }
         }
-        Ok(names)
+        Ok(())
     });
-    removed.unwrap_or(Ok(Vec::new())).unwrap_or_else(|failure| {
-        print_error(&format!(
+    removed.unwrap_or(Ok(())).map_err(|failure| {
+        Failure::new(format!(
             "can't remove the cluster's networks: {}",
             failure.into_message()
-        ));
-        Vec::new()
+        ))
     })
 }
 

@@ -1,11 +1,14 @@
 //! `minictl system prune`: removes unused objects.
 
-use engine::{PruneReport, PruneSpec};
+use engine::{Engine, PruneCondition, PruneReport, PruneSpec};
+use jiff::Timestamp;
 use spec::units::decimal;
 
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
 use crate::network::cluster;
+use crate::output::age::parse_moment;
+use crate::output::filter::{self, Filter};
 use crate::terminal::confirmed;
 
 /// Remove unused data
@@ -18,6 +21,10 @@ pub(crate) struct Args {
     /// Remove anonymous volumes that no container uses
     #[arg(long)]
     volumes: bool,
+    /// Remove only objects that match: until=TIME|AGE (created before), label=KEY[=VALUE] or
+    /// label!=KEY[=VALUE]
+    #[arg(long = "filter", value_name = "FILTER")]
+    filters: Vec<String>,
     /// Don't ask for confirmation
     #[arg(short, long)]
     force: bool,
@@ -25,6 +32,11 @@ pub(crate) struct Args {
 
 /// Asks for confirmation, removes the objects, and prints what was removed.
 pub(crate) fn prune(args: Args, context: &Context) -> Outcome {
+    if args.volumes && args.filters.iter().any(|it| it.starts_with("until=")) {
+        return Err(Failure::new(
+            "the filter until doesn't apply to volumes; leave out --volumes",
+        ));
+    }
     let images = if args.all {
         "all images without at least one container"
     } else {
@@ -44,9 +56,29 @@ pub(crate) fn prune(args: Args, context: &Context) -> Outcome {
         volumes: args.volumes,
         images: true,
         all_images: args.all,
+        conditions: conditions(&args.filters, Timestamp::now())?,
         ..PruneSpec::default()
     };
     carry_out(&spec, args.force, &warning, context)
+}
+
+/// Reads the filters `until`, `label` and `label!`, and refuses others.
+pub(crate) fn conditions(
+    filters: &[String],
+    now: Timestamp,
+) -> Result<Vec<PruneCondition>, String> {
+    conditions_of(
+        &filter::parse_all(filters, &["until", "label", "label!"])?,
+        now,
+    )
+}
+
+/// The same for filters whose keys the caller has checked.
+pub(crate) fn conditions_of(
+    filters: &[Filter],
+    now: Timestamp,
+) -> Result<Vec<PruneCondition>, String> {
+    PruneCondition::parse_all(filters, |text| parse_moment(text, now))
 }
 
 /// Asks for confirmation unless `force` is set, removes the objects, and prints what was removed.
@@ -56,21 +88,42 @@ pub(crate) fn carry_out(
     warning: &str,
     context: &Context,
 ) -> Outcome {
-    if !force && !confirmed(warning)? {
+    let rest = match spec.conditions.is_empty() {
+        true => "",
+        false => "\nWhat doesn't match the filters stays.",
+    };
+    if !force && !confirmed(&format!("{warning}{rest}"))? {
         return Ok(0);
     }
     let engine = context.engine()?;
     let mut report = engine.prune(spec)?;
-    if spec.networks {
-        report.networks.extend(cluster::prune(context));
-    }
+    let of_cluster = match spec.networks {
+        true => cluster::prune(context, spec, &mut report.networks),
+        false => Ok(()),
+    };
     // Only `system prune` removes both.
     if spec.containers && spec.images {
-        let pruned = builder::prune(&engine, &builder::PruneSpec::default());
-        report.space += pruned.map_err(|error| Failure::of(&error))?.space;
+        report.space += prune_build_cache(&engine, &spec.conditions)?;
     }
     print(&summary(&report))?;
-    Ok(0)
+    of_cluster.map(|()| 0)
+}
+
+/// Returns the freed bytes.
+fn prune_build_cache(engine: &Engine, conditions: &[PruneCondition]) -> Result<u64, Failure> {
+    let mut spec = builder::PruneSpec::default();
+    for condition in conditions {
+        // The cache has no labels.
+        match condition {
+            PruneCondition::HasLabel(_) => return Ok(0),
+            PruneCondition::LacksLabel(_) => {}
+            PruneCondition::CreatedBefore(until) => {
+                spec.until = Some((*until).try_into().map_err(|error| Failure::of(&error))?);
+            }
+        }
+    }
+    let pruned = builder::prune(engine, &spec);
+    Ok(pruned.map_err(|error| Failure::of(&error))?.space)
 }
 
 /// What was removed, for people.

@@ -38,6 +38,6 @@ pub(crate) fn object_of(engine: &Engine, name: &str) -> Result<Value, engine::Er
         "Mountpoint": volume.path,
         "Options": volume.options,
         "Scope": "local",
-        "Anonymous": volume.anonymous_of.is_some(),
+        "Anonymous": volume.is_anonymous(),
     }))
 }

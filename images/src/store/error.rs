@@ -70,6 +70,14 @@ pub enum StoreError {
         /// One of the containers.
         container: String,
     },
+    /// The record of a container's snapshot is damaged, so any image may be in use.
+    #[error(
+        "can't tell which image container {container:.12} uses, because its snapshot is damaged; remove the container, then prune images"
+    )]
+    DamagedSnapshot {
+        /// Its ID.
+        container: String,
+    },
     /// More layers than the kernel's overlay file system takes.
     #[error("the image has {count} layers, but overlayfs supports at most {limit}")]
     TooManyLayers {

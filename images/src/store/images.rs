@@ -199,7 +199,7 @@ impl Store {
         let is_last = !records.iter().any(|(_, other)| {
             other.manifest == record.manifest && other.reference != record.reference
         });
-        let container = self.container_using(&record.manifest)?;
+        let container = self.users(&|_| true)?.remove(&record.manifest);
         if let (true, false, Some(container)) = (is_last, force, &container) {
             return Err(StoreError::InUse {
                 image: reference.to_string(),
@@ -240,7 +240,7 @@ impl Store {
             if image.id != *id {
                 continue;
             }
-            if let Some(container) = self.container_using(&record.manifest)? {
+            if let Some(container) = self.users(&|_| true)?.remove(&record.manifest) {
                 return Err(StoreError::InUse {
                     image: id.to_string(),
                     container,
@@ -291,19 +291,26 @@ impl Store {
         })
     }
 
-    /// A container whose snapshot uses the image with this manifest.
-    pub(crate) fn container_using(&self, manifest: &str) -> StoreResult<Option<String>> {
+    /// For each manifest in use, one of the containers that use it. Fails if the image of a
+    /// container that `exists` is unknown, because it could be any. The caller holds the lock.
+    pub(crate) fn users(
+        &self,
+        exists: &dyn Fn(&str) -> bool,
+    ) -> StoreResult<BTreeMap<String, String>> {
+        let mut users = BTreeMap::new();
         for container in super::names_in(&self.root().join("active"))? {
-            if self
-                .snapshot_record(&container)
-                .ok()
-                .flatten()
-                .is_some_and(|record| record.manifest == manifest)
-            {
-                return Ok(Some(container));
+            match self.snapshot_record(&container) {
+                _ if !exists(&container) => {}
+                Ok(Some(record)) => {
+                    users.entry(record.manifest).or_insert(container);
+                }
+                Ok(None) | Err(StoreError::Malformed { .. }) => {
+                    return Err(StoreError::DamagedSnapshot { container });
+                }
+                Err(error) => return Err(error),
             }
         }
-        Ok(None)
+        Ok(users)
     }
 
     /// Deletes objects that were reachable `before` and no longer are.

@@ -108,8 +108,10 @@ impl Store {
             .into_iter()
             .filter(|name| name.ends_with(".json"))
         {
-            if let Ok(Some(record)) = read_json::<RefRecord>(&directory.join(&name)) {
-                records.push((name, record));
+            // After an I/O error the record may be intact, and its image must not look like garbage.
+            match read_json::<RefRecord>(&directory.join(&name)) {
+                Err(StoreError::Malformed { .. }) => {}
+                read => records.extend(read?.map(|record| (name, record))),
             }
         }
         Ok(records)

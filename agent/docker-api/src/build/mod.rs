@@ -58,8 +58,15 @@ async fn prune(call: Call) -> Result<Response> {
     for name in ["keep-storage", "reserved-space", "max-used-space"] {
         spec.keep_storage = spec.keep_storage.max(call.query.number(name)?.unwrap_or(0));
     }
-    for filter in call.query.filters(&["until", "unused-for"])? {
-        let until = moment(&filter.value, Timestamp::now())?;
+    if call.query.number::<u64>("min-free-space")?.unwrap_or(0) > 0 {
+        return Err(ApiError::invalid(
+            "min-free-space is not supported; use reserved-space",
+        ));
+    }
+    let keys = ["until", "unused-for"];
+    let filters = call.query.filters(&keys)?;
+    if let Some(until) = spec::filter::only(&filters, &keys).map_err(ApiError::invalid)? {
+        let until = moment(until, Timestamp::now())?;
         spec.until = Some(until.try_into().map_err(ApiError::invalid)?);
     }
     let report = call.blocking(move |engine, _| Ok(builder::prune(engine, &spec)?));

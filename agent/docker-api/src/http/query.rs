@@ -78,13 +78,18 @@ impl Query {
             .map_err(|_| invalid("filters", text, "JSON object with lists of strings"))?;
         let mut filters = Vec::new();
         for (key, values) in keys.unwrap_or_default() {
+            // An unknown key is refused even if it has no values.
+            Filter::new(&key, "", known).map_err(ApiError::invalid)?;
             let values = match values {
                 Some(FilterValues::List(values)) => values,
                 Some(FilterValues::Object(values)) => values.into_keys().collect(),
                 None => Vec::new(),
             };
             for value in values {
-                filters.push(Filter::new(&key, &value, known).map_err(ApiError::invalid)?);
+                filters.push(Filter {
+                    key: key.clone(),
+                    value,
+                });
             }
         }
         Ok(filters)

@@ -7,7 +7,7 @@ mod registry;
 
 use std::io::Write;
 
-use engine::{ImagePrune, PruneCondition, Reference, Removed};
+use engine::{ImagePrune, Reference, Removed};
 use http::{Method, StatusCode};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -98,7 +98,7 @@ async fn prune(call: Call) -> Result<Response> {
     let report = call.blocking(move |engine, _| {
         Ok(engine.prune_images(&ImagePrune {
             all,
-            keep: Some(&|image| PruneCondition::keeps_image(&conditions, image)),
+            conditions: &conditions,
             ..ImagePrune::default()
         })?)
     });

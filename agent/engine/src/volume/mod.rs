@@ -42,6 +42,14 @@ pub struct Volume {
 }
 
 impl Volume {
+    /// Docker's label for a volume that was created without a name.
+    pub const ANONYMOUS_LABEL: &str = "com.docker.volume.anonymous";
+
+    /// Whether it was created without a name, for a container or by itself.
+    pub fn is_anonymous(&self) -> bool {
+        self.anonymous_of.is_some() || self.labels.contains_key(Self::ANONYMOUS_LABEL)
+    }
+
     /// Refuses this volume if it was created with other options than the requested ones: it has other files. Without options, any volume
     /// with this name is accepted.
     pub(crate) fn check_options(&self, options: &VolumeOptions) -> Result<()> {
@@ -142,8 +150,13 @@ pub(crate) fn get(volumes: &Path, name: &str) -> Result<Option<Volume>> {
         return Ok(None);
     }
     let path = data(volumes, name);
+    // The name is that of the directory: the record of a copied one names the original.
     match json::read::<Volume>(&volumes.join(name).join("volume.json")) {
-        Ok(volume) => Ok(volume.map(|volume| Volume { path, ..volume })),
+        Ok(volume) => Ok(volume.map(|volume| Volume {
+            name: name.to_owned(),
+            path,
+            ..volume
+        })),
         Err(Error::Damaged { source, .. }) => Err(Error::DamagedVolume {
             name: name.to_owned(),
             files: path,
@@ -166,24 +179,43 @@ pub(crate) fn readable(volumes: &Path) -> Result<(Vec<Volume>, Vec<Error>)> {
     Ok((result, damaged))
 }
 
-/// Removes a volume, if it exists. The caller has checked that it isn't used.
-pub(crate) fn remove(volumes: &Path, name: &str) -> Result<()> {
+/// Keeps a volume from being removed while a container that uses it has no record yet. `None` if
+/// the volume doesn't exist.
+pub(crate) fn reserve(volumes: &Path, name: &str) -> Result<Option<Lock>> {
+    let _turn = Lock::wait(volumes)?;
+    Lock::share(&volumes.join(name).join("volume.json"))
+}
+
+/// Removes a volume, if it exists. Returns false if it stays, because it is reserved or `is_used`
+/// says so. Nobody can reserve it between that answer and its removal.
+pub(crate) fn remove(
+    volumes: &Path,
+    name: &str,
+    is_used: impl FnOnce() -> Result<bool>,
+) -> Result<bool> {
     if volume_name(name).is_err() {
-        return Ok(());
+        return Ok(true);
     }
     let path = volumes.join(name);
-    // Wait while it is being filled. Don't wait for a volume with options: its server may not respond, and its files aren't ours.
-    let _lock = match get(volumes, name) {
-        Ok(Some(volume)) if !volume.options.is_empty() => None,
-        _ => Lock::wait(&path)?,
-    };
+    let record = path.join("volume.json");
+    let turn = Lock::wait(volumes)?;
+    // A volume with options may be reserved for long if its server doesn't respond, and its files
+    // aren't ours.
+    let has_options = matches!(get(volumes, name), Ok(Some(volume)) if !volume.options.is_empty());
+    let is_reserved = !has_options && record.exists() && Lock::attempt(&record)?.is_none();
+    if is_reserved || is_used()? {
+        return Ok(false);
+    }
+    // It keeps `sweep` away.
+    let _lock = Lock::attempt(&path)?;
     // First the name, in one step; then the files, which may take long and may be broken off: `sweep` finishes.
     let beside = volumes.join(format!(".{}", id::random_id()?));
     match fs::rename(&path, &beside) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(true),
         other => other.map_err(Error::io("remove", &path))?,
     }
-    json::remove_tree(&beside)
+    drop(turn);
+    json::remove_tree(&beside).map(|()| true)
 }
 
 /// Removes the rest of interrupted `create` and `remove` calls. Returns the freed bytes.
@@ -246,8 +278,8 @@ mod tests {
         assert_eq!(list().len(), 2);
         assert!(create(dir.path(), Some("../x"), &VolumeSpec::default(), None).is_err());
         assert!(get(dir.path(), "..").unwrap().is_none());
-        remove(dir.path(), "data").unwrap();
-        remove(dir.path(), "data").unwrap();
+        remove(dir.path(), "data", || Ok(false)).unwrap();
+        remove(dir.path(), "data", || Ok(false)).unwrap();
         assert_eq!(list(), [anonymous]);
         assert_eq!(
             json::names(dir.path()).unwrap().len(),
@@ -269,6 +301,18 @@ mod tests {
         drop(busy);
         sweep(dir.path()).unwrap();
         assert!(json::names(dir.path()).unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_reserved_volume_is_not_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        create(dir.path(), Some("data"), &VolumeSpec::default(), None).unwrap();
+        let reserved = reserve(dir.path(), "data").unwrap();
+        assert!(!remove(dir.path(), "data", || Ok(false)).unwrap());
+        drop(reserved);
+        assert!(!remove(dir.path(), "data", || Ok(true)).unwrap());
+        assert!(remove(dir.path(), "data", || Ok(false)).unwrap());
+        assert!(reserve(dir.path(), "data").unwrap().is_none());
     }
 
     #[test]
