@@ -32,6 +32,7 @@ mod process;
 mod pull;
 mod push;
 mod registries;
+mod removal;
 mod restarts;
 mod rootless;
 mod runtimes;
