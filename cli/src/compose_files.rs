@@ -1,6 +1,5 @@
 //! Finds the compose files of a command line, for `stack` and for `compose`.
 
-use std::collections::BTreeMap;
 use std::env;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -10,34 +9,39 @@ use compose::{Request, Source};
 use crate::failure::Failure;
 use crate::terminal::prompt::announce;
 
-/// A request for the `given` files, or else for the default ones, with the variables of this process. `option` is how files are given.
+/// A request for the `given` files, or else for the default ones if there are any. It has the
+/// variables of this process and of the env files.
 pub(crate) fn request(
     given: &[PathBuf],
+    env_files: &[PathBuf],
     project_directory: Option<&Path>,
-    option: &str,
 ) -> Result<Request, Failure> {
     let here = env::current_dir()
         .map_err(|error| Failure::new(format!("find the working directory: {error}")))?;
     let variables = env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let variables = variables.collect();
-    let files = match given {
-        [] => {
-            let directory = project_directory.map_or(here.clone(), |path| here.join(path));
-            default_files(&directory, &variables, option)?
-        }
-        given => given
-            .iter()
-            .map(|path| source(path))
-            .collect::<Result<_, _>>()?,
-    };
-    Ok(Request {
-        files,
-        env: variables,
+    let files = given.iter().map(|path| source(path));
+    let request = Request {
+        files: files.collect::<Result<_, _>>()?,
+        env: variables.collect(),
+        env_files: env_files.to_vec(),
         directory: here,
         project_directory: project_directory.map(Path::to_owned),
         ..Request::default()
-    })
+    };
+    compose::discover(request).map_err(|error| Failure::of(&error))
+}
+
+/// Refuses a request without files. `option` is how files are given.
+pub(crate) fn require(request: &Request, option: &str) -> Result<(), Failure> {
+    if !request.files.is_empty() {
+        return Ok(());
+    }
+    let directory = request.project_directory.as_ref();
+    Err(Failure::new(format!(
+        "no compose file found in {} or above it; give one with {option}, or {option} - for standard input",
+        directory.unwrap_or(&request.directory).display()
+    )))
 }
 
 fn source(path: &Path) -> Result<Source, Failure> {
@@ -51,19 +55,4 @@ fn source(path: &Path) -> Result<Source, Failure> {
         .read_to_string(&mut text)
         .map_err(|error| Failure::new(format!("read standard input: {error}")))?;
     Ok(Source::Stdin(text))
-}
-
-fn default_files(
-    directory: &Path,
-    variables: &BTreeMap<String, String>,
-    option: &str,
-) -> Result<Vec<Source>, Failure> {
-    let found = compose::find_files(directory, variables).map_err(|error| Failure::of(&error))?;
-    if found.is_empty() {
-        return Err(Failure::new(format!(
-            "no compose file found in {} or above it; give one with {option}, or {option} - for standard input",
-            directory.display()
-        )));
-    }
-    Ok(found.into_iter().map(Source::File).collect())
 }

@@ -1,6 +1,7 @@
 //! `minictl up` and `minictl compose`: the services of compose files on one host.
 
 mod faults;
+mod scope;
 mod verbs;
 
 use std::collections::BTreeSet;
@@ -24,13 +25,18 @@ impl Shop {
 
     /// Writes the compose file. Services that merge `*base` have busybox and `/probe`, and end at once when they are stopped.
     fn write(&self, text: &str) {
+        self.write_as("compose.yaml", text);
+    }
+
+    /// The same for a file with another name.
+    fn write_as(&self, name: &str, text: &str) {
         let (image, probe) = (&self.image, binary("probe"));
         let base = format!(
             "x-probe: &probe '{}:/probe:ro'\n\
              x-base: &base {{image: '{image}', init: true, command: sleep 1000, volumes: [*probe]}}\n",
             probe.display()
         );
-        self.host.write_file("shop/compose.yaml", base + text);
+        self.host.write_file(&format!("shop/{name}"), base + text);
     }
 
     /// Starts `minictl` with words as a shell reads them.

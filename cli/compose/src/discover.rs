@@ -1,18 +1,18 @@
 //! Finds the compose files if the command line names none, as Docker Compose does.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use crate::environment::{Environment, NamedFile};
 use crate::error::Error;
 use crate::location::Notes;
+use crate::project;
+use crate::request::{Request, Source};
 
 /// In each directory, the first of these that exists is used.
 const MAIN_FILES: [&str; 4] = [
     "compose.yaml",
     "compose.yml",
-    "docker-compose.yaml",
     "docker-compose.yml",
+    "docker-compose.yaml",
 ];
 
 /// The first of these that exists beside the main file is merged into it.
@@ -23,34 +23,52 @@ const OVERRIDE_FILES: [&str; 4] = [
     "docker-compose.override.yaml",
 ];
 
-/// The files that `COMPOSE_FILE` lists, in `env` or in the `.env` of `directory`. Otherwise the compose file of `directory` or of the
-/// nearest directory above it, and its override file. Empty if there is none.
+/// Completes a request with the variables of its env files and, if it has no compose files, with
+/// the default ones. It still has none if none are found.
 ///
 /// # Errors
-/// `.env` can't be read.
-pub fn find_files(directory: &Path, env: &BTreeMap<String, String>) -> Result<Vec<PathBuf>, Error> {
-    let notes = Notes::default();
-    let dotenv = NamedFile {
-        path: &directory.join(".env"),
-        named: None,
-    };
-    let environment = Environment::new(env.clone())
-        .with_files(&notes, &[dotenv], false)
-        .map_err(|fault| fault.into_error(&notes))?;
-    let variable = |name| environment.get(name).filter(|value| !value.is_empty());
-    if let Some(list) = variable("COMPOSE_FILE") {
-        let separator = variable("COMPOSE_PATH_SEPARATOR");
-        let names = list.split(separator.as_deref().unwrap_or(":"));
-        return Ok(names.map(|name| directory.join(name)).collect());
+/// An env file can't be read.
+pub fn discover(mut request: Request) -> Result<Request, Error> {
+    if request.env_files.is_empty()
+        && let Some(list) = request.variable("COMPOSE_ENV_FILES")
+    {
+        request.env_files = list.split_terminator(',').map(PathBuf::from).collect();
     }
-    for directory in directory.ancestors() {
+    if request.files.is_empty() {
+        // These variables may name the files, which may have another `.env` beside them.
+        add_variables(&mut request)?;
+        request.files = default_files(&request)
+            .into_iter()
+            .map(Source::File)
+            .collect();
+    }
+    add_variables(&mut request)?;
+    Ok(request)
+}
+
+fn add_variables(request: &mut Request) -> Result<(), Error> {
+    let notes = Notes::default();
+    let found = project::environment(request, &request.directory, &notes);
+    request.env = found.map_err(|fault| fault.into_error(&notes))?.to_map();
+    Ok(())
+}
+
+/// The files that `COMPOSE_FILE` lists. Otherwise the compose file of the project's directory or of
+/// the nearest directory above it, and its override file.
+fn default_files(request: &Request) -> Vec<PathBuf> {
+    if let Some(list) = request.variable("COMPOSE_FILE") {
+        let names = list.split(request.variable("COMPOSE_PATH_SEPARATOR").unwrap_or(":"));
+        return names.map(|name| request.directory.join(name)).collect();
+    }
+    for directory in project::base(request, &request.directory).ancestors() {
         let first = |names: [&str; 4]| {
             let mut paths = names.into_iter().map(|name| directory.join(name));
-            paths.find(|path| path.is_file())
+            // A broken link must fail to load, or the command would act on another project.
+            paths.find(|path| path.symlink_metadata().is_ok())
         };
         if let Some(main) = first(MAIN_FILES) {
-            return Ok([main].into_iter().chain(first(OVERRIDE_FILES)).collect());
+            return [main].into_iter().chain(first(OVERRIDE_FILES)).collect();
         }
     }
-    Ok(Vec::new())
+    Vec::new()
 }

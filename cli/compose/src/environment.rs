@@ -21,6 +21,10 @@ impl Environment {
         self.0.get(name).cloned()
     }
 
+    pub(crate) fn to_map(&self) -> BTreeMap<String, String> {
+        BTreeMap::clone(&self.0)
+    }
+
     /// Adds the variables of files. Later files take precedence over earlier ones, and existing variables over all files. Missing files are
     /// ignored unless `must` is set.
     pub(crate) fn with_files(
@@ -34,6 +38,8 @@ impl Environment {
             let text = match std::fs::read_to_string(path) {
                 Ok(text) => text,
                 Err(error) if !must && error.kind() == std::io::ErrorKind::NotFound => continue,
+                // Python's virtual environments are often called `.env`.
+                Err(_) if !must && path.is_dir() => continue,
                 Err(error) => return Err(unreadable_file(path, *named, error)),
             };
             let lookup = |name: &str| self.get(name);
@@ -41,16 +47,14 @@ impl Environment {
                 dotenv::parse(text, &lookup, read)
             })?;
         }
-        read.extend(BTreeMap::clone(&self.0));
+        read.extend(self.to_map());
         Ok(Environment::new(read))
     }
 
-    /// Adds a variable, unless it exists.
+    /// Adds or replaces a variable.
     pub(crate) fn with(&self, name: &str, value: &str) -> Environment {
-        let mut variables = BTreeMap::clone(&self.0);
-        variables
-            .entry(name.to_owned())
-            .or_insert_with(|| value.to_owned());
+        let mut variables = self.to_map();
+        variables.insert(name.to_owned(), value.to_owned());
         Environment::new(variables)
     }
 }

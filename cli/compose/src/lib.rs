@@ -33,7 +33,7 @@ use std::path::PathBuf;
 
 use model::StackSpec;
 
-pub use discover::find_files;
+pub use discover::discover;
 pub use error::{Error, Location, Warning};
 pub use host::{
     Build, BuildSecret, Hook, HostOptions, Network, Owner, Project, Service, Volume, WatchAction,
@@ -112,7 +112,8 @@ fn for_host(request: &Request) -> Result<(Project, Node, Vec<Warning>), Error> {
         stack: project_name(request)?,
         ..request.clone()
     };
-    let notes = Notes::for_host().printed(request.only_printed);
+    let mut notes = Notes::for_host().printed(request.only_printed);
+    notes.only_outline = request.only_outline;
     let loaded = resolved(&request, &notes).and_then(|resolved| {
         let (root, environment) = (&resolved.root, &resolved.environment);
         let project = Project {

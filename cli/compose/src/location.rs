@@ -66,6 +66,8 @@ pub(crate) struct Notes {
     pub(crate) on_host: bool,
     /// Whether the files are only printed. Then the content of secrets and configs is not needed.
     pub(crate) only_printed: bool,
+    /// Whether no container is going to be created; see `Request::only_outline`.
+    pub(crate) only_outline: bool,
     files: RefCell<Vec<Rc<File>>>,
     warnings: RefCell<Vec<(TextRange, Path, String)>>,
     unset: RefCell<Vec<(TextRange, String)>>,

@@ -16,10 +16,14 @@ pub(crate) fn select(
     notes: &Notes,
 ) -> Result<Vec<String>> {
     let from_environment = environment.get("COMPOSE_PROFILES").unwrap_or_default();
-    let more = from_environment
-        .split(',')
-        .map(|name| name.trim().to_owned());
-    let mut enabled: Vec<String> = request.profiles.iter().cloned().chain(more).collect();
+    let mut enabled = request.profiles.clone();
+    if enabled.is_empty() {
+        enabled.extend(
+            from_environment
+                .split(',')
+                .map(|name| name.trim().to_owned()),
+        );
+    }
     let all = enabled.iter().any(|profile| profile == "*");
     let Some(services) = root.get_mut("services").and_then(Node::as_map_mut) else {
         return Ok(Vec::new());

@@ -49,17 +49,12 @@ const MAX_FILE_SIZE: usize = 8 << 20;
 pub(crate) fn load_all(request: &Request, notes: &Notes) -> Result<Merged> {
     let working = std::path::absolute(&request.directory)
         .map_err(|error| unreadable_file(&request.directory, None, error))?;
-    let Some(first) = request.files.first() else {
+    if request.files.is_empty() {
         return Err(Fault::bare("no compose file given; use -f"));
-    };
-    // Paths in all files are relative to the first one, as in Docker.
-    let base = match (&request.project_directory, first) {
-        (Some(directory), _) => clean(&working.join(directory)),
-        (None, Source::File(path)) => parent(&working.join(path)),
-        (None, Source::Stdin(_)) => working.clone(),
-    };
+    }
+    let base = base(request, &working);
     let mut files = Vec::new();
-    let environment = environment(request, &working, &base, notes)?;
+    let environment = environment(request, &working, notes)?;
     let mut total: Option<Node> = None;
     for source in &request.files {
         let input = match source {
@@ -101,18 +96,28 @@ pub(crate) fn load_all(request: &Request, notes: &Notes) -> Result<Merged> {
     }
 }
 
-fn environment(
+/// The directory of the project. Paths in all files are relative to it, as in Docker.
+pub(crate) fn base(request: &Request, working: &FilePath) -> PathBuf {
+    match (&request.project_directory, request.files.first()) {
+        (Some(directory), _) => clean(&working.join(directory)),
+        (None, Some(Source::File(path))) => parent(&working.join(path)),
+        (None, _) => working.to_owned(),
+    }
+}
+
+/// The variables of the request and of its env files.
+pub(crate) fn environment(
     request: &Request,
     working: &FilePath,
-    base: &FilePath,
     notes: &Notes,
 ) -> Result<Environment> {
     let environment = Environment::new(request.env.clone());
     let given = request.env_files.iter().map(|path| working.join(path));
-    let (paths, must) = match request.env_files.is_empty() {
-        true => (vec![base.join(".env")], false),
-        false => (given.collect(), true),
-    };
+    let (paths, must) =
+        match request.env_files.is_empty() && !request.is_on("COMPOSE_DISABLE_ENV_FILE") {
+            true => (vec![base(request, working).join(".env")], false),
+            false => (given.collect(), true),
+        };
     let files = paths.iter().map(|path| NamedFile { path, named: None });
     let environment = environment.with_files(notes, &files.collect::<Vec<_>>(), must)?;
     Ok(match request.stack.is_empty() {

@@ -14,7 +14,7 @@ pub struct Request {
     pub env: BTreeMap<String, String>,
     /// Files with variables, of which later ones take precedence; by default `.env` next to the first file, if it exists.
     pub env_files: Vec<PathBuf>,
-    /// Enabled profiles, in addition to those in `COMPOSE_PROFILES`; `*` means all.
+    /// Enabled profiles, by default those in `COMPOSE_PROFILES`; `*` means all.
     pub profiles: Vec<String>,
     /// The base for relative paths of this request, and of files from standard input.
     pub directory: PathBuf,
@@ -24,6 +24,23 @@ pub struct Request {
     pub services: Vec<String>,
     /// Nothing is going to be deployed. Then a missing file of a secret or config, or an unsupported volume driver, is only a warning.
     pub only_printed: bool,
+    /// The project only serves to select containers that exist. Then the `env_file`, `secrets` and
+    /// `configs` of services are not read, and no service has to be enabled.
+    pub only_outline: bool,
+}
+
+impl Request {
+    /// The value of a variable in `env`, unless it is empty.
+    pub fn variable(&self, name: &str) -> Option<&str> {
+        let value = self.env.get(name).map(String::as_str);
+        value.filter(|value| !value.is_empty())
+    }
+
+    /// Whether a variable in `env` has one of the values that Docker Compose takes for true.
+    pub fn is_on(&self, name: &str) -> bool {
+        let value = self.variable(name).unwrap_or_default().trim();
+        matches!(&*value.to_lowercase(), "1" | "t" | "true" | "y")
+    }
 }
 
 /// A compose file.

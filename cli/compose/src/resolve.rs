@@ -33,6 +33,11 @@ pub(crate) fn resolve(root: &mut Map, environment: &Environment, notes: &Notes) 
         let Some(service) = service.as_map_mut() else {
             continue;
         };
+        if notes.only_outline {
+            for key in ["env_file", "secrets", "configs"] {
+                service.remove(key);
+            }
+        }
         variables(service, &path, environment, notes)?;
         labels(service, &path, environment, notes)?;
         volumes(service, environment, notes);

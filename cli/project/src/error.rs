@@ -26,6 +26,12 @@ pub enum Error {
     /// A container did not reach the state that was waited for.
     #[error("{0}")]
     NotReady(String),
+    /// A container that should run is paused.
+    #[error("{0} is paused; resume it with `minictl unpause {0}`")]
+    Paused(String),
+    /// The services that are to be started have no containers.
+    #[error("there is no container to start; create them with `minictl up -d`")]
+    NothingToStart,
     /// The command of a hook failed.
     #[error("hook {0}")]
     Hook(String),

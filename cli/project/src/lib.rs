@@ -4,7 +4,8 @@
 //! A project has no record of its own. Its containers, networks and volumes have Docker Compose's names and labels, and they are all its
 //! state. So a command that is killed leaves nothing that the next one can't read.
 //!
-//! Pure functions decide: what a container should be (`desired`), the next step for one replica (`step`), and whether something is ready
+//! Pure functions decide: what a command acts on (`scope`),
+//! what a container should be (`desired`), the next step for one replica (`step`), and whether something is ready
 //! (`readiness`). A [`Runner`] carries that out, with one thread for each service. The rules that a cluster has too come from
 //! `orchestrator` and `model`: the order of services, how many replicas meet a condition, and the pace of an update (`rollout`).
 
@@ -18,11 +19,13 @@ mod replica;
 mod resources;
 mod rollout;
 mod runner;
+mod scope;
 mod step;
 mod up;
 
 pub use desired::{build_order, replicas, select};
 pub use error::{Error, Result};
-pub use lifecycle::{DownOptions, RemoveImages};
+pub use lifecycle::DownOptions;
 pub use runner::{Event, Runner, is_active, is_unfinished_update};
+pub use scope::{RemoveImages, Selection, Verb};
 pub use up::{Recreate, UpOptions};

@@ -1,79 +1,91 @@
-//! Stops, starts and removes the containers that a project has. The order comes from their labels, so no compose file is needed.
+//! Stops, starts and removes the containers that a project has. `scope` decides which.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use compose::Project;
-use engine::{Container, ErrorKind, MountKind};
-use model::{GateSpec, ServiceSpec};
+use engine::{Container, ErrorKind, MountKind, Status};
+use model::{Dependency, DependencyCondition, GateSpec, ServiceSpec};
 use spec::network::NetworkAttach;
 
-use crate::error::Result;
-use crate::labels;
+use crate::error::{Error, Result};
 use crate::runner::{Runner, is_active, try_in_parallel};
+use crate::scope::{self, Graph, Member, RemoveImages, Scope, Selection, Verb};
+use crate::{desired, labels};
 
 /// Options of [`Runner::down`].
 #[derive(Clone, Debug, Default)]
 pub struct DownOptions {
-    /// Only these services; empty for all.
-    pub services: Vec<String>,
     /// Also remove anonymous volumes, and the named volumes that the project has created.
     pub volumes: bool,
     /// Also remove the images of the services.
     pub images: Option<RemoveImages>,
     /// The names of networks and volumes that are external now. They stay even if the project has once created them.
     pub external: Vec<String>,
-    /// Also remove the containers of services that are not in the files.
-    pub remove_orphans: bool,
     /// Seconds between the stop signal and SIGKILL; `None` for those of each container.
     pub stop_timeout: Option<i64>,
 }
 
-/// Which images [`Runner::down`] removes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RemoveImages {
-    /// Those that were built for a service without `image`.
-    Local,
-    /// All that the services use.
-    All,
-}
-
-impl DownOptions {
-    fn includes(&self, service: &str) -> bool {
-        self.services.is_empty() || self.services.iter().any(|name| name == service)
-    }
-}
-
 impl Runner<'_> {
-    /// Stops and removes the containers of the project, then its networks. Without its `files`, no container counts as an orphan.
-    pub fn down(&self, files: Option<&Project>, options: &DownOptions) -> Result<()> {
-        let _lock = self.lock()?;
+    /// The containers that a command acts on, in any state.
+    pub fn select(&self, verb: Verb, selection: &Selection) -> Result<Vec<Container>> {
+        Ok(self.scope(verb, selection)?.1)
+    }
+
+    fn scope<'s>(
+        &self,
+        verb: Verb,
+        selection: &'s Selection,
+    ) -> Result<(Scope<'s>, Vec<Container>)> {
         let mut containers = self.containers()?;
-        containers.retain(|one| options.includes(labels::service(one)));
-        if let Some(project) = files
-            && options.services.is_empty()
-            && !options.remove_orphans
-        {
-            self.orphans(project, &containers, false);
-            containers.retain(|container| !is_orphan(project, container));
-        }
-        self.stop(&containers, options.stop_timeout)?;
-        self.remove_all(&containers, options.volumes)?;
+        let scope = Scope::new(verb, selection, &members(&containers))?;
+        containers.retain(|one| scope.has_container(&Member::of(one)));
+        Ok((scope, containers))
+    }
+
+    /// Stops and removes the containers of services, then their networks.
+    pub fn down(&self, selection: &Selection, options: &DownOptions) -> Result<()> {
+        let _lock = self.lock()?;
+        let (scope, containers) = self.scope(Verb::Down, selection)?;
+        let files = selection.files.as_ref();
+        self.stop(files, &containers, options.stop_timeout)?;
+        let (own, orphans): (Vec<_>, Vec<_>) =
+            (containers.iter().cloned()).partition(|one| scope.has_service_of(&Member::of(one)));
+        self.remove_all(&orphans, false)?;
+        self.remove_all(&own, options.volumes)?;
         self.remove_unused_files()?;
-        if options.services.is_empty() {
-            self.remove_networks(&options.external)?;
-        }
+        self.remove_networks(&scope, &options.external)?;
         if options.volumes {
-            self.remove_volumes(files, options)?;
+            self.remove_volumes(&scope, &options.external)?;
         }
-        if options.images.is_some() {
-            self.remove_images(files, &containers, options)?;
+        if let Some(which) = options.images {
+            for image in scope.images(self.name, which, &members(&containers)) {
+                if self.unless_in_use(self.engine.remove_image(&image, false).map(drop))? {
+                    self.tell("Image", &image, "Removed");
+                }
+            }
+        }
+        if selection.names.is_empty() {
+            for left in self.containers()? {
+                let is_extra = labels::is_one_off(&left) || Member::of(&left).is_orphan(files);
+                let text = match is_extra && !selection.orphans {
+                    true => "Kept; use --remove-orphans to remove it",
+                    false => "Kept, its service is not enabled",
+                };
+                self.tell("Container", left.name(), text);
+            }
         }
         Ok(())
     }
 
     /// Stops containers: those that depend on others first, and independent ones at the same time.
-    pub fn stop(&self, containers: &[Container], timeout: Option<i64>) -> Result<()> {
-        for wave in waves(containers).into_iter().rev() {
+    pub fn stop(
+        &self,
+        files: Option<&Project>,
+        containers: &[Container],
+        timeout: Option<i64>,
+    ) -> Result<()> {
+        let graph = scope::graph(files, &members(containers));
+        for wave in waves(&graph, containers).into_iter().rev() {
             try_in_parallel(wave.into_iter().filter(|one| is_active(one)), |container| {
                 self.stop_container(container, timeout)?;
                 self.tell("Container", container.name(), "Stopped");
@@ -83,56 +95,96 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Starts containers. Each waits for the conditions of those of its dependencies that are among them.
-    pub fn start(&self, containers: &[Container]) -> Result<()> {
+    /// Starts the containers of services and of their dependencies, each when its conditions are met.
+    pub fn start(&self, selection: &Selection) -> Result<()> {
         let _lock = self.lock()?;
-        self.start_in_order(containers)
+        let (scope, containers) = self.scope(Verb::Start, selection)?;
+        if containers.is_empty() && !(scope.services.is_empty() && selection.files.is_some()) {
+            return Err(Error::NothingToStart);
+        }
+        self.in_order(
+            selection,
+            &scope.services,
+            &containers,
+            |_| true,
+            |container| {
+                match self.engine.container(container.id())?.state.status {
+                    Status::Paused => return Err(Error::Paused(container.name().to_owned())),
+                    Status::Running => return Ok(()),
+                    _ => self.start_container(container.id())?,
+                }
+                self.tell("Container", container.name(), "Started");
+                Ok(())
+            },
+        )
     }
 
-    /// Stops containers and starts them again. With `dependents`, also those that depend on them with `restart: true`.
+    /// Restarts the containers of services, and with `dependents` those that restart with them. Each
+    /// runs until its turn has come, so a dependency that fails leaves nothing else stopped.
     pub fn restart(
         &self,
-        services: &[String],
+        selection: &Selection,
         dependents: bool,
         timeout: Option<i64>,
     ) -> Result<()> {
         let _lock = self.lock()?;
-        let mut containers = self.replicas(&[])?;
-        let is_named = |name: &str| services.is_empty() || services.iter().any(|one| one == name);
-        containers.retain(|container| {
-            let dependencies = labels::dependencies(container);
-            let follows = dependencies
-                .iter()
-                .any(|on| on.restart && is_named(&on.service));
-            is_named(labels::service(container)) || (dependents && follows)
-        });
-        self.stop(&containers, timeout)?;
-        self.start_in_order(&containers)
+        let verb = if dependents {
+            Verb::Restart
+        } else {
+            Verb::Stop
+        };
+        let (scope, containers) = self.scope(verb, selection)?;
+        self.in_order(
+            selection,
+            &scope.services,
+            &containers,
+            |on| on.restart,
+            |container| {
+                self.stop_container(container, timeout)?;
+                self.start_container(container.id())?;
+                self.tell("Container", container.name(), "Restarted");
+                Ok(())
+            },
+        )
     }
 
-    fn start_in_order(&self, containers: &[Container]) -> Result<()> {
-        for wave in waves(containers) {
+    /// Calls `work` for each container, after its dependencies among `services`. Those that
+    /// `is_awaited` accepts must also meet their conditions.
+    fn in_order(
+        &self,
+        selection: &Selection,
+        services: &Graph,
+        containers: &[Container],
+        is_awaited: fn(&Dependency) -> bool,
+        work: impl Fn(&Container) -> Result<()> + Sync,
+    ) -> Result<()> {
+        let wait = |service: &str, on: &Dependency| {
+            let mut defined = selection.files.iter().flat_map(|files| &files.services);
+            let other = defined.find(|one| one.name == on.service);
+            let others = containers
+                .iter()
+                .filter(|one| labels::service(one) == on.service);
+            let others: Vec<Container> = others.cloned().collect();
+            if others.is_empty() && other.is_some_and(|one| desired::replicas(one) > 0) {
+                return self.dependency_failed(
+                    service,
+                    on,
+                    "it has no container; use `minictl up -d`",
+                );
+            }
+            self.wait_for_dependency(service, on, (&others, &GateSpec::default()), None)
+        };
+        for wave in waves(services, containers) {
             try_in_parallel(wave, |container| {
                 let service = labels::service(container);
-                let started = self.start_after_dependencies(container, containers);
-                started.map_err(|error| error.of_service(service))
+                (services[service].iter())
+                    .filter(|on| on.condition() != DependencyCondition::Started)
+                    .filter(|on| is_awaited(on) && services.contains_key(&on.service))
+                    .try_for_each(|on| wait(service, on))
+                    .and_then(|()| work(container))
+                    .map_err(|error| error.of_service(service))
             })?;
         }
-        Ok(())
-    }
-
-    fn start_after_dependencies(&self, container: &Container, all: &[Container]) -> Result<()> {
-        if self.engine.container(container.id())?.is_alive() {
-            return Ok(());
-        }
-        for on in labels::dependencies(container) {
-            let others = all.iter().filter(|one| labels::service(one) == on.service);
-            let others: Vec<Container> = others.cloned().collect();
-            let other = (others.as_slice(), &GateSpec::default());
-            self.wait_for_dependency(labels::service(container), &on, other, None)?;
-        }
-        self.start_container(container.id())?;
-        self.tell("Container", container.name(), "Started");
         Ok(())
     }
 
@@ -159,18 +211,23 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// With `remove`, returns the containers whose services are not in the files. Otherwise warns about them.
+    /// With `remove`, returns the orphans among the containers. Otherwise warns about them.
     pub(crate) fn orphans<'c>(
         &self,
         project: &Project,
         containers: &'c [Container],
         remove: bool,
     ) -> Vec<&'c Container> {
-        let orphans = containers.iter().filter(|one| is_orphan(project, one));
+        let orphans = containers
+            .iter()
+            .filter(|one| Member::of(one).is_orphan(Some(project)));
         if remove {
             return orphans.collect();
         }
-        let names: Vec<&str> = orphans.map(Container::name).collect();
+        let names: Vec<&str> = orphans
+            .filter(|one| !labels::is_one_off(one))
+            .map(Container::name)
+            .collect();
         if !names.is_empty() {
             self.warn(&format!(
                 "the compose files have no service for {}; use --remove-orphans to remove such containers",
@@ -181,14 +238,17 @@ impl Runner<'_> {
     }
 
     /// Keeps the networks that containers need at their next start.
-    fn remove_networks(&self, external: &[String]) -> Result<()> {
+    fn remove_networks(&self, scope: &Scope<'_>, external: &[String]) -> Result<()> {
         let left = self.engine.containers(true)?;
         for network in self.engine.networks()? {
             let mut attached = left.iter().flat_map(|one| &one.record.spec.networks);
             let is_needed = attached.any(
                 |attach| matches!(attach, NetworkAttach::Network(on) if on.network == network.name),
             );
-            if !self.owns(&network.labels) || external.contains(&network.name) {
+            if !self.owns(&network.labels)
+                || !scope.has_network(&network.name)
+                || external.contains(&network.name)
+            {
                 continue;
             }
             if is_needed {
@@ -200,56 +260,14 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Removes the volumes that the project has created, except external ones. With files, only those that they declare; with
-    /// services, only those that these mount.
-    fn remove_volumes(&self, files: Option<&Project>, options: &DownOptions) -> Result<()> {
-        let services = &options.services;
-        let is_meant = |name: &str| {
-            let Some(project) = files else {
-                return services.is_empty();
-            };
-            let named = project
-                .services
-                .iter()
-                .filter(|one| services.contains(&one.name));
-            let mut mounts = named.flat_map(|one| &one.spec.task.container.mounts);
-            project.volumes.iter().any(|volume| volume.name == name)
-                && (services.is_empty() || mounts.any(|mount| mount.source == name))
-        };
+    fn remove_volumes(&self, scope: &Scope<'_>, external: &[String]) -> Result<()> {
         for volume in self.engine.volumes()? {
             if self.owns(&volume.labels)
-                && is_meant(&volume.name)
-                && !options.external.contains(&volume.name)
+                && scope.has_volume(&volume.name)
+                && !external.contains(&volume.name)
                 && self.unless_in_use(self.engine.remove_volume(&volume.name, true))?
             {
                 self.tell("Volume", &volume.name, "Removed");
-            }
-        }
-        Ok(())
-    }
-
-    /// Removes the images of the services in the files, and those that the `removed` containers had.
-    fn remove_images(
-        &self,
-        files: Option<&Project>,
-        removed: &[Container],
-        options: &DownOptions,
-    ) -> Result<()> {
-        let services = files.iter().flat_map(|project| &project.services);
-        let of_files = services.map(|one| (&*one.name, &one.spec.task.container.image));
-        let of_containers = removed
-            .iter()
-            .map(|one| (labels::service(one), &one.record.spec.container.image));
-        let is_meant = |(service, image): &(&str, &String)| {
-            let is_local = **image == compose::built_image(self.name, service);
-            options.includes(service) && (is_local || options.images == Some(RemoveImages::All))
-        };
-        let meant = of_files.chain(of_containers).filter(is_meant);
-        for image in meant.map(|(_, image)| image).collect::<BTreeSet<_>>() {
-            if self.engine.image(image).is_ok()
-                && self.unless_in_use(self.engine.remove_image(image, false).map(drop))?
-            {
-                self.tell("Image", image, "Removed");
             }
         }
         Ok(())
@@ -262,20 +280,19 @@ impl Runner<'_> {
                 self.warn(&error.to_string());
                 Ok(false)
             }
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
             other => Ok(other.map(|()| true)?),
         }
     }
 }
 
-fn is_orphan(project: &Project, container: &Container) -> bool {
-    let name = labels::service(container);
-    let enabled = project.services.iter().map(|service| &service.name);
-    enabled.chain(&project.disabled).all(|known| known != name)
+fn members(containers: &[Container]) -> Vec<Member<'_>> {
+    containers.iter().map(Member::of).collect()
 }
 
 /// Groups containers so that each depends only on those of earlier groups. Labels of different times can form a cycle; then there is one
 /// group.
-fn waves(containers: &[Container]) -> Vec<Vec<&Container>> {
+fn waves<'c>(graph: &Graph, containers: &'c [Container]) -> Vec<Vec<&'c Container>> {
     let mut by_service: BTreeMap<&str, Vec<&Container>> = BTreeMap::new();
     for container in containers {
         by_service
@@ -283,15 +300,12 @@ fn waves(containers: &[Container]) -> Vec<Vec<&Container>> {
             .or_default()
             .push(container);
     }
-    let spec = |(name, own): (&&str, &Vec<&Container>)| ServiceSpec {
+    let spec = |name: &&str| ServiceSpec {
         name: (*name).to_owned(),
-        depends_on: own
-            .iter()
-            .flat_map(|one| labels::dependencies(one))
-            .collect(),
+        depends_on: graph.get(*name).cloned().unwrap_or_default(),
         ..ServiceSpec::default()
     };
-    let specs: Vec<ServiceSpec> = by_service.iter().map(spec).collect();
+    let specs: Vec<ServiceSpec> = by_service.keys().map(spec).collect();
     let Ok(waves) = orchestrator::stack::waves(&specs) else {
         return vec![containers.iter().collect()];
     };

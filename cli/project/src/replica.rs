@@ -76,6 +76,11 @@ impl<'a> Replica<'a> {
         })
     }
 
+    /// Whether it has no container that can stay.
+    pub(crate) fn is_outdated(&self) -> bool {
+        !self.containers.iter().any(|one| self.is_current(one))
+    }
+
     /// Whether a container that serves now has to be replaced.
     pub(crate) fn needs_update(&self) -> bool {
         let is_outdated = |one: &Container| is_active(one) && !self.is_current(one);

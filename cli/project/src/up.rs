@@ -14,10 +14,10 @@ use sys::parallel::in_parallel;
 
 use crate::desired::{self, Template};
 use crate::error::{Error, Result};
-use crate::labels;
 use crate::readiness;
 use crate::replica::{Replica, Rules};
 use crate::runner::{Runner, try_in_parallel};
+use crate::{labels, scope};
 
 /// Options of [`Runner::up`].
 #[derive(Clone, Debug, Default)]
@@ -109,12 +109,14 @@ impl Runner<'_> {
             let checked = desired::check_replicas(service, options.replicas(service));
             checked.map_err(|error| error.of_service(&service.name))?;
         }
-        let existing = self.replicas(&[])?;
+        // This comes first, so that nothing is removed if an external volume is missing.
+        self.prepare(project, services)?;
+        let mut existing = self.containers()?;
         let orphans = self.orphans(project, &existing, options.remove_orphans);
         try_in_parallel(orphans, |orphan| {
             self.remove(orphan, options.stop_timeout, false)
         })?;
-        self.prepare(project, services)?;
+        existing.retain(|one| !labels::is_one_off(one));
         Ok(existing)
     }
 
@@ -283,15 +285,17 @@ impl Run<'_> {
             stop_timeout: options.stop_timeout,
         };
         let keeps_scale = options.keep_other_scales && !options.scale.contains_key(&service.name);
-        let kept = existing
-            .iter()
-            .map(labels::number)
-            .max()
-            .filter(|_| keeps_scale);
-        let numbers = 1..=kept.unwrap_or_else(|| options.replicas(service));
-        let replicas = numbers
-            .clone()
-            .map(|number| Replica::new(runner, &rules, number, &existing));
+        let replica = |number: &u64| Replica::new(runner, &rules, *number, &existing);
+        let mut present = BTreeMap::new();
+        for number in existing.iter().map(labels::number).filter(|one| *one > 0) {
+            present.insert(number, replica(&number)?.is_outdated());
+        }
+        let count = match keeps_scale && !present.is_empty() {
+            true => present.len() as u64,
+            false => options.replicas(service),
+        };
+        let numbers = scope::replica_numbers(&present, count);
+        let replicas = numbers.iter().map(replica);
         let config = service.spec.update_config();
         let mut containers = runner.roll_out(config, replicas.collect::<Result<_>>()?)?;
         containers.sort_by_key(labels::number);

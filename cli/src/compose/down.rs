@@ -4,7 +4,7 @@ use project::{DownOptions, RemoveImages};
 
 use super::source::{ProjectArgs, Timeout};
 use crate::context::Context;
-use crate::failure::Outcome;
+use crate::failure::{Outcome, warn};
 
 /// Stop and remove the containers and networks of a compose file
 #[derive(Debug, clap::Args)]
@@ -23,18 +23,18 @@ pub(crate) struct AtTop {
     Examples:\n  minictl down\n  minictl down -v --remove-orphans"
 )]
 pub(crate) struct Args {
-    /// Also remove the volumes of the project, with their data
+    /// Also remove the volumes of the services, with their data
     #[arg(short, long)]
     volumes: bool,
     /// Also remove images: local for those that were built for a service without `image`, or all
     #[arg(long, value_name = "WHICH", value_parser = which_images)]
     rmi: Option<RemoveImages>,
-    /// Also remove containers of services that are not in the files
+    /// Also remove containers of services that are not in the files, and those of compose run
     #[arg(long)]
     remove_orphans: bool,
     #[command(flatten)]
     timeout: Timeout,
-    /// Services (default: all, of all profiles)
+    /// Services (default: those of the enabled profiles)
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
 }
@@ -48,16 +48,25 @@ fn which_images(text: &str) -> Result<RemoveImages, &'static str> {
 }
 
 pub(crate) fn down(args: Args, project: &ProjectArgs, context: &Context) -> Outcome {
-    let (opened, _) = project.replicas(&args.services, context)?;
+    let (opened, mut selection) = (project.open(context)?, project.selection(&args.services)?);
+    selection.orphans |= args.remove_orphans;
+    let external = match project.external_names() {
+        Ok(names) => names,
+        Err(failure) if args.volumes => {
+            warn(
+                "the compose file here may have external volumes; to ignore it, run this in another directory",
+            );
+            return Err(failure);
+        }
+        // No data is at stake, and `-p` is the way to remove a project whose file is broken.
+        Err(_) => Vec::new(),
+    };
     let options = DownOptions {
-        services: args.services,
         volumes: args.volumes,
         images: args.rmi,
-        external: project.external_names(),
-        remove_orphans: args.remove_orphans,
+        external,
         stop_timeout: args.timeout.seconds,
     };
-    let files = project.load_if_possible();
-    opened.runner().down(files.as_ref(), &options)?;
+    opened.runner().down(&selection, &options)?;
     Ok(0)
 }

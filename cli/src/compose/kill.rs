@@ -1,6 +1,6 @@
 //! `minictl compose kill`.
 
-use project::is_active;
+use project::{Verb, is_active};
 
 use super::source::{ProjectArgs, change_each};
 use crate::context::Context;
@@ -13,13 +13,18 @@ pub(crate) struct Args {
     /// Send this signal (default: KILL)
     #[arg(short, long, value_name = "SIGNAL")]
     signal: Option<String>,
-    /// Services (default: all)
+    /// Also kill containers of services that are not in the files, or not enabled
+    #[arg(long)]
+    remove_orphans: bool,
+    /// Services (default: those of the enabled profiles)
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
 }
 
 pub(super) fn kill(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
-    let (opened, mut containers) = project.replicas(&args.services, context)?;
+    let (opened, mut selection) = (project.open(context)?, project.selection(&args.services)?);
+    selection.orphans |= args.remove_orphans;
+    let mut containers = opened.runner().select(Verb::Kill, &selection)?;
     containers.retain(is_active);
     let signal = args.signal.as_deref();
     let text = signal.map_or("Killed", |_| "Signalled");

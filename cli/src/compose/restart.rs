@@ -8,20 +8,21 @@ use crate::failure::Outcome;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl compose restart web")]
 pub(crate) struct Args {
-    /// Don't restart the services that depend on them with `restart: true`
+    /// Don't restart the services that share their namespaces or depend on them with `restart: true`
     #[arg(long)]
     no_deps: bool,
     #[command(flatten)]
     timeout: Timeout,
-    /// Services (default: all)
+    /// Services (default: those of the enabled profiles)
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
 }
 
 pub(super) fn restart(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
     let (opened, _) = project.replicas(&args.services, context)?;
+    let selection = project.selection(&args.services)?;
     opened
         .runner()
-        .restart(&args.services, !args.no_deps, args.timeout.seconds)?;
+        .restart(&selection, !args.no_deps, args.timeout.seconds)?;
     Ok(0)
 }

@@ -21,13 +21,13 @@ pub(crate) struct Args {
     /// Also remove their anonymous volumes
     #[arg(short, long)]
     volumes: bool,
-    /// Services (default: all)
+    /// Services (default: those of the enabled profiles)
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
 }
 
 pub(super) fn remove(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
-    let (opened, mut containers) = project.replicas(&args.services, context)?;
+    let (opened, selection, mut containers) = project.selected(&args.services, context)?;
     containers.retain(|container| args.stop || !is_active(container));
     if containers.is_empty() {
         print_stderr("No stopped containers\n");
@@ -36,7 +36,13 @@ pub(super) fn remove(args: &Args, project: &ProjectArgs, context: &Context) -> O
     let names: Vec<&str> = containers.iter().map(Container::name).collect();
     if args.force || confirmed(&format!("This will remove {}.", names.join(", ")))? {
         let runner = opened.runner();
-        runner.stop(&containers, None)?;
+        if args.stop {
+            runner.stop(selection.files.as_ref(), &containers, None)?;
+        } else {
+            // Some may have been started while the question was open.
+            let active = opened.engine.containers(false)?;
+            containers.retain(|one| active.iter().all(|other| other.id() != one.id()));
+        }
         runner.remove_all(&containers, args.volumes)?;
     }
     Ok(0)

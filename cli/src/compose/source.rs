@@ -3,9 +3,10 @@
 use std::cell::OnceCell;
 use std::path::PathBuf;
 
+use clap::builder::NonEmptyStringValueParser;
 use compose::{Project, Request};
 use engine::{Container, Engine};
-use project::{Event, Runner, labels};
+use project::{Event, Runner, Selection, Verb, labels};
 
 use crate::compose_files;
 use crate::context::Context;
@@ -18,7 +19,7 @@ pub(crate) struct ProjectArgs {
     #[arg(short, long = "file", value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Set the name of the project (default: the name in the files, or that of the directory)
-    #[arg(short, long, value_name = "NAME")]
+    #[arg(short, long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     project_name: Option<String>,
     /// Enable the services of this profile; '*' for all
     #[arg(long = "profile", value_name = "PROFILE")]
@@ -35,19 +36,22 @@ pub(crate) struct ProjectArgs {
 }
 
 impl ProjectArgs {
+    /// The files, if there are any, and the variables.
+    pub(super) fn found(&self) -> Result<&Request, Failure> {
+        if let Some(request) = self.request.get() {
+            return Ok(request);
+        }
+        let directory = self.project_directory.as_deref();
+        let request = compose_files::request(&self.files, &self.env_files, directory)?;
+        Ok(self.request.get_or_init(|| request))
+    }
+
     /// The request for the files. The profiles of `services` are enabled.
     pub(super) fn request(&self, services: &[String]) -> Result<Request, Failure> {
-        let found = match self.request.get() {
-            Some(request) => request,
-            None => {
-                let directory = self.project_directory.as_deref();
-                let request = compose_files::request(&self.files, directory, "-f")?;
-                self.request.get_or_init(|| request)
-            }
-        };
+        let found = self.found()?;
+        compose_files::require(found, "-f")?;
         Ok(Request {
             stack: self.project_name.clone().unwrap_or_default(),
-            env_files: self.env_files.clone(),
             profiles: self.profiles.clone(),
             services: services.to_vec(),
             ..found.clone()
@@ -67,37 +71,75 @@ impl ProjectArgs {
         })
     }
 
-    /// The files, for commands that also work without them. `None` if only a name was given, or if they can't be loaded.
-    pub(super) fn load_if_possible(&self) -> Option<Project> {
-        if self.project_name.is_some() && self.files.is_empty() {
-            return None;
-        }
-        self.load_quietly()
+    /// The name of the project, if commands on its containers go by that alone: with `-p` and no
+    /// `-f`, or with `COMPOSE_PROJECT_NAME` where there is no file.
+    fn name_alone(&self) -> Result<Option<&str>, Failure> {
+        let found = self.found()?;
+        let given = self
+            .project_name
+            .as_deref()
+            .filter(|_| self.files.is_empty());
+        let variable = found.variable("COMPOSE_PROJECT_NAME");
+        Ok(given.or(variable.filter(|_| found.files.is_empty())))
     }
 
-    /// The names of the external networks and volumes of the files, if there are any files.
-    pub(super) fn external_names(&self) -> Vec<String> {
-        let project = self.load_quietly().unwrap_or_default();
+    /// Loads as much of the files as is needed to select containers.
+    fn outline(&self, services: &[String]) -> Result<Project, Failure> {
+        let request = Request {
+            only_printed: true,
+            only_outline: true,
+            ..self.request(services)?
+        };
+        let loaded = compose::load_project(&request);
+        Ok(loaded.map_err(|error| Failure::of(&error))?.0)
+    }
+
+    /// What a command that changes containers means by these services. Files must load.
+    pub(super) fn selection(&self, services: &[String]) -> Result<Selection, Failure> {
+        let files = match self.name_alone()? {
+            Some(_) => None,
+            None => Some(self.outline(services)?),
+        };
+        Ok(Selection {
+            files,
+            names: services.to_vec(),
+            orphans: self.removes_orphans()?,
+        })
+    }
+
+    /// Whether a variable stands for `--remove-orphans`.
+    pub(super) fn removes_orphans(&self) -> Result<bool, Failure> {
+        Ok(self.found()?.is_on("COMPOSE_REMOVE_ORPHANS"))
+    }
+
+    /// Opens the project, and finds the containers that `stop` and similar commands act on.
+    pub(super) fn selected(
+        &self,
+        services: &[String],
+        context: &Context,
+    ) -> Result<(Opened, Selection, Vec<Container>), Failure> {
+        let (opened, selection) = (self.open(context)?, self.selection(services)?);
+        let containers = opened.runner().select(Verb::Stop, &selection)?;
+        Ok((opened, selection, containers))
+    }
+
+    /// The names of the external networks and volumes in default files that `-p` has set aside.
+    pub(super) fn external_names(&self) -> Result<Vec<String>, Failure> {
+        if self.name_alone()?.is_none() || self.found()?.files.is_empty() {
+            return Ok(Vec::new());
+        }
+        let project = self.outline(&[])?;
         let networks = project.networks.into_iter().filter(|one| one.external);
         let volumes = project.volumes.into_iter().filter(|one| one.external);
         let networks = networks.map(|network| network.name);
-        networks.chain(volumes.map(|volume| volume.name)).collect()
-    }
-
-    fn load_quietly(&self) -> Option<Project> {
-        let request = Request {
-            profiles: vec!["*".to_owned()],
-            only_printed: true,
-            ..self.request(&[]).ok()?
-        };
-        Some(compose::load_project(&request).ok()?.0)
+        Ok(networks.chain(volumes.map(|volume| volume.name)).collect())
     }
 
     /// Opens the project for a command on the containers that it has. With `--project-name`, that needs no files.
     pub(super) fn open(&self, context: &Context) -> Result<Opened, Failure> {
-        let request = match &self.project_name {
+        let request = match self.name_alone()? {
             Some(name) => Request {
-                stack: name.clone(),
+                stack: name.to_owned(),
                 ..Request::default()
             },
             None => self.request(&[])?,
@@ -124,13 +166,14 @@ impl ProjectArgs {
         let Some(first) = others.first() else {
             return Ok(());
         };
-        match self.load_if_possible() {
+        match self.selection(&others)?.files {
             Some(project) => Ok(project::select(&project, &others, false).map(drop)?),
             None => Err(Failure::new(format!("service {first} has no container"))),
         }
     }
 
-    /// Opens the project, and finds the containers of these services, or of all. Those of `compose run` are left out.
+    /// Opens the project, and finds the containers of these services, or of all in any profile.
+    /// Those of `compose run` are left out.
     pub(super) fn replicas(
         &self,
         services: &[String],

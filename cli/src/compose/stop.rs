@@ -10,13 +10,15 @@ use crate::failure::Outcome;
 pub(crate) struct Args {
     #[command(flatten)]
     timeout: Timeout,
-    /// Services (default: all)
+    /// Services (default: those of the enabled profiles)
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
 }
 
 pub(super) fn stop(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
-    let (opened, containers) = project.replicas(&args.services, context)?;
-    opened.runner().stop(&containers, args.timeout.seconds)?;
+    let (opened, selection, containers) = project.selected(&args.services, context)?;
+    opened
+        .runner()
+        .stop(selection.files.as_ref(), &containers, args.timeout.seconds)?;
     Ok(0)
 }

@@ -10,13 +10,13 @@ use crate::failure::Outcome;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl compose unpause worker")]
 pub(crate) struct Args {
-    /// Services (default: all)
+    /// Services (default: those of the enabled profiles)
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
 }
 
 pub(super) fn unpause(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
-    let (opened, mut containers) = project.replicas(&args.services, context)?;
+    let (opened, _, mut containers) = project.selected(&args.services, context)?;
     containers.retain(|one| one.state.status == Status::Paused);
     change_each(&containers, "Unpaused", |name| opened.engine.unpause(name))
 }

@@ -252,7 +252,11 @@ fn watching(args: &Args, engine: &Engine, project: &Project, services: &[&Servic
     let code = watcher.run(Some(&args.create.images), &output, &shown)?;
     let runner = Runner::new(engine, &project.name, &report);
     let names: Vec<String> = services.iter().map(|one| one.name.clone()).collect();
-    runner.stop(&runner.replicas(&names)?, args.timeout.seconds)?;
+    runner.stop(
+        Some(project),
+        &runner.replicas(&names)?,
+        args.timeout.seconds,
+    )?;
     Ok(code)
 }
 
@@ -390,7 +394,9 @@ impl<'a> Foreground<'a> {
         // It has reported its own errors.
         let _ = starting.join();
         let containers = self.runner.replicas(&self.started)?;
-        Ok(self.runner.stop(&containers, self.args.timeout.seconds)?)
+        Ok(self
+            .runner
+            .stop(Some(self.project), &containers, self.args.timeout.seconds)?)
     }
 
     fn kill(&self, containers: &[Container]) {

@@ -60,10 +60,10 @@ impl FileArgs {
     pub(super) fn request(&self) -> Result<Request, Failure> {
         let mut request = Request {
             stack: self.stack.clone().unwrap_or_default(),
-            env_files: self.env_files.clone(),
             profiles: self.profiles.clone(),
-            ..compose_files::request(&self.compose_files, None, "-c")?
+            ..compose_files::request(&self.compose_files, &self.env_files, None)?
         };
+        compose_files::require(&request, "-c")?;
         // If this fails, loading fails too, and says where the mistake is.
         if let Ok(name) = compose::project_name(&request) {
             request.stack = name;

@@ -46,7 +46,8 @@ pub(crate) fn why(args: &Args, context: &Context) -> Outcome {
 /// One report for each container of the project in the working directory, and one for each of its services that has none.
 fn of_this_project(context: &Context) -> Result<Vec<Report>, Failure> {
     context.require_local()?;
-    let mut request = compose_files::request(&[], None, "").map_err(|_| {
+    let mut request = compose_files::request(&[], &[], None)?;
+    compose_files::require(&request, "").map_err(|_| {
         Failure::new("there is no compose file here; name a container, project or service, such as `minictl why web`")
     })?;
     request.only_printed = true;

@@ -16,7 +16,7 @@ use crate::view::{Fields, ValueLocation, View};
 /// A dependency as it is written.
 pub(super) struct ServiceDependency {
     /// Short name of the other service.
-    name: String,
+    pub(super) name: String,
     at: TextRange,
     path: Path,
     condition: DependencyCondition,
@@ -26,15 +26,23 @@ pub(super) struct ServiceDependency {
 
 impl ServiceDependency {
     /// Adds that the service `name` must start first, unless there is a dependency on it already.
-    pub(super) fn imply(all: &mut Vec<ServiceDependency>, name: &str, location: ValueLocation) {
-        if all.iter().all(|known| known.name != name) {
+    /// With `restart`, this service is restarted with that one in either case.
+    pub(super) fn imply(
+        all: &mut Vec<ServiceDependency>,
+        name: &str,
+        restart: bool,
+        location: ValueLocation,
+    ) {
+        if let Some(known) = all.iter_mut().find(|known| known.name == name) {
+            known.restart |= restart;
+        } else {
             all.push(ServiceDependency {
                 name: name.to_owned(),
                 at: location.at,
                 path: location.path,
                 condition: DependencyCondition::Started,
                 required: true,
-                restart: false,
+                restart,
             });
         }
     }

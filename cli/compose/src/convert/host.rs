@@ -20,15 +20,16 @@ pub(super) fn options(
     tables: &Tables<'_>,
     dependencies: &mut Vec<ServiceDependency>,
 ) -> Result<HostOptions> {
-    let mut depend_on = |owner: &Owner, view: &View<'_>| {
+    let mut depend_on = |owner: &Owner, restart, view: &View<'_>| {
         if let Owner::Service(name) = owner {
-            ServiceDependency::imply(dependencies, name, view.location());
+            ServiceDependency::imply(dependencies, name, restart, view.location());
         }
     };
     let mut namespace = |key| {
         let view = fields.get(key)?;
         let owner = Owner::parse(view.node.as_text()?)?;
-        depend_on(&owner, &view);
+        // A container gets new namespaces at each start.
+        depend_on(&owner, true, &view);
         Some(owner)
     };
     let (network_of, pid_of, ipc_of) = (
@@ -39,7 +40,7 @@ pub(super) fn options(
     let mut volumes_from = Vec::new();
     for item in fields.or_default("volumes_from", View::items)? {
         let (owner, read_only) = item.read(source_of_volumes)?;
-        depend_on(&owner, &item);
+        depend_on(&owner, false, &item);
         volumes_from.push((owner, read_only));
     }
     if let (Some(_), Some(ports)) = (&network_of, fields.get("ports"))

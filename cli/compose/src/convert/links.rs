@@ -20,10 +20,16 @@ pub(super) struct ServiceNames {
 }
 
 impl ServiceNames {
-    /// Adds that linked services start first.
-    pub(super) fn imply_dependencies(&self, dependencies: &mut Vec<ServiceDependency>) {
+    /// Adds that linked services start first. On one host, a link without a `depends_on` also
+    /// passes on restarts, as in Docker Compose.
+    pub(super) fn imply_dependencies(
+        &self,
+        dependencies: &mut Vec<ServiceDependency>,
+        on_host: bool,
+    ) {
         for (service, _, location) in &self.links {
-            ServiceDependency::imply(dependencies, service, location.clone());
+            let restart = on_host && dependencies.iter().all(|known| known.name != *service);
+            ServiceDependency::imply(dependencies, service, restart, location.clone());
         }
     }
 }

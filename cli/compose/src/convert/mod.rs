@@ -124,7 +124,8 @@ fn read<'a>(
         Some(services) => services.entries()?,
         None => Vec::new(),
     };
-    if entries.is_empty() {
+    // It is no mistake to stop a project whose services all have profiles that are not enabled.
+    if entries.is_empty() && !(notes.only_outline && services.is_some()) {
         let at = services.map_or(root.at, |view| view.at());
         return Err(Fault::new(
             at,

@@ -89,7 +89,7 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     } else if let (None, Some(view)) = (&image, &build) {
         host.build = Some(super::build::read(view, tables)?);
     }
-    names.imply_dependencies(&mut dependencies);
+    names.imply_dependencies(&mut dependencies, view.on_host());
     unsupported::service(&fields)?;
 
     container.memory_swap_bytes = resources.swap;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use compose::{Request, find_files, load};
+use compose::{Request, Source, discover, load};
 use model::RestartCondition;
 
 use super::{deploy, request, service};
@@ -94,13 +94,20 @@ fn files_are_found_as_compose_finds_them() {
         let env = env
             .iter()
             .map(|(name, value)| (name.to_string(), value.to_string()));
-        let files = find_files(&below, &env.collect::<BTreeMap<_, _>>()).unwrap();
-        let names = files
-            .iter()
-            .map(|file| file.strip_prefix(&top).unwrap().to_str().unwrap());
+        let request = Request {
+            directory: below.clone(),
+            env: env.collect::<BTreeMap<_, _>>(),
+            ..Request::default()
+        };
+        let files = discover(request).unwrap().files;
+        let names = files.iter().map(|file| match file {
+            Source::File(path) => path.strip_prefix(&top).unwrap().to_str().unwrap(),
+            Source::Stdin(_) => "-",
+        });
         names.collect::<Vec<_>>().join(" ")
     };
     let add = |name: &str, text: &str| fs::write(top.path().join(name), text).unwrap();
+    add("docker-compose.yaml", "");
     add("docker-compose.yml", "");
     assert_eq!(found(&[]), "docker-compose.yml");
     add("compose.yaml", "");
@@ -108,8 +115,16 @@ fn files_are_found_as_compose_finds_them() {
     assert_eq!(found(&[]), "compose.yaml compose.override.yaml");
     add("a/compose.yml", "");
     assert_eq!(found(&[]), "a/compose.yml");
+    std::os::unix::fs::symlink("missing", below.join("compose.yml")).unwrap();
+    assert_eq!(found(&[]), "a/b/compose.yml");
     add("a/b/.env", "COMPOSE_FILE=x.yml:y.yml");
     assert_eq!(found(&[]), "a/b/x.yml a/b/y.yml");
+    assert_eq!(
+        found(&[("COMPOSE_DISABLE_ENV_FILE", "1")]),
+        "a/b/compose.yml"
+    );
+    add("a/b/test.env", "COMPOSE_FILE=test.yml");
+    assert_eq!(found(&[("COMPOSE_ENV_FILES", "test.env")]), "a/b/test.yml");
     let env = [("COMPOSE_FILE", "1;2"), ("COMPOSE_PATH_SEPARATOR", ";")];
     assert_eq!(found(&env), "a/b/1 a/b/2");
 }

@@ -66,7 +66,7 @@ fn namespaces_and_volumes_of_services_are_those_of_their_containers() {
     assert_eq!(spec.volumes_from, ["1d:ro".parse().unwrap()]);
     assert_eq!(
         spec.container.labels[labels::DEPENDS_ON],
-        "db:service_started:false"
+        "db:service_started:true"
     );
 }
 

@@ -1,5 +1,6 @@
 //! `minictl compose watch`, and `minictl up --watch`.
 
+mod mounted;
 mod tree;
 
 use std::os::fd::AsFd;
@@ -12,7 +13,7 @@ use engine::{Container, CopyOptions, Engine};
 use jiff::Timestamp;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::inotify::{InitFlags, Inotify};
-use project::{Event, Runner, UpOptions, is_active};
+use project::{Event, Runner, Selection, UpOptions, is_active};
 use sys::signals::Signals;
 
 use super::follow::{Followers, Output};
@@ -21,6 +22,7 @@ use super::printer::Style;
 use super::source::{ProjectArgs, report, report_all};
 use crate::context::Context;
 use crate::failure::{Failure, Outcome};
+use mounted::Mounted;
 use tree::{Change, Tree};
 
 /// Changes are applied when there has been no further one for this many milliseconds.
@@ -244,8 +246,12 @@ impl<'a> Watcher<'a> {
             }
         }
         if has(WatchAction::Restart) || has(WatchAction::SyncRestart) {
-            self.runner
-                .restart(std::slice::from_ref(&service.name), true, None)?;
+            let selection = Selection {
+                files: Some(self.project.clone()),
+                names: vec![service.name.clone()],
+                orphans: false,
+            };
+            self.runner.restart(&selection, true, None)?;
         }
         Ok(())
     }
@@ -260,8 +266,11 @@ impl<'a> Watcher<'a> {
             return Ok(());
         };
         for container in self.containers(service)? {
+            let mounted = Mounted::new(self.project, &container, &rule.path);
+            let mut changes: Vec<&Change> = changes.iter().collect();
+            changes.retain(|change| !mounted.leads_back(&below(target, change.path())));
             let files = self.engine.files(container.id())?;
-            for change in changes {
+            for change in &changes {
                 match change {
                     Change::Removed(path) => files.remove(&below(target, path))?,
                     Change::DirectoryCreated(path) => {
@@ -279,6 +288,7 @@ impl<'a> Watcher<'a> {
                 }
             }
             let text = match changes.len() {
+                0 => "Nothing to sync".to_owned(),
                 1 => "Synced 1 change".to_owned(),
                 count => format!("Synced {count} changes"),
             };

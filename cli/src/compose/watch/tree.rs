@@ -36,6 +36,13 @@ pub(super) enum Change {
     Removed(PathBuf),
 }
 
+impl Change {
+    pub(super) fn path(&self) -> &Path {
+        let (Change::Written(path) | Change::DirectoryCreated(path) | Change::Removed(path)) = self;
+        path
+    }
+}
+
 /// The files of one rule.
 pub(super) struct Tree {
     root: PathBuf,
