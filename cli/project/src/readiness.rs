@@ -9,6 +9,10 @@ use model::DependencyCondition;
 /// A container that has been restarted this often is not waited for any longer. With the back-off, that takes about half a minute.
 const MAX_RESTARTS: u32 = 8;
 
+/// How long a container without a health check must have run for `up --wait`. Docker Compose takes
+/// its first look after the same time.
+const SETTLING: Duration = Duration::from_millis(500);
+
 /// The result of one look.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
@@ -24,6 +28,7 @@ pub(crate) fn of_condition(condition: DependencyCondition, state: &State) -> Ver
     use DependencyCondition::{CompletedSuccessfully, Started};
     match (condition, state.status) {
         (_, Status::Created) => Verdict::Failed("was not started".to_owned()),
+        (_, Status::Paused) => Verdict::Failed("is paused".to_owned()),
         (Started, _) if state.started_at.is_some() => Verdict::Ready,
         (CompletedSuccessfully, Status::Exited) if state.exit_code == Some(0) => Verdict::Ready,
         (_, Status::Exited) => Verdict::Failed(exit(state)),
@@ -36,10 +41,14 @@ pub(crate) fn of_condition(condition: DependencyCondition, state: &State) -> Ver
     }
 }
 
-/// For `up --wait`: a container is healthy, or has exited with 0.
-pub(crate) fn of_result(state: &State) -> Verdict {
+/// For `up --wait`: a container is healthy, has exited with 0, or has no health check and has
+/// survived its start, which was `age` ago.
+pub(crate) fn of_result(state: &State, age: Duration) -> Verdict {
     match (state.status, state.exit_code) {
         (Status::Exited, Some(0)) => Verdict::Ready,
+        (Status::Running, _) if state.health.is_none() && age < SETTLING => {
+            Verdict::Waiting("has only just started".to_owned())
+        }
         _ => of_condition(DependencyCondition::Healthy, state),
     }
 }
@@ -178,6 +187,7 @@ mod tests {
             ("running starting", "RWWW"),
             ("running healthy", "RRWR"),
             ("running unhealthy", "RFWF"),
+            ("paused", "FFFF"),
             ("exited 0", "RFRR"),
             ("exited 1", "RFFF"),
             ("restarting 1 2", "RWWW"),
@@ -186,10 +196,11 @@ mod tests {
             let state = state(text);
             let verdicts = [Started, Healthy, CompletedSuccessfully]
                 .map(|condition| of_condition(condition, &state));
-            let result = of_result(&state);
+            let result = of_result(&state, SETTLING);
             let letters: String = verdicts.iter().chain([&result]).map(letter).collect();
             assert_eq!(letters, expected, "{text}");
         }
+        assert_eq!(letter(&of_result(&state("running"), Duration::ZERO)), 'W');
     }
 
     #[test]

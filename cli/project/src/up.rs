@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use compose::{Owner, Project, Service};
-use engine::{Container, RunSpec};
+use engine::{Container, RunSpec, State, Status};
 use spec::network::NetworkAttach;
 use spec::restart::RestartPolicy;
 use sys::parallel::in_parallel;
@@ -305,6 +305,16 @@ impl Run<'_> {
         try_in_parallel(surplus, |one| {
             runner.remove(one, options.stop_timeout, false)
         })?;
+        if rules.start && !containers.is_empty() {
+            // A service that runs unchanged is still not up if its dependency has failed.
+            pass_gate()?;
+            if let Some(paused) = containers
+                .iter()
+                .find(|one| one.state.status == Status::Paused)
+            {
+                return Err(Error::Paused(paused.name().to_owned()));
+            }
+        }
         Ok(containers)
     }
 
@@ -360,9 +370,18 @@ impl Run<'_> {
     fn wait_for(&self, service: &Service) -> Result<()> {
         let (name, containers) = (&service.name, self.containers_of(&service.name));
         let (all, timeout) = (containers.len() as u64, self.options.wait_timeout);
+        let judge = |state: &State| {
+            let age = state.started_at.and_then(|at| {
+                (UNIX_EPOCH + at.as_duration().unsigned_abs())
+                    .elapsed()
+                    .ok()
+            });
+            // If the clock was set back, the start is in the future, and not worth waiting for.
+            readiness::of_result(state, age.unwrap_or(Duration::MAX))
+        };
         (self
             .runner
-            .wait_for_containers(name, &containers, all, timeout, readiness::of_result))
+            .wait_for_containers(name, &containers, all, timeout, judge))
         .map_err(|error| error.of_service(name))?;
         for checked in containers.iter().filter(|one| one.state.health.is_some()) {
             self.runner.tell("Container", checked.name(), "Healthy");

@@ -1,4 +1,5 @@
 //! Obstacles on the host: a full disk, a name that is taken, a network that is still needed.
+//! Also services that don't work.
 
 use super::Shop;
 use crate::faults::{large_disk, small_disk};
@@ -67,4 +68,32 @@ fn containers_of_others_keep_their_names_and_networks() {
     shop.run("rm taken").ok();
     shop.run("down").ok();
     assert!(!shop.run("network ls").ok().stdout.contains("shop"));
+}
+
+#[test]
+fn up_fails_if_a_service_or_its_dependency_does_not_work() {
+    let shop = Shop::new(tests::host!());
+    let write = |job: &str, check: &str| {
+        shop.write(&format!(
+            "services:
+  job: {{<<: *base, command: '{job}'}}
+  db: {{<<: *base, volumes: [/data], healthcheck: {{test: '{check}', interval: 50ms, retries: 1}}}}
+  web: {{<<: *base, depends_on: {{job: {{condition: service_completed_successfully}}, db: {{condition: service_healthy}}}}}}"
+        ));
+    };
+    write("true", "true");
+    shop.run("up -d").ok();
+    shop.run("compose pause web").ok();
+    for command in ["up -d", "up --wait", "compose start"] {
+        shop.run(command).refused(1, &["shop-web-1 is paused"]);
+    }
+    shop.run("compose unpause").ok();
+    write("false", "true");
+    shop.run("up -d")
+        .refused(1, &["service web", "exited with code 1"]);
+    shop.run("up --wait job")
+        .refused(1, &["exited with code 1"]);
+    write("true", "false");
+    shop.run("up -d").refused(1, &["service web", "unhealthy"]);
+    shop.run("down -v").ok();
 }
