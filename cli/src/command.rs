@@ -281,7 +281,7 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Commit(args) => C::Commit(args),
         Command::Container(Noun { verb }) => verb,
         Command::Import(args) => return image::import::import(args, context),
-        Command::Up(top) => return compose::up::up(&top.args, &top.project, context),
+        Command::Up(top) => return compose::up::up(top.args, &top.project, context),
         Command::Down(top) => return compose::down::down(top.args, &top.project, context),
         Command::Compose(args) => return compose::perform(*args, context),
         Command::Inspect(args) => return inspect::inspect(args, context),

@@ -111,6 +111,8 @@ pub enum Secret {
     File(PathBuf),
     /// An environment variable of this process.
     Env(String),
+    /// The value itself.
+    Value(String),
 }
 
 /// Where the result of a build goes.

@@ -258,7 +258,9 @@ pub struct Build {
 pub enum BuildSecret {
     /// A file.
     File(PathBuf),
-    /// An environment variable.
+    /// The value of a variable.
+    Value(String),
+    /// A variable that is not set. Only a build that uses the secret fails.
     Variable(String),
 }
 

@@ -115,12 +115,11 @@ fn for_host(request: &Request) -> Result<(Project, Node, Vec<Warning>), Error> {
     let mut notes = Notes::for_host().printed(request.only_printed);
     notes.only_outline = request.only_outline;
     let loaded = resolved(&request, &notes).and_then(|resolved| {
-        let (root, environment) = (&resolved.root, &resolved.environment);
         let project = Project {
             directory: resolved.directory,
             files: resolved.files,
             disabled: resolved.disabled,
-            ..convert::project(&request.stack, root, environment, &notes)?
+            ..convert::project(&request.stack, &resolved.root, &notes)?
         };
         Ok((project, resolved.root))
     });
@@ -137,7 +136,6 @@ struct Resolved {
     /// `None` if there is no name.
     stack: Option<String>,
     root: Node,
-    environment: environment::Environment,
 }
 
 impl Resolved {
@@ -153,7 +151,7 @@ impl Resolved {
 
     fn convert(&self, notes: &Notes) -> Outcome<(StackSpec, Project)> {
         let stack = self.stack.as_deref().unwrap_or("unnamed");
-        let (spec, services) = convert::convert(stack, &self.root, &self.environment, notes)?;
+        let (spec, services) = convert::convert(stack, &self.root, notes)?;
         let sources = Project {
             name: stack.to_owned(),
             directory: self.directory.clone(),
@@ -190,7 +188,6 @@ fn resolved(request: &Request, notes: &Notes) -> Outcome<Resolved> {
         disabled,
         stack,
         root: Node::map(root, at),
-        environment,
     })
 }
 

@@ -5,6 +5,8 @@ use std::fmt;
 use std::path::{Path as FilePath, PathBuf};
 use std::rc::Rc;
 
+use crate::environment::Environment;
+
 /// One of the files that were read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct FileId(u32);
@@ -36,6 +38,8 @@ pub(crate) struct File {
     pub(crate) text: String,
     /// What its relative paths are relative to; absolute.
     pub(crate) directory: PathBuf,
+    /// The variables that it is filled in with. An included file has more than the others.
+    pub(crate) environment: Environment,
     /// Where its lines begin.
     lines: Vec<usize>,
 }
@@ -48,6 +52,7 @@ impl File {
             name,
             text,
             directory,
+            environment: Environment::default(),
             lines,
         }
     }
@@ -94,6 +99,11 @@ impl Notes {
         let mut files = self.files.borrow_mut();
         files.push(Rc::new(file));
         FileId(u32::try_from(files.len() - 1).expect("fewer files than numbers"))
+    }
+
+    /// The value of a variable that is named at this place.
+    pub(crate) fn variable(&self, at: TextRange, name: &str) -> Option<String> {
+        self.file(at.file).environment.get(name)
     }
 
     pub(crate) fn file(&self, id: FileId) -> Rc<File> {

@@ -173,7 +173,9 @@ pub(crate) fn documents(
     notes: &Notes,
 ) -> Result<Node> {
     let text = input.text;
-    let file = notes.add(File::new(input.name, text.clone(), directory.to_owned()));
+    let mut file = File::new(input.name, text.clone(), directory.to_owned());
+    file.environment = environment.clone();
+    let file = notes.add(file);
     let beginning = beginning(file);
     if text.len() > MAX_FILE_SIZE {
         let why = format!(

@@ -117,7 +117,7 @@ fn variables(
     let mut given: Vec<(Key, Node)> = named.into_values().collect();
     for (key, node) in &mut given {
         if node.is_null()
-            && let Some(value) = environment.get(&key.text)
+            && let Some(value) = notes.variable(key.at, &key.text)
         {
             *node = Node::text(value, node.at);
         }

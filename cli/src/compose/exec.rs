@@ -69,6 +69,7 @@ impl ProcessArgs {
 }
 
 pub(super) fn exec(mut args: Args, project: &ProjectArgs, context: &Context) -> Outcome {
+    project.fill_in(&mut args.process.env)?;
     let process = args.process;
     let spec = ExecSpec {
         command: args.service_and_command.split_off(1),

@@ -147,6 +147,7 @@ fn request(
     };
     let secret = |(id, secret)| match secret {
         BuildSecret::File(path) => (id, Secret::File(path)),
+        BuildSecret::Value(value) => (id, Secret::Value(value)),
         BuildSecret::Variable(name) => (id, Secret::Env(name)),
     };
     builder::Request {

@@ -86,7 +86,7 @@ enum ComposeCommand {
 pub(crate) fn perform(args: Args, context: &Context) -> Outcome {
     let project = &args.project;
     match args.command {
-        ComposeCommand::Up(args) => up::up(&args, project, context),
+        ComposeCommand::Up(args) => up::up(args, project, context),
         ComposeCommand::Down(args) => down::down(args, project, context),
         ComposeCommand::Ps(args) => ps::list(&args, project, context),
         ComposeCommand::Logs(args) => logs::logs(&args, project, context),

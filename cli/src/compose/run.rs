@@ -65,7 +65,8 @@ pub(crate) struct Args {
 }
 
 /// The exit code is that of the container, if it was waited for.
-pub(super) fn run(args: Args, source: &ProjectArgs, context: &Context) -> Outcome {
+pub(super) fn run(mut args: Args, source: &ProjectArgs, context: &Context) -> Outcome {
+    source.fill_in(&mut args.process.env)?;
     let name = &args.service_and_command[..1];
     let project = source.load(name)?;
     let service = project::select(&project, name, false)?[0];

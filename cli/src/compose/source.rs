@@ -107,6 +107,16 @@ impl ProjectArgs {
         })
     }
 
+    /// Gives each `NAME` of `--env` its value from the environment or the env files, if it has one.
+    pub(super) fn fill_in(&self, env: &mut [String]) -> Result<(), Failure> {
+        for entry in env {
+            if let Some(value) = self.found()?.env.get(entry) {
+                *entry = format!("{entry}={value}");
+            }
+        }
+        Ok(())
+    }
+
     /// Whether a variable stands for `--remove-orphans`.
     pub(super) fn removes_orphans(&self) -> Result<bool, Failure> {
         Ok(self.found()?.is_on("COMPOSE_REMOVE_ORPHANS"))

@@ -145,7 +145,8 @@ pub(super) fn scale(text: &str) -> Result<(String, u64), &'static str> {
     Ok((service.to_owned(), number))
 }
 
-pub(crate) fn up(args: &Args, source: &ProjectArgs, context: &Context) -> Outcome {
+pub(crate) fn up(mut args: Args, source: &ProjectArgs, context: &Context) -> Outcome {
+    args.create.remove_orphans |= source.removes_orphans()?;
     let project = source.load(&args.services)?;
     let services = project::select(&project, &args.services, !args.no_deps)?;
     if let Some(name) = &args.exit_code_from
@@ -155,13 +156,13 @@ pub(crate) fn up(args: &Args, source: &ProjectArgs, context: &Context) -> Outcom
     }
     let engine = context.engine()?;
     if args.watch {
-        return watching(args, &engine, &project, &services);
+        return watching(&args, &engine, &project, &services);
     }
     args.create.images.ensure(&engine, &project, &services)?;
     if args.detach || args.wait || args.no_start {
         return detached(&engine, &project, &services, &args.options(&services));
     }
-    in_foreground(args, &engine, &project, &services)
+    in_foreground(&args, &engine, &project, &services)
 }
 
 /// Brings services up without showing their logs. The first signal cancels that, so that an unfinished update is undone. A second one ends

@@ -155,3 +155,31 @@ services:
     shop.host.minictl("down -p shop").ok();
     assert_eq!(notes(), before + ", stopping");
 }
+
+#[test]
+fn env_files_count_wherever_a_variable_is_read() {
+    let shop = Shop::new(tests::host!());
+    let write = |name: &str, text: &str| shop.host.write_file(&format!("shop/{name}"), text);
+    write(".env", "V=outer\nCOMPOSE_REMOVE_ORPHANS=true");
+    write("part.env", "W=inner");
+    let step = "RUN --mount=type=secret,id=v cp /run/secrets/v /built";
+    write("Dockerfile", &format!("FROM {}\n{step}", shop.image));
+    shop.write_as(
+        "part.yml",
+        "services: {part: {<<: *base, secrets: [w], environment: [W]}}\nsecrets: {w: {environment: W}}",
+    );
+    shop.write(
+        "include: [{path: part.yml, env_file: part.env}]
+services: {app: {build: {secrets: [v]}, init: true, command: sleep 1000}}
+secrets: {v: {environment: V}}",
+    );
+    shop.run("compose run -e V app sh -c 'echo $V $(cat /built)'")
+        .ok()
+        .prints("outer outer");
+    shop.run("up -d").ok();
+    assert_eq!(shop.containers(), "shop-app-1 running, shop-part-1 running");
+    shop.run("compose exec -e V part sh -c 'echo $V $W $(cat /run/secrets/w)'")
+        .ok()
+        .prints("outer inner inner");
+    shop.run("down").ok();
+}

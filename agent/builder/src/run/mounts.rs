@@ -190,6 +190,7 @@ impl Preparer<'_> {
                 let value = fs::read(path).map_err(Error::io("read the secret", path))?;
                 Ok(Some(value))
             }
+            Some(Secret::Value(value)) => Ok(Some(value.clone().into_bytes())),
             Some(Secret::Env(name)) => match std::env::var_os(name) {
                 Some(value) => Ok(Some(value.into_vec())),
                 None => Err(Error::Invalid(format!(

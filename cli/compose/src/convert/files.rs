@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use spec::suggest::did_you_mean;
 
 use super::tables::full;
-use crate::environment::{Environment, unreadable_file};
+use crate::environment::unreadable_file;
 use crate::error::Result;
 use crate::host::BuildSecret;
 use crate::view::{ValueLocation, View};
@@ -44,7 +44,6 @@ pub(super) struct Files<'a> {
     kind: Kind,
     stack: &'a str,
     known: BTreeMap<String, Definition>,
-    environment: &'a Environment,
     /// What services use, by full name.
     made: BTreeMap<String, StoredFile>,
 }
@@ -71,12 +70,7 @@ struct StoredFile {
 }
 
 impl<'a> Files<'a> {
-    pub(super) fn read(
-        kind: Kind,
-        section: Option<View<'_>>,
-        stack: &'a str,
-        environment: &'a Environment,
-    ) -> Result<Files<'a>> {
+    pub(super) fn read(kind: Kind, section: Option<View<'_>>, stack: &'a str) -> Result<Files<'a>> {
         let mut known = BTreeMap::new();
         let entries = match &section {
             Some(section) => section.entries()?,
@@ -89,7 +83,6 @@ impl<'a> Files<'a> {
             kind,
             stack,
             known,
-            environment,
             made: BTreeMap::new(),
         })
     }
@@ -137,7 +130,12 @@ impl<'a> Files<'a> {
     pub(super) fn for_build(&self, source: &View<'_>) -> Result<BuildSecret> {
         match &self.definition(source, source.text()?)?.content {
             Content::File(path, _) => Ok(BuildSecret::File(path.into())),
-            Content::Variable(name, _) => Ok(BuildSecret::Variable(name.clone())),
+            Content::Variable(name, location) => {
+                Ok(match source.notes.variable(location.at, name) {
+                    Some(value) => BuildSecret::Value(value),
+                    None => BuildSecret::Variable(name.clone()),
+                })
+            }
             _ => Err(source.fault("a secret of a build must have `file` or `environment`")),
         }
     }
@@ -170,7 +168,7 @@ impl<'a> Files<'a> {
                 return Ok(definition.name.clone().unwrap_or_else(|| short.to_owned()));
             }
             Content::Text(data) => data.clone(),
-            Content::Variable(name, location) => match self.environment.get(name) {
+            Content::Variable(name, location) => match view.notes.variable(location.at, name) {
                 Some(value) => Bytes::from(value),
                 None => {
                     return Err(

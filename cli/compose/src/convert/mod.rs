@@ -24,7 +24,6 @@ use std::collections::BTreeMap;
 
 use model::{EndpointSpec, PublishMode, STACK_LABEL, StackSpec};
 
-use crate::environment::Environment;
 use crate::error::{Fault, Result};
 use crate::host::{Project, Service};
 use crate::location::{Notes, Path, TextRange};
@@ -39,10 +38,9 @@ use tables::Tables;
 pub(crate) fn convert(
     stack: &str,
     root: &Node,
-    environment: &Environment,
     notes: &Notes,
 ) -> Result<(StackSpec, Vec<Service>)> {
-    let (services, tables) = read(stack, root, environment, notes)?;
+    let (services, tables) = read(stack, root, notes)?;
     let spec = StackSpec {
         name: stack.to_owned(),
         services: services
@@ -59,13 +57,8 @@ pub(crate) fn convert(
 }
 
 /// The same for one host.
-pub(crate) fn project(
-    name: &str,
-    root: &Node,
-    environment: &Environment,
-    notes: &Notes,
-) -> Result<Project> {
-    let (services, tables) = read(name, root, environment, notes)?;
+pub(crate) fn project(name: &str, root: &Node, notes: &Notes) -> Result<Project> {
+    let (services, tables) = read(name, root, notes)?;
     let mut project = Project {
         name: name.to_owned(),
         services,
@@ -97,12 +90,7 @@ pub(crate) fn project(
     Ok(project)
 }
 
-fn read<'a>(
-    stack: &'a str,
-    root: &Node,
-    environment: &'a Environment,
-    notes: &Notes,
-) -> Result<(Vec<Service>, Tables<'a>)> {
+fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>, Tables<'a>)> {
     let fields = View::new(root, Path::default(), notes).fields()?;
     fields.get("version");
     fields.get("name");
@@ -117,8 +105,8 @@ fn read<'a>(
         stack,
         networks: Networks::read(networks, stack)?,
         volumes: Volumes::read(volumes, stack)?,
-        secrets: Files::read(Kind::Secret, secrets, stack, environment)?,
-        configs: Files::read(Kind::Config, configs, stack, environment)?,
+        secrets: Files::read(Kind::Secret, secrets, stack)?,
+        configs: Files::read(Kind::Config, configs, stack)?,
     };
     let entries = match &services {
         Some(services) => services.entries()?,
