@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use engine::{Container, NAME_TTL_SECONDS, RunSpec};
+use engine::{Container, MountKind, NAME_TTL_SECONDS, RunSpec};
 use spec::mount::{MountSource, MountSpec};
 use spec::port::Protocol;
+use spec::volume::VolumeSpec;
 
 use crate::desired::{self, Template};
 use crate::error::{Error, Result};
@@ -214,7 +215,9 @@ impl<'a> Replica<'a> {
             labels::REPLACES_ACTIVE.to_owned(),
             is_active(old).to_string(),
         );
-        let (names, inherited): (Vec<_>, Vec<_>) = self.inherited_volumes(old).into_iter().unzip();
+        let (mut names, inherited): (Vec<_>, Vec<_>) =
+            self.inherited_volumes(old).into_iter().unzip();
+        names.retain(|name| self.runner.is_anonymous(name));
         labels.insert(labels::INHERITED.to_owned(), names.join(","));
         for inherited in inherited {
             let mounts = &mut spec.container.mounts;
@@ -225,7 +228,7 @@ impl<'a> Replica<'a> {
         Ok(())
     }
 
-    /// The anonymous volumes of the old container for whose paths the new one would get empty ones.
+    /// The volumes of the old container for whose paths the new one would get empty anonymous ones.
     fn inherited_volumes(&self, old: &Container) -> Vec<(String, MountSpec)> {
         if !self.rules.keeps_anonymous_volumes {
             return Vec::new();
@@ -243,8 +246,8 @@ impl<'a> Replica<'a> {
             matches!(wanted.source, MountSource::Volume { name: None, .. })
                 .then_some((name, MountSpec { read_only, ..mount }))
         };
-        let volumes = self.runner.anonymous_volumes(old);
-        volumes.into_iter().filter_map(inherited).collect()
+        let volumes = old.record.mounts.iter().filter_map(same_volume);
+        volumes.filter_map(inherited).collect()
     }
 
     fn switch(&mut self) -> Result<()> {
@@ -385,4 +388,22 @@ impl<'a> Replica<'a> {
     fn tell(&self, text: &str) {
         self.runner.tell("Container", &self.name, text);
     }
+}
+
+/// If this is the mount of a volume: its name, and how another container mounts it in the same way.
+fn same_volume(mount: &engine::Mount) -> Option<(String, MountSpec)> {
+    let MountKind::Volume { name, .. } = &mount.kind else {
+        return None;
+    };
+    let spec = MountSpec {
+        source: MountSource::Volume {
+            name: Some(name.clone()),
+            nocopy: false,
+            made: VolumeSpec::default(),
+        },
+        target: mount.target.clone(),
+        read_only: mount.read_only,
+        propagation: None,
+    };
+    Some((name.clone(), spec))
 }

@@ -7,8 +7,7 @@ use std::os::unix::fs::{PermissionsExt, fchown};
 use std::path::Path;
 
 use compose::{Project, Service};
-use engine::{Container, ErrorKind, MountKind, NetworkSpec};
-use spec::mount::{MountSource, MountSpec};
+use engine::{ErrorKind, MountKind, NetworkSpec};
 use spec::volume::VolumeSpec;
 use sys::files::{Draft, Durable};
 
@@ -132,26 +131,10 @@ impl Runner<'_> {
             .is_some_and(|name| name == self.name)
     }
 
-    /// The mounts of a container's anonymous volumes. It may have inherited them from its predecessor, also through Docker Compose.
-    pub(crate) fn anonymous_volumes(&self, container: &Container) -> Vec<(String, MountSpec)> {
-        let mount = |mount: &engine::Mount| {
-            let MountKind::Volume { name, .. } = &mount.kind else {
-                return None;
-            };
-            self.engine.volume(name).ok()?.anonymous_of?;
-            let spec = MountSpec {
-                source: MountSource::Volume {
-                    name: Some(name.clone()),
-                    nocopy: false,
-                    made: VolumeSpec::default(),
-                },
-                target: mount.target.clone(),
-                read_only: mount.read_only,
-                propagation: None,
-            };
-            Some((name.clone(), spec))
-        };
-        container.record.mounts.iter().filter_map(mount).collect()
+    /// Whether a volume was created without a name. In doubt it was not, so that `-v` leaves it.
+    pub(crate) fn is_anonymous(&self, volume: &str) -> bool {
+        let found = self.engine.volume(volume);
+        found.is_ok_and(|volume| volume.anonymous_of.is_some())
     }
 
     /// Removes the secrets and configs that no container of the project mounts.

@@ -205,3 +205,16 @@ fn watch_does_not_copy_mounted_files_onto_themselves() {
     watch.kill9();
     shop.run("down -v").ok();
 }
+
+#[test]
+fn a_mount_that_loses_the_name_of_its_volume_keeps_the_data() {
+    let shop = Shop::new(tests::host!());
+    shop.write(DATABASE);
+    shop.run("up -d").ok();
+    shop.run("compose exec db touch /data/kept").ok();
+    shop.write(&DATABASE.replace("data:/data", "/data"));
+    shop.run("up -d").ok();
+    shop.run("compose exec db ls /data").ok().prints("kept");
+    shop.run("down -v").ok();
+    shop.run("volume rm shop_data").ok();
+}
