@@ -105,6 +105,12 @@ impl Runner<'_> {
             &options.scale.keys().cloned().collect::<Vec<_>>(),
             false,
         )?;
+        let is_left_out = |name: &&String| services.iter().all(|one| one.name != **name);
+        if let Some(name) = options.scale.keys().find(is_left_out) {
+            return Err(Error::Invalid(format!(
+                "--scale {name}: the service is not selected; add it to the services that you name"
+            )));
+        }
         for service in services {
             let checked = desired::check_replicas(service, options.replicas(service));
             checked.map_err(|error| error.of_service(&service.name))?;
@@ -349,13 +355,15 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Whether a container is older than a dependency with `restart: true`, or than the namespaces that it is to share.
+    /// Whether a container is older than the replacement of a dependency with `restart: true`, or
+    /// than the namespaces that it is to share.
     fn needs_restart(&self, service: &Service, container: &Container) -> bool {
         let started = container.state.started_at;
         let dependencies = desired::dependencies(self.project, service).into_iter();
         let mut watched = dependencies
             .filter(|on| on.restart)
-            .flat_map(|on| self.containers_of(&on.service));
+            .flat_map(|on| self.containers_of(&on.service))
+            .filter(|other| !labels::get(other, labels::REPLACES).is_empty());
         let mut owners = service
             .host
             .namespace_owners()

@@ -218,3 +218,16 @@ fn a_mount_that_loses_the_name_of_its_volume_keeps_the_data() {
     shop.run("down -v").ok();
     shop.run("volume rm shop_data").ok();
 }
+
+#[test]
+fn scaling_restarts_no_dependent_and_is_never_ignored() {
+    let shop = Shop::new(tests::host!());
+    shop.write("services: {db: *base, web: {<<: *base, depends_on: {db: {condition: service_started, restart: true}}}}");
+    shop.run("up -d").ok();
+    let web = shop.states("shop-web-1");
+    shop.run("up -d --scale db=2").ok();
+    assert_eq!(shop.states("shop-web-1"), web);
+    shop.run("up -d --scale web=2 db")
+        .refused(1, &["--scale web"]);
+    shop.run("down").ok();
+}

@@ -222,7 +222,7 @@ impl<'a> Watcher<'a> {
                 &[service],
                 &BuildOptions::default(),
             )?;
-            let options = UpOptions {
+            let mut options = UpOptions {
                 scale: self.options.scale.clone(),
                 ..UpOptions::default()
             };
@@ -235,6 +235,9 @@ impl<'a> Watcher<'a> {
                     || other.host.owners().any(|one| *one == owner)
                     || dependencies.any(|on| on.restart && on.service == service.spec.name)
             });
+            options
+                .scale
+                .retain(|name, _| affected.iter().any(|one| one.name == *name));
             (self.runner.up(self.project, &affected, &options)).map_err(report_all)?;
         }
         for (rule, changes) in changed {
