@@ -11,9 +11,10 @@ use model::{
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 use spec::mode::{PullPolicy, Sharing};
-use spec::mount::VolumesFrom;
+use spec::mount::{MountSource, VolumesFrom};
 use spec::network::{DEFAULT_NETWORK, NetworkAttach};
 use spec::resources::Resources;
+use spec::volume::VolumeSpec;
 
 use crate::error::{Error, Result};
 use crate::{hooks, labels};
@@ -296,8 +297,20 @@ pub(crate) fn digest(bytes: &[u8]) -> String {
 
 /// Settings with their default value don't count, so a new version with more settings doesn't replace all containers.
 fn hash(spec: &RunSpec) -> String {
+    // A named volume is created once, so a new container would not apply its changed settings.
+    let mut spec = spec.clone();
+    for mount in &mut spec.container.mounts {
+        if let MountSource::Volume {
+            name: Some(_),
+            made,
+            ..
+        } = &mut mount.source
+        {
+            *made = VolumeSpec::default();
+        }
+    }
     let value = |spec: &RunSpec| serde_json::to_value(spec).unwrap_or_default();
-    let given = without_defaults(value(spec), &value(&RunSpec::default()));
+    let given = without_defaults(value(&spec), &value(&RunSpec::default()));
     digest(given.to_string().as_bytes())
 }
 

@@ -231,3 +231,16 @@ fn scaling_restarts_no_dependent_and_is_never_ignored() {
         .refused(1, &["--scale web"]);
     shop.run("down").ok();
 }
+
+#[test]
+fn a_volume_that_becomes_external_replaces_no_container() {
+    let shop = Shop::new(tests::host!());
+    shop.write(DATABASE);
+    shop.run("up -d").ok();
+    let db = shop.id("db");
+    shop.write(&DATABASE.replace("{}", "{external: true, name: shop_data}"));
+    shop.run("up -d").ok();
+    assert_eq!(shop.id("db"), db);
+    shop.run("down -v").ok();
+    shop.run("volume rm shop_data").ok();
+}
