@@ -208,6 +208,11 @@ impl<'scope, 'env> Followers<'scope, 'env> {
         has_ended
     }
 
+    /// Whether the log of this container is being followed.
+    pub(super) fn follows(&self, container: &Container) -> bool {
+        self.threads.contains_key(container.id())
+    }
+
     /// Whether no log is being followed.
     pub(super) fn is_idle(&self) -> bool {
         self.threads.is_empty()

@@ -215,6 +215,13 @@ impl Args {
         self.services.is_empty() || self.services.contains(&service.name)
     }
 
+    /// Whether `up` in the foreground waits for a container and stops it. Dependencies of the named
+    /// services run on, because others may need them.
+    fn attends(&self, container: &Container) -> bool {
+        let mut names = self.services.iter().chain(&self.exit_code_from);
+        self.services.is_empty() || names.any(|name| name == labels::service(container))
+    }
+
     fn options(&self, services: &[&Service]) -> UpOptions {
         let named = services.iter().copied().filter(|one| self.is_named(one));
         UpOptions {
@@ -253,11 +260,9 @@ fn watching(args: &Args, engine: &Engine, project: &Project, services: &[&Servic
     let code = watcher.run(Some(&args.create.images), &output, &shown)?;
     let runner = Runner::new(engine, &project.name, &report);
     let names: Vec<String> = services.iter().map(|one| one.name.clone()).collect();
-    runner.stop(
-        Some(project),
-        &runner.replicas(&names)?,
-        args.timeout.seconds,
-    )?;
+    let mut containers = runner.replicas(&names)?;
+    containers.retain(|one| args.attends(one));
+    runner.stop(Some(project), &containers, args.timeout.seconds)?;
     Ok(code)
 }
 
@@ -322,9 +327,10 @@ impl<'a> Foreground<'a> {
         loop {
             let result = self.result.get().copied();
             let is_changing = result.is_none() || self.runner.is_locked();
-            let containers = self.runner.replicas(&self.started)?;
+            let mut containers = self.runner.replicas(&self.started)?;
             let shown = containers.iter().filter(|one| self.is_shown(one));
             followers.update(&shown.cloned().collect::<Vec<_>>());
+            containers.retain(|one| self.args.attends(one));
             if let Some(signal) = signals.take() {
                 if code.is_some() {
                     self.kill(&containers);
@@ -347,7 +353,7 @@ impl<'a> Foreground<'a> {
                 stopping = Some(scope.spawn(move || self.stop(starting)));
             }
             let is_over = !is_changing && !containers.iter().any(is_active);
-            if is_over && followers.is_idle() {
+            if is_over && !containers.iter().any(|one| followers.follows(one)) {
                 return Ok(self.exit_code(&containers, code, begun));
             }
             if let Some(thread) = stopping.take_if(|thread| thread.is_finished()) {
@@ -394,7 +400,8 @@ impl<'a> Foreground<'a> {
     fn stop(&self, starting: ScopedJoinHandle<'_, ()>) -> Result<(), Failure> {
         // It has reported its own errors.
         let _ = starting.join();
-        let containers = self.runner.replicas(&self.started)?;
+        let mut containers = self.runner.replicas(&self.started)?;
+        containers.retain(|one| self.args.attends(one));
         Ok(self
             .runner
             .stop(Some(self.project), &containers, self.args.timeout.seconds)?)

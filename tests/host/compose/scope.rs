@@ -244,3 +244,20 @@ fn a_volume_that_becomes_external_replaces_no_container() {
     shop.run("down -v").ok();
     shop.run("volume rm shop_data").ok();
 }
+
+#[test]
+fn up_in_the_foreground_leaves_the_dependencies_of_named_services_running() {
+    let shop = Shop::new(tests::host!());
+    shop.write("services: {db: *base, web: {<<: *base, depends_on: [db]}, job: {<<: *base, command: echo done, depends_on: [db]}}");
+    let up = shop.spawn("up web");
+    eventually("web runs", || {
+        up.stderr().contains("web-1  Started").then_some(())
+    });
+    up.signal(libc::SIGINT);
+    up.wait().code(130);
+    for option in ["--exit-code-from job", "--attach-dependencies", ""] {
+        shop.run("compose ps --services").ok().prints("db");
+        shop.run(&format!("up {option} job")).ok().has("done");
+    }
+    shop.run("down").ok();
+}
