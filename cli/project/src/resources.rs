@@ -23,16 +23,27 @@ impl Runner<'_> {
     /// Creates what these services need, unless it exists.
     pub(crate) fn prepare(&self, project: &Project, services: &[&Service]) -> Result<()> {
         let tasks = || services.iter().map(|service| &service.spec.task);
-        for network in &project.networks {
-            let mut attachments = tasks().flat_map(|task| &task.networks);
-            if attachments.any(|attachment| attachment.network == network.name) {
-                self.ensure_network(network)?;
+        // External ones come first, so that nothing is created if one of them is missing.
+        for external in [true, false] {
+            for network in project
+                .networks
+                .iter()
+                .filter(|one| one.external == external)
+            {
+                let mut attachments = tasks().flat_map(|task| &task.networks);
+                if attachments.any(|attachment| attachment.network == network.name) {
+                    self.ensure_network(network)?;
+                }
             }
-        }
-        for volume in &project.volumes {
-            let mut mounts = tasks().flat_map(|task| &task.container.mounts);
-            if mounts.any(|mount| mount.source == volume.name) {
-                self.ensure_volume(volume)?;
+            for volume in project
+                .volumes
+                .iter()
+                .filter(|one| one.external == external)
+            {
+                let mut mounts = tasks().flat_map(|task| &task.container.mounts);
+                if mounts.any(|mount| mount.source == volume.name) {
+                    self.ensure_volume(volume)?;
+                }
             }
         }
         let directory = self.directory();

@@ -261,3 +261,16 @@ fn up_in_the_foreground_leaves_the_dependencies_of_named_services_running() {
     }
     shop.run("down").ok();
 }
+
+#[test]
+fn up_changes_nothing_if_an_external_volume_is_missing() {
+    let shop = Shop::new(tests::host!());
+    shop.write("services: {old: *base}");
+    shop.run("up -d").ok();
+    shop.write("services: {db: {<<: *base, volumes: ['a:/a', 'b:/b']}}\nvolumes: {a: {}, b: {external: true}}");
+    shop.run("up -d --remove-orphans")
+        .refused(1, &["external volume b"]);
+    assert_eq!(shop.containers(), "shop-old-1 running");
+    shop.run("volume ls -q").ok().prints("");
+    shop.run("down --remove-orphans").ok();
+}
