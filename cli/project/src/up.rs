@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use compose::{Owner, Project, Service};
 use engine::{Container, RunSpec, State, Status};
@@ -378,14 +378,16 @@ impl Run<'_> {
     fn wait_for(&self, service: &Service) -> Result<()> {
         let (name, containers) = (&service.name, self.containers_of(&service.name));
         let (all, timeout) = (containers.len() as u64, self.options.wait_timeout);
+        let begun = Instant::now();
         let judge = |state: &State| {
             let age = state.started_at.and_then(|at| {
                 (UNIX_EPOCH + at.as_duration().unsigned_abs())
                     .elapsed()
                     .ok()
             });
-            // If the clock was set back, the start is in the future, and not worth waiting for.
-            readiness::of_result(state, age.unwrap_or(Duration::MAX))
+            // On a busy host, the program begins well after the recorded start. And if the clock was
+            // set back, there is no age.
+            readiness::of_result(state, age.unwrap_or(Duration::MAX).min(begun.elapsed()))
         };
         (self
             .runner

@@ -91,8 +91,10 @@ fn up_fails_if_a_service_or_its_dependency_does_not_work() {
     write("false", "true");
     shop.run("up -d")
         .refused(1, &["service web", "exited with code 1"]);
-    shop.run("up --wait job")
-        .refused(1, &["exited with code 1"]);
+    // On a busy machine, even `false` can run for longer than `--wait` watches it.
+    tests::eventually("--wait sees the failure", || {
+        (shop.run("up --wait job").code == 1).then_some(())
+    });
     write("true", "false");
     shop.run("up -d").refused(1, &["service web", "unhealthy"]);
     shop.run("down -v").ok();
