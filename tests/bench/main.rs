@@ -12,7 +12,6 @@
 
 mod api;
 mod containers;
-mod docker;
 mod images;
 mod measure;
 mod podman;

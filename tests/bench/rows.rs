@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use tests::Host;
 use tests::command::run;
+use tests::docker::Docker;
 use tests::host::binary;
 
-use crate::docker::Docker;
 use crate::measure::{Candidate, in_turns, median, proportional_memory};
 use crate::podman::Podman;
 use crate::table::{Bar, Row};

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::random::Random;
+use ::tests::random::Random;
 
 /// The services that are asked all the time; their names, and how they are published, asked and ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -11,7 +11,6 @@
 
 mod cluster;
 mod event;
-mod random;
 mod report;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -20,8 +19,8 @@ use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use cluster::ChaosCluster;
-use random::Random;
 use report::{Span, evaluate};
+use tests::random::Random;
 
 /// Between two events, with the same load: nothing may fail then.
 const REST: Duration = Duration::from_millis(1500);

@@ -1,23 +1,23 @@
-//! Docker as Debian 13 packages it, with a daemon of its own on the host of the benchmark.
+//! Docker as Debian 13 packages it, with a daemon of its own on a host of the kit.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use tests::Host;
-use tests::command::{Output, run};
+use crate::Host;
+use crate::command::{Output, run};
 
 const SOCKET: &str = "socket";
 
 /// A running dockerd and the containerd that it starts. Dropped, both are gone.
 #[derive(Debug)]
-pub(crate) struct Docker {
+pub struct Docker {
     daemon: Child,
     directory: PathBuf,
 }
 
 impl Docker {
     /// Starts both with their images and containers in `data`.
-    pub(crate) fn start(host: &Host, data: &Path) -> Docker {
+    pub fn start(host: &Host, data: &Path) -> Docker {
         let directory = host.path("docker");
         std::fs::create_dir_all(&directory).expect("docker's directory");
         let config = directory.join("daemon.json");
@@ -57,7 +57,7 @@ impl Docker {
             .stderr(log);
         let daemon = command.spawn().expect("dockerd starts");
         let docker = Docker { daemon, directory };
-        let up = tests::wait::within(std::time::Duration::from_secs(60), || {
+        let up = crate::wait::within(std::time::Duration::from_secs(60), || {
             (run(docker.client(host, &["version"])).code == 0).then_some(())
         });
         if up.is_none() {
@@ -68,17 +68,17 @@ impl Docker {
     }
 
     /// A call of the client.
-    pub(crate) fn client(&self, host: &Host, arguments: &[&str]) -> Command {
+    pub fn client(&self, host: &Host, arguments: &[&str]) -> Command {
         self.client_at(host, &self.socket(), arguments)
     }
 
     /// The path of dockerd's socket.
-    pub(crate) fn socket(&self) -> PathBuf {
+    pub fn socket(&self) -> PathBuf {
         self.directory.join(SOCKET)
     }
 
     /// A call of the client to any server.
-    pub(crate) fn client_at(&self, host: &Host, socket: &Path, arguments: &[&str]) -> Command {
+    pub fn client_at(&self, host: &Host, socket: &Path, arguments: &[&str]) -> Command {
         let mut command = program(host, "docker");
         command
             .env("DOCKER_CONFIG", &self.directory)
@@ -89,12 +89,12 @@ impl Docker {
     }
 
     /// Runs the client to its end, which must be good.
-    pub(crate) fn ok(&self, host: &Host, arguments: &[&str]) -> Output {
+    pub fn ok(&self, host: &Host, arguments: &[&str]) -> Output {
         run(self.client(host, arguments)).ok()
     }
 
     /// A call of containerd's client, in a namespace of its own.
-    pub(crate) fn ctr(&self, host: &Host, arguments: &[&str]) -> Command {
+    pub fn ctr(&self, host: &Host, arguments: &[&str]) -> Command {
         let mut command = program(host, "ctr");
         command
             .arg("--address")
@@ -105,7 +105,7 @@ impl Docker {
     }
 
     /// The process IDs of dockerd and containerd.
-    pub(crate) fn daemons(&self) -> [i32; 2] {
+    pub fn daemons(&self) -> [i32; 2] {
         ["pid", "exec/containerd/containerd.pid"].map(|file| {
             let text = std::fs::read_to_string(self.directory.join(file));
             text.expect("a pid file")
@@ -116,7 +116,7 @@ impl Docker {
     }
 
     /// Ends the daemon, which ends its containerd.
-    pub(crate) fn stop(&mut self) {
+    pub fn stop(&mut self) {
         let pid = i32::try_from(self.daemon.id()).expect("a process id is small");
         // SAFETY: kill has no memory effects; the daemon is our child and not yet reaped.
         unsafe { libc::kill(pid, libc::SIGTERM) };
