@@ -32,7 +32,7 @@ SUDO := $(if $(ROOT),,sudo)
 # The profile that `make deb` packages: release, or debug, which builds much faster.
 PROFILE        ?= release
 
-.PHONY: help build dev deb demo shell pictures test test-vm test-callers lab-test lab-files lab-tools clients bench bench-cluster bench-network chaos soak soak-dashboard fuzz lint images install uninstall clean build-packages
+.PHONY: help build dev deb demo shell pictures test test-vm test-callers lab-test lab-files lab-tools clients bench bench-cluster bench-network chaos differential soak soak-dashboard fuzz lint images install uninstall clean build-packages
 
 help:
 	@echo 'make build      the programs, optimised: $(RELEASE_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
@@ -47,6 +47,7 @@ help:
 	@echo 'make pictures   takes the pictures of the dashboard in docs/pictures, from a running lab'
 	@echo 'make bench      measures time and memory, and compares with Docker, Swarm, containerd, runc, crun and etcd'
 	@echo 'make chaos      causes random failures for ten minutes, in a lab whose services are under load (SEED=17 MINUTES=1 ONLY=drained)'
+	@echo 'make differential  runs random compose commands with minictl and with Docker Compose, and compares their effects (SCRIPTS=0..300)'
 	@echo "make soak       simulates 6,000 clusters of managers with crashes and bad disks, and as many of services (SEEDS=0..6000; takes minutes)"
 	@echo "make soak-dashboard  leaves the dashboard's page open for a day, with a new leader twice a minute (MINUTES=60)"
 	@echo 'make fuzz       fuzzes all parsers of untrusted input, a minute each (TARGET=layer SECONDS=3600; INPUT=FILE repeats one input)'
@@ -200,6 +201,16 @@ chaos: lab-tools
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
 	@$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' \
 	    $(TARGET_DIR)/debug/cluster-chaos $(if $(SEED),--seed $(SEED)) --minutes $(or $(MINUTES),10) --only '$(ONLY)'
+
+# Each seed in SCRIPTS gives one script. SHRINK=no prints failing scripts whole, which saves minutes.
+differential: dev
+	@tests/setup/packages 'the comparison with Docker' $(TEST_PACKAGES) runc iptables
+	$(CARGO) build --package tests --bin differential
+	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
+	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
+	    MINI_DOCKER="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/docker)" \
+	    MINI_COMPOSE="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/newest docker-compose)" \
+	    $(TARGET_DIR)/debug/differential $(or $(SCRIPTS),0..300) $(if $(filter no,$(SHRINK)),--no-shrink)
 
 # Prints a line for each failed simulation, with its seed. The same seed always gives the same run. The random tests of services, of
 # which `make test` tries about 50 cases each, get CASES.

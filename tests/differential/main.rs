@@ -1,0 +1,158 @@
+#![forbid(unsafe_code)]
+//! Runs random scripts with `minictl compose` and with Docker Compose on dockerd, and compares what
+//! each command has done.
+//!
+//! ```text
+//! differential FIRST..END [--no-shrink]
+//! ```
+//!
+//! Each seed of the range gives one script. A difference that docs/compose-differences.md doesn't
+//! list is printed with a shrunk script that still shows it, and the exit code is 1.
+
+mod engine;
+mod intended;
+mod script;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::process::ExitCode;
+
+use engine::{Engine, Outcome};
+use script::Script;
+
+/// What a run of one script on both engines has shown.
+#[derive(Default)]
+struct Comparison {
+    commands: usize,
+    /// How many of them succeeded with both. If that is few, the scripts test little.
+    successes: usize,
+    /// The rows of the table of intended differences that were needed.
+    intended: BTreeSet<&'static str>,
+    unexplained: Option<Difference>,
+}
+
+struct Difference {
+    /// The index of the script's line after which it appeared.
+    line: usize,
+    /// The first fact that differs. Shrinking keeps it, so that it doesn't drift to another fault.
+    fact: String,
+    report: String,
+}
+
+fn main() -> ExitCode {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let Some((seeds, shrinks)) = read(&arguments) else {
+        eprintln!("usage: differential FIRST..END [--no-shrink]");
+        return ExitCode::from(2);
+    };
+    let (Some(mini), Some(docker)) = (Engine::mini(), Engine::docker()) else {
+        return ExitCode::FAILURE;
+    };
+    let mut engines = [mini, docker];
+    let (mut commands, mut successes, mut failed) = (0, 0, Vec::new());
+    let mut intended = BTreeMap::<&str, usize>::new();
+    for seed in seeds.clone() {
+        let mut script = Script::generate(seed);
+        let found = compare(&mut engines, &script);
+        commands += found.commands;
+        successes += found.successes;
+        for row in &found.intended {
+            *intended.entry(row).or_default() += 1;
+        }
+        let Some(mut difference) = found.unexplained else {
+            println!("seed {seed}: ok after {} commands", found.commands);
+            continue;
+        };
+        script.end_after(difference.line);
+        if shrinks {
+            (script, difference) = shrink(&mut engines, script, difference);
+        }
+        println!("seed {seed}: differs\n{script}{}\n", difference.report);
+        failed.push(seed);
+    }
+    for (row, count) in intended {
+        println!("{count:>4} intended: {row}");
+    }
+    println!(
+        "{} scripts, {commands} commands ({successes} succeeded), unexplained: {failed:?}",
+        seeds.count()
+    );
+    ExitCode::from(u8::from(!failed.is_empty()))
+}
+
+fn read(arguments: &[String]) -> Option<(Range<u64>, bool)> {
+    let (range, rest) = arguments.split_first()?;
+    let (first, end) = range.split_once("..")?;
+    let seeds = first.parse().ok()?..end.parse().ok()?;
+    (rest.is_empty() || rest == ["--no-shrink"]).then_some((seeds, rest.is_empty()))
+}
+
+/// Runs a script until it ends, or the engines are in different states.
+fn compare(engines: &mut [Engine; 2], script: &Script) -> Comparison {
+    let mut found = Comparison::default();
+    for engine in &mut *engines {
+        engine.reset();
+    }
+    for (line, command) in script.lines().enumerate() {
+        let outcomes = engines.each_mut().map(|engine| engine.run(line, &command));
+        let [Some(ours), Some(theirs)] = outcomes else {
+            continue;
+        };
+        found.commands += 1;
+        found.successes += usize::from(ours.output.code == 0 && theirs.output.code == 0);
+        let different = differences(&ours, &theirs);
+        let codes = format!("exit {}/{}", ours.output.code, theirs.output.code);
+        let said = format!(
+            "mini said:\n{}Compose said:\n{}",
+            ours.output.stderr, theirs.output.stderr
+        );
+        let command = script::without_names(&command);
+        for (fact, text) in &different {
+            let Some(row) = intended::find(&format!("{command} ; {codes}; {text}; {said}")) else {
+                let all: Vec<&str> = different.values().map(String::as_str).collect();
+                let report = format!("mini/Compose: {codes}\n{}\n{said}", all.join("\n"));
+                found.unexplained = Some(Difference {
+                    line,
+                    fact: (*fact).to_owned(),
+                    report: format!("# {}", report.trim().replace('\n', "\n# ")),
+                });
+                return found;
+            };
+            found.intended.insert(row);
+        }
+        if different.keys().any(|fact| *fact != engine::RESULT) {
+            break;
+        }
+    }
+    found
+}
+
+/// The facts that differ, each with the text `FACT: OURS/THEIRS`.
+fn differences<'a>(ours: &'a Outcome, theirs: &'a Outcome) -> BTreeMap<&'a str, String> {
+    let differs = |fact: &'a String| {
+        let [one, other] =
+            [ours, theirs].map(|side| side.facts.get(fact).map_or("none", String::as_str));
+        (one != other).then(|| (fact.as_str(), format!("{fact}: {one}/{other}")))
+    };
+    let facts = ours.facts.keys().chain(theirs.facts.keys());
+    facts.filter_map(differs).collect()
+}
+
+/// Tries the script without each line, and then without each optional part of a line.
+fn shrink(
+    engines: &mut [Engine; 2],
+    mut script: Script,
+    mut difference: Difference,
+) -> (Script, Difference) {
+    let mut next = 0;
+    while let Some(mut shorter) = script.shorter().into_iter().nth(next) {
+        match compare(engines, &shorter).unexplained {
+            Some(found) if found.fact == difference.fact => {
+                shorter.end_after(found.line);
+                (script, difference) = (shorter, found);
+            }
+            _ => next += 1,
+        }
+    }
+    (script, difference)
+}
