@@ -12,6 +12,8 @@ use crate::compose_files;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, for_each, print_stderr, warn};
 
+const REMOVE_ORPHANS: &str = "COMPOSE_REMOVE_ORPHANS";
+
 /// Options that say which project is meant.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ProjectArgs {
@@ -103,7 +105,8 @@ impl ProjectArgs {
         Ok(Selection {
             files,
             names: services.to_vec(),
-            orphans: self.removes_orphans()?,
+            // In Docker Compose, `down` and `kill` take this from the environment, never from `.env`.
+            orphans: std::env::var_os(REMOVE_ORPHANS).is_some() && self.removes_orphans()?,
         })
     }
 
@@ -119,7 +122,7 @@ impl ProjectArgs {
 
     /// Whether a variable stands for `--remove-orphans`.
     pub(super) fn removes_orphans(&self) -> Result<bool, Failure> {
-        Ok(self.found()?.is_on("COMPOSE_REMOVE_ORPHANS"))
+        Ok(self.found()?.is_on(REMOVE_ORPHANS))
     }
 
     /// Opens the project, and finds the containers that `stop` and similar commands act on.

@@ -121,6 +121,8 @@ fn one_off_containers_go_only_as_orphans_and_strangers_never() {
     ))
     .ok();
     shop.write("services: {web: *base}");
+    shop.host
+        .write_file("shop/.env", "COMPOSE_REMOVE_ORPHANS=1");
     shop.run("down").ok();
     assert_eq!(
         shop.containers(),
