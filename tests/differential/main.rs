@@ -34,7 +34,8 @@ struct Comparison {
 struct Difference {
     /// The index of the script's line after which it appeared.
     line: usize,
-    /// The first fact that differs. Shrinking keeps it, so that it doesn't drift to another fault.
+    /// The exit codes and the first fact that differs. Shrinking keeps them, so that it doesn't
+    /// drift to another fault.
     fact: String,
     report: String,
 }
@@ -113,7 +114,7 @@ fn compare(engines: &mut [Engine; 2], script: &Script) -> Comparison {
                 let report = format!("mini/Compose: {codes}\n{}\n{said}", all.join("\n"));
                 found.unexplained = Some(Difference {
                     line,
-                    fact: (*fact).to_owned(),
+                    fact: format!("{codes} {fact}"),
                     report: format!("# {}", report.trim().replace('\n', "\n# ")),
                 });
                 return found;
