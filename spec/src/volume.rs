@@ -107,6 +107,31 @@ impl VolumeOptions {
         words.next_back() == Some("ro")
     }
 
+    /// The directory of the host that is the volume, if there is one.
+    pub fn host_directory(&self) -> Option<&str> {
+        self.is_directory().then(|| self.text("device"))
+    }
+
+    /// Whether the files are stored on this host: not on a file server, and not in memory. An
+    /// unknown type of file system counts as local.
+    pub fn is_local(&self) -> bool {
+        const OTHERS: [&str; 12] = [
+            "9p",
+            "beegfs",
+            "ceph",
+            "cifs",
+            "gfs2",
+            "glusterfs",
+            "lustre",
+            "nfs",
+            "nfs4",
+            "ocfs2",
+            "smb3",
+            "tmpfs",
+        ];
+        self.is_directory() || !OTHERS.contains(&self.text("type"))
+    }
+
     /// Whether a directory of the host is the volume.
     fn is_directory(&self) -> bool {
         self.words().any(|word| matches!(word, "bind" | "rbind"))

@@ -17,8 +17,8 @@ const OTHERS: [&str; 2] = ["node1", "node2"];
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Seconds until nobody sends anything there.
 const OUT: f64 = 2.0;
-/// Seconds until all tasks run again.
-const REPLACED: f64 = 3.0;
+/// Seconds until all tasks run again: three missed heartbeats, and three seconds to replace them.
+const REPLACED: f64 = 15.0 + 3.0;
 
 /// One manager and two workers, of which one dies, over and over.
 pub(crate) fn measure() -> Table {

@@ -3,6 +3,7 @@
 //! Every test has its own lab and fails if it leaves anything behind.
 
 mod contexts;
+mod data;
 mod docker_api;
 mod files;
 mod jobs;

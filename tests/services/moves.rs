@@ -79,7 +79,7 @@ fn tasks_of_a_drained_node_are_replaced_before_they_end() {
     create(
         &cluster,
         "pinned",
-        "--constraint node.hostname==node3 --mount type=volume,source=posts,target=/data",
+        "--constraint node.hostname==node3 --stateless --mount type=volume,source=posts,target=/data",
         &SLEEP,
     )
     .ok();
@@ -103,8 +103,9 @@ fn a_task_ends_before_its_replacement_starts_when_a_node_is_removed() {
     // Like a database, it needs some time to stop.
     let script = "mkdir /shared/lock || touch /shared/twice; \
                   trap 'sleep 1; rmdir /shared/lock; exit' TERM; while :; do sleep 0.1; done";
-    let flags =
-        format!("--constraint node.role==worker --mount type=bind,source={shared},target=/shared");
+    let flags = format!(
+        "--stateless --constraint node.role==worker --mount type=bind,source={shared},target=/shared"
+    );
     let runs = [tests::cluster_registry::BUSYBOX, "sh", "-c", script];
     create(&cluster, "db", &flags, &runs).ok();
     let node = || running(&cluster, "db").first().map(|row| row.node.clone());

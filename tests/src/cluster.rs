@@ -115,7 +115,7 @@ impl Cluster {
     }
 
     /// Kills a worker's daemon, calls `meanwhile`, and starts the daemon again. `node1` must be the only manager. It is paused for that
-    /// time, because it would mark the worker as down after about two seconds.
+    /// time, so that it doesn't notice.
     #[track_caller]
     pub fn restart_unnoticed(&self, worker: &str, meanwhile: impl FnOnce()) {
         self.lab("pause", "node1").ok();

@@ -20,6 +20,7 @@ const HEAD: &str = r#"
 x-task: &task
   image: 127.0.0.1:5000/busybox
   volumes: ["FLAGS:/flags"]
+  x-stateless: true
   stop_grace_period: 5s
   deploy: {update_config: {monitor: 500ms}}
 x-probe: &probe

@@ -132,6 +132,11 @@ impl Engine {
         })
     }
 
+    /// The paths at which containers of an image get anonymous volumes.
+    pub fn image_volumes(&self, name: &str) -> Result<Vec<std::path::PathBuf>> {
+        Ok(crate::image_config::volumes(&config(&self.image(name)?)))
+    }
+
     /// The image of a request, pulled if its policy requires that.
     pub(crate) fn image_for(&self, spec: &RunSpec) -> Result<Image> {
         match spec.pull {

@@ -137,7 +137,7 @@ fn exposed(image: &ImageConfig, spec: &RunSpec) -> Result<Vec<ExposedPort>> {
     Ok(ports)
 }
 
-fn volumes(image: &ImageConfig) -> Vec<PathBuf> {
+pub(crate) fn volumes(image: &ImageConfig) -> Vec<PathBuf> {
     let mut targets: Vec<PathBuf> = image
         .volumes()
         .iter()

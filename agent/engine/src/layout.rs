@@ -1,6 +1,6 @@
 //! The paths of all files. No other file of this crate contains paths.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::config::Config;
 
@@ -109,7 +109,7 @@ impl Layout {
     }
 
     pub(crate) fn volumes(&self) -> PathBuf {
-        self.data.join("volumes")
+        volumes(&self.data)
     }
 
     pub(crate) fn events(&self) -> PathBuf {
@@ -209,4 +209,9 @@ impl Layout {
     pub(crate) fn boot_mark(&self) -> PathBuf {
         self.run.join("checked-since-boot")
     }
+}
+
+/// The directory of the volumes below a data root.
+pub(crate) fn volumes(data_root: &Path) -> PathBuf {
+    data_root.join("volumes")
 }

@@ -124,6 +124,7 @@ pub use runtime::monitor::attach as attach_packet;
 pub use start::Started;
 pub use stats::{InterfaceStats, ProcessTable, Stats};
 pub use volume::{Volume, size as size_of_tree};
+pub use volumes::named_volumes;
 pub use writable_layer::ContainerSize;
 
 /// The label of this host's part of a network of the cluster. Its value is the cluster's ID of the network.

@@ -1,13 +1,31 @@
 //! Volumes as a person handles them.
 
+use std::path::Path;
+
 use spec::volume::VolumeSpec;
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::Event;
+use crate::layout;
 use crate::records;
 use crate::remove::uses;
 use crate::volume::{self, Volume};
+
+/// The names of the volumes below a data root, without anonymous ones, each with whether its files
+/// are stored on this host. Changes nothing. A volume with a damaged record counts as local.
+pub fn named_volumes(data_root: &Path) -> Result<Vec<(String, bool)>> {
+    let (volumes, damaged) = volume::readable(&layout::volumes(data_root))?;
+    let named = volumes
+        .into_iter()
+        .filter(|volume| volume.anonymous_of.is_none());
+    let damaged = damaged.into_iter().filter_map(|error| match error {
+        Error::DamagedVolume { name, .. } => Some((name, true)),
+        _ => None,
+    });
+    let named = named.map(|volume| (volume.name, volume.options.is_local()));
+    Ok(named.chain(damaged).collect())
+}
 
 impl Engine {
     /// All volumes with a readable record, by name.

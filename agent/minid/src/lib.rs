@@ -21,6 +21,7 @@ mod options;
 mod repair;
 mod session;
 mod socket;
+mod storage;
 mod ui;
 mod work;
 

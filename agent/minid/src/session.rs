@@ -22,6 +22,7 @@ use crate::host_state::{self, HostState};
 use crate::join::with_cause;
 use crate::manager::new_raft_id;
 use crate::member::{Admission, Member};
+use crate::storage::StorageScanner;
 use crate::work::WorkerStreams;
 
 /// The maximum pause before the next attempt, doubled each time. Usually an election takes less. Random, so that thousands of nodes don't
@@ -44,6 +45,7 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
     let mut connection: Option<ManagerConnection> = None;
     // Whether no known manager has answered.
     let mut is_lost = false;
+    let mut storage = StorageScanner::start(daemon.options().data_root.clone());
     loop {
         if managers.is_empty() {
             managers = candidates(&member, is_lost);
@@ -60,7 +62,8 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
                 ManagerConnection::new(&member, address)
             }
         };
-        let status = run_one(&daemon, &member, &mut current, &mut pause).await;
+        let status = run_one(&daemon, &member, &mut current, &mut storage, &mut pause).await;
+        storage.ask(None);
         is_lost &= !current.is_good;
         current.is_good &= is_answer(&status);
         let (address, status) = (current.address.clone(), with_cause(status));
@@ -179,6 +182,7 @@ async fn run_one(
     daemon: &Daemon,
     member: &Member,
     connection: &mut ManagerConnection,
+    storage: &mut StorageScanner,
     pause: &mut Duration,
 ) -> Status {
     connection.renew(member);
@@ -199,6 +203,7 @@ async fn run_one(
     let mut streams = WorkerStreams::default();
     let addresses = AddressChanges::watch();
     let mut host_meter = dashboard::HostMeter::default();
+    let mut storage_report = None;
     loop {
         if renewal.serial != member.peer().serial {
             // Connections from now on use the new certificate.
@@ -233,6 +238,7 @@ async fn run_one(
                         // The managers have kept only what they all understood when this node registered.
                         return Status::unavailable("the cluster's feature level was raised");
                     }
+                    storage.ask(message.storage_query.clone());
                     if message.speak {
                         // Others cannot reach this node: the leader wants a heartbeat now.
                         heartbeats.reset_immediately();
@@ -261,6 +267,7 @@ async fn run_one(
                     requests: measured.requests,
                     host: host_meter.read(&daemon.options().data_root),
                     changed: has_changed.then(|| now.to_request()),
+                    storage: storage_report.take(),
                 };
                 // Another manager can still be found before the leader has missed too many.
                 let timeout = heartbeat.unwrap_or(BEGIN_TIMEOUT);
@@ -275,6 +282,10 @@ async fn run_one(
                     heartbeat = Some(next);
                     heartbeats = tokio::time::interval_at(tokio::time::Instant::now() + next, next);
                 }
+            }
+            report = storage.next_report() => {
+                storage_report = Some(report);
+                heartbeats.reset_immediately();
             }
             () = addresses.changed() => {
                 if host_state::address(member) != reported.address {

@@ -76,6 +76,7 @@ impl Actor {
             };
             if let Some(event) = event {
                 self.take(event);
+                self.retry_held_back();
             }
             if self.entries.is_empty()
                 && let Some(done) = self.leaving.take()
@@ -156,11 +157,13 @@ impl Actor {
             }
         }
         let known: Vec<String> = self.entries.keys().cloned().collect();
-        for task in known {
-            if !self.assignments.tasks().contains_key(&task) {
-                self.unassign(&task);
+        for task in &known {
+            if !self.assignments.tasks().contains_key(task) {
+                self.unassign(task);
             }
-            self.drive(&task);
+        }
+        for task in &known {
+            self.drive(task);
         }
     }
 
@@ -276,13 +279,52 @@ impl Actor {
                 }
                 Step::Do(_) if entry.busy.is_some() => break,
                 Step::Do(action) => {
-                    self.begin(task, action);
+                    if action != Action::Start || !self.hold_back(task) {
+                        self.begin(task, action);
+                    }
                     break;
                 }
                 Step::Rest => break,
             }
         }
         self.watch(task);
+    }
+
+    /// Delays the start of a task while a task that is to stop still writes to the same data.
+    /// Returns whether it does. The managers can't see this if that task was stopped while this
+    /// node was down, or if its service was removed.
+    fn hold_back(&mut self, task: &str) -> bool {
+        let Some(entry) = self.entries.get(task) else {
+            return false;
+        };
+        let shared = self
+            .entries
+            .values()
+            .find_map(|other| other.still_writes(entry));
+        let message = shared.map(|source| {
+            format!("waiting until the previous task that writes to {source} has stopped")
+        });
+        let Some((entry, message)) = self.entries.get_mut(task).zip(message) else {
+            return false;
+        };
+        entry.is_held_back = true;
+        if entry.status.message != message {
+            entry.status.message = message;
+            self.state.report(task, &entry.status);
+        }
+        true
+    }
+
+    fn retry_held_back(&mut self) {
+        let entries = self.entries.iter_mut();
+        let held_back: Vec<String> = entries
+            .filter_map(|(task, entry)| {
+                std::mem::take(&mut entry.is_held_back).then(|| task.clone())
+            })
+            .collect();
+        for task in held_back {
+            self.drive(&task);
+        }
     }
 
     fn begin(&mut self, task: &str, action: Action) {

@@ -32,6 +32,10 @@ pub(crate) struct Entry {
     /// Whether it may have resources to clean up.
     pub(crate) touched: bool,
     pub(crate) watched: bool,
+    /// The volumes and paths that its container can write to.
+    written: Vec<String>,
+    /// Whether it is ready to start, but another task still writes to its data.
+    pub(crate) is_held_back: bool,
 }
 
 impl Entry {
@@ -48,6 +52,8 @@ impl Entry {
             busy: None,
             touched: false,
             watched: false,
+            written: Vec::new(),
+            is_held_back: false,
         };
         if let Some(container) = found {
             entry.observe(container);
@@ -64,8 +70,24 @@ impl Entry {
             if !container.addresses.is_empty() {
                 self.status.addresses = container.addresses;
             }
+            if !container.anonymous_volumes.is_empty() {
+                self.status.anonymous_volumes = container.anonymous_volumes;
+            }
         }
+        self.written = container.written;
         self.container = Some(container.id);
+    }
+
+    /// The data that this task, which is to stop, still writes to, and that `other` writes to too.
+    pub(crate) fn still_writes(&self, other: &Entry) -> Option<&str> {
+        let is_ending = !self.wanted.assigned
+            || self.wanted.desired > TaskState::Running
+            || self.status.state().is_final();
+        let may_run = self.observed.is_live() || self.busy == Some(Action::Start);
+        let mut written = self.written.iter().filter(|_| is_ending && may_run);
+        written
+            .find(|source| other.written.contains(source))
+            .map(String::as_str)
     }
 
     /// Makes it stop without draining.

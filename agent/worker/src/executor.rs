@@ -27,6 +27,23 @@ pub struct Container {
     pub observed: Observed,
     /// Its addresses; known while it lives.
     pub addresses: Vec<TaskAddress>,
+    /// For [`model::TaskStatus::anonymous_volumes`].
+    pub anonymous_volumes: Vec<String>,
+    /// The volumes (by name) and paths of the node that it can write to.
+    pub written: Vec<String>,
+}
+
+impl Container {
+    /// A container that does not exist.
+    pub fn missing(id: &str) -> Self {
+        Container {
+            id: id.to_owned(),
+            observed: Observed::Missing,
+            addresses: Vec::new(),
+            anonymous_volumes: Vec::new(),
+            written: Vec::new(),
+        }
+    }
 }
 
 /// Runs the containers of tasks. Every method may be called again after it failed, or after the daemon was killed in the middle of

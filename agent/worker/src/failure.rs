@@ -17,6 +17,9 @@ pub enum Failure {
     /// An HTTP proxy error.
     #[error("{}", chain(.0))]
     Ingress(#[from] ingress::Error),
+    /// A text of the service has an unknown placeholder.
+    #[error(transparent)]
+    Placeholder(#[from] model::template::UnknownPlaceholder),
     /// The request is invalid on this node.
     #[error("{0}")]
     Invalid(String),

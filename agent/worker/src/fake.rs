@@ -32,6 +32,7 @@ struct State {
     withdrawn: BTreeSet<String>,
     flows: usize,
     unprogrammable: Option<String>,
+    written: Vec<String>,
 }
 
 impl Default for FakeExecutor {
@@ -69,6 +70,11 @@ impl FakeExecutor {
     /// Sets the health that containers start with.
     pub(crate) fn set_health(&self, health: Health) {
         self.state().health = health;
+    }
+
+    /// Makes every container write to a volume.
+    pub(crate) fn mount(&self, volume: &str) {
+        self.state().written.push(volume.to_owned());
     }
 
     /// The task cannot be prepared.
@@ -129,12 +135,13 @@ impl FakeExecutor {
             address: "10.0.0.2".to_owned(),
         };
         Container {
-            id: container.to_owned(),
+            written: self.state().written.clone(),
             addresses: match observed.is_live() {
                 true => vec![address],
                 false => Vec::new(),
             },
             observed,
+            ..Container::missing(container)
         }
     }
 }

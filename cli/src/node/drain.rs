@@ -169,15 +169,23 @@ fn slot_states(
         };
         let state = match (here, unplaced) {
             (Some((_, task)), Some((next, _))) if task.is_wanted() => {
-                SlotState::Stuck(next.waiting.clone())
+                SlotState::Stuck(reason(next))
             }
             (Some(_), _) => SlotState::Moving,
-            (None, Some((next, _))) => SlotState::Unplaced(next.waiting.clone()),
+            (None, Some((next, _))) => SlotState::Unplaced(reason(next)),
             (None, None) => SlotState::Moved,
         };
         states.insert(view.name.clone(), state);
     }
     states
+}
+
+/// Why a task has no node, and what to do if that is known.
+fn reason(view: &TaskView) -> String {
+    match view.advice.as_str() {
+        "" => view.waiting.clone(),
+        advice => format!("{}; {advice}", view.waiting),
+    }
 }
 
 #[cfg(test)]

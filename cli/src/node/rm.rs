@@ -8,7 +8,7 @@ use api::v1::{GetNodeRequest, RemoveNodeRequest};
 use tonic::{Code, Status};
 
 use crate::context::Context;
-use crate::failure::{Outcome, for_each, print, print_error};
+use crate::failure::{Outcome, for_each, print, print_error, warn};
 use crate::remote::Client;
 use crate::terminal::confirmed;
 use crate::terminal::raw::stdin_is_terminal;
@@ -41,7 +41,7 @@ pub(crate) fn remove(args: &Args, context: &Context) -> Outcome {
     let client = Client::of(context)?;
     for_each(&args.nodes, |name| {
         // By its id: another one of that name may join meanwhile.
-        let (node, _) = super::requests::get(&client, name)?;
+        let (node, view) = super::requests::get(&client, name)?;
         let mut request = RemoveNodeRequest {
             node: node.id,
             force: args.force,
@@ -54,6 +54,12 @@ pub(crate) fn remove(args: &Args, context: &Context) -> Outcome {
             }
             request.allow_duplicate_tasks = true;
             remove_node(&client, name, &request).map_err(|status| client.failure(&status))?;
+        }
+        if !view.data.is_empty() {
+            warn(&format!(
+                "{name} has data that no other node has: {}. Tasks that need it wait until the host joins again or they are moved with `minictl service move`",
+                view.data.join(", ")
+            ));
         }
         print(&format!("{name}\n"))
     })

@@ -6,6 +6,7 @@ mod exec;
 pub(crate) mod inspect;
 pub(crate) mod logs;
 mod ls;
+mod move_slot;
 mod promote;
 mod ps;
 mod requests;
@@ -34,6 +35,7 @@ pub(crate) enum ServiceCommand {
     Logs(logs::Args),
     Stats(stats::Args),
     Scale(scale::Args),
+    Move(move_slot::Args),
     Rollback(rollback::Args),
     Promote(promote::Args),
     Abort(abort::Args),
@@ -52,6 +54,7 @@ pub(crate) fn perform(command: ServiceCommand, context: &Context) -> Outcome {
         ServiceCommand::Logs(args) => logs::logs(&args, context),
         ServiceCommand::Stats(args) => stats::stats(&args, context),
         ServiceCommand::Scale(args) => scale::scale(&args, context),
+        ServiceCommand::Move(args) => move_slot::move_slot(&args, context),
         ServiceCommand::Rollback(args) => rollback::roll_back(&args, context),
         ServiceCommand::Promote(args) => promote::promote(&args, context),
         ServiceCommand::Abort(args) => abort::abort(&args, context),

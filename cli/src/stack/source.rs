@@ -1,6 +1,6 @@
 //! Options that choose the compose files, and loading them.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use api::v1::{DeployStackReply, DeployStackRequest, GetStackRequest};
 use compose::Request;
@@ -81,22 +81,6 @@ pub(super) fn load(request: &Request) -> Result<compose::Loaded, Failure> {
     Ok(loaded)
 }
 
-/// Warnings about the sources of bind mounts that don't exist here, and so probably nowhere.
-fn missing_directories(spec: &StackSpec) -> Vec<String> {
-    let mut warnings = Vec::new();
-    for service in &spec.services {
-        for mount in &service.task.container.mounts {
-            if mount.create_source && !Path::new(&mount.source).exists() {
-                warnings.push(format!(
-                    "{} does not exist here; each node that runs {} creates it as an empty directory of its own",
-                    mount.source, service.name
-                ));
-            }
-        }
-    }
-    warnings
-}
-
 impl DeployArgs {
     /// The complete spec for the managers. Images are built, and pushed to the cluster unless this is for a plan.
     pub(super) fn spec(
@@ -107,9 +91,6 @@ impl DeployArgs {
     ) -> Result<StackSpec, Failure> {
         let loaded = load(&self.files.request()?)?;
         let mut spec = loaded.stack;
-        missing_directories(&spec)
-            .iter()
-            .for_each(|warning| warn(warning));
         build(&loaded.sources, &mut spec, is_plan, context)?;
         spec.prune = self.prune;
         spec.allow_dip = self.allow_dip;
@@ -170,20 +151,6 @@ mod tests {
             profiles: Vec::new(),
             stack: stack.map(str::to_owned),
         }
-    }
-
-    #[test]
-    fn missing_directories_are_announced() {
-        let text = "services: {db: {image: db, volumes: ['/no/such:/a', '/:/b']}}";
-        let request = Request {
-            stack: "shop".to_owned(),
-            files: vec![compose::Source::Stdin(text.to_owned())],
-            directory: "/".into(),
-            ..Request::default()
-        };
-        let warnings = missing_directories(&load(&request).unwrap().stack);
-        assert_eq!(warnings.len(), 1, "{warnings:?}");
-        assert!(warnings[0].starts_with("/no/such does not exist here"));
     }
 
     #[test]

@@ -205,6 +205,8 @@ pub(crate) fn current(task: &Task, waiting: &str, node_is_down: bool, now: Times
     let state = capital(task.status.state());
     let waiting = waiting.strip_prefix("waiting: ").unwrap_or(waiting);
     if !waiting.is_empty() {
+        // The last report of a node that is down says nothing about the present.
+        let state = if node_is_down { "Unknown" } else { &state };
         return format!("{state} (waiting: {waiting})");
     }
     let (state, since_ms) = match task.is_live() && task.draining_ms != 0 {

@@ -134,7 +134,9 @@ fn of_service(view: &ServiceView, name: &str, found: &[Finding]) -> Vec<Finding>
     };
     let is_known = |reason: &str| {
         let cause = reason.split_once(": ").map_or(reason, |(_, cause)| cause);
-        found.iter().any(|finding| finding.text.contains(cause))
+        found
+            .iter()
+            .any(|finding| finding.text.contains(cause) || reason.starts_with(&finding.text))
     };
     let reasons = view.reasons.iter().filter(|reason| !is_known(reason));
     let mut findings: Vec<Finding> = reasons
@@ -179,6 +181,10 @@ fn of_task(service: &str, view: &TaskView) -> Option<Finding> {
         .waiting
         .strip_prefix("waiting: ")
         .unwrap_or(&view.waiting);
+    if !view.advice.is_empty() {
+        let text = format!("{} is waiting: {waiting}", view.name);
+        return Some(Finding::problem(text, &view.advice));
+    }
     if view.node_is_down {
         let text = format!("its node {} is down", view.node_name);
         return Some(Finding::problem(

@@ -82,6 +82,7 @@ fn proto_files_and_model_say_the_same() {
     check::<model::Secret>(&pool, "Secret");
     check::<model::Network>(&pool, "Network");
     check::<model::ClusterImage>(&pool, "ClusterImage");
+    check::<model::DataClaim>(&pool, "DataClaim");
     let known = |kind: &str, number: i32| match kind {
         "NodeRole" => model::NodeRole::is_valid(number),
         "Availability" => model::Availability::is_valid(number),
@@ -98,6 +99,8 @@ fn proto_files_and_model_say_the_same() {
         "DependencyCondition" => model::DependencyCondition::is_valid(number),
         "RolloutState" => model::RolloutState::is_valid(number),
         "MountKind" => model::MountKind::is_valid(number),
+        "DataAccess" => model::DataAccess::is_valid(number),
+        "ClaimState" => model::ClaimState::is_valid(number),
         other => panic!("the enum {other} is not in this table"),
     };
     for kind in pool.all_enums() {

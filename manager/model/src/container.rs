@@ -5,8 +5,11 @@ mod file;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::Path;
 
 use bytes::Bytes;
+use spec::mount::normal;
+use spec::volume::VolumeOptions;
 
 pub use file::{FileKind, MountedFile};
 
@@ -215,6 +218,52 @@ pub struct MountSpec {
     /// Other options of a tmpfs, such as `exec` and `uid=1000`.
     #[prost(string, repeated, tag = "13")]
     pub tmpfs_options: Vec<String>,
+    /// The volume must already exist on the node, and is never created.
+    #[prost(bool, tag = "14")]
+    pub external: bool,
+}
+
+impl MountSpec {
+    /// The name of the volume, or the path, if the mount has data that only one node has. `None`
+    /// for memory, network file systems, system paths and anonymous volumes.
+    pub fn local_source(&self) -> Option<String> {
+        let path = |path: &str| {
+            let path = normal(Path::new(path));
+            (!is_system_path(&path)).then(|| path.display().to_string())
+        };
+        match self.kind() {
+            MountKind::Tmpfs => None,
+            MountKind::Bind => path(&self.source),
+            MountKind::Volume => {
+                // Invalid options are refused when the service is checked.
+                let options = VolumeOptions::new(self.driver_options.clone()).unwrap_or_default();
+                match options.host_directory() {
+                    Some(directory) => path(directory),
+                    None if self.source.is_empty() || !options.is_local() => None,
+                    None => Some(self.source.clone()),
+                }
+            }
+        }
+    }
+}
+
+/// Whether every host has this path for itself, so that mounting it leaves no data behind.
+pub fn is_system_path(path: &Path) -> bool {
+    const SYSTEM_PATHS: [&str; 8] = [
+        "/dev",
+        "/etc/localtime",
+        "/etc/timezone",
+        "/lib/modules",
+        "/proc",
+        "/run",
+        "/sys",
+        "/var/run",
+    ];
+    path == Path::new("/")
+        || path
+            .extension()
+            .is_some_and(|extension| extension == "sock")
+        || SYSTEM_PATHS.iter().any(|system| path.starts_with(system))
 }
 
 /// What is mounted.

@@ -4,6 +4,7 @@
 //! The types have Protocol Buffers tags, so the same definition is used in code, on disk and on the wire. The `.proto` files in
 //! `manager/api/proto` have the same definitions for other languages, and a test compares them. Fields are only ever added.
 
+pub mod claim;
 pub mod cluster;
 pub mod config;
 pub mod container;
@@ -20,13 +21,16 @@ pub mod rollout;
 pub mod secret;
 pub mod service;
 pub mod stack;
+pub mod storage;
 pub mod task;
+pub mod template;
 
+pub use claim::{ClaimState, DataAccess, DataClaim, anonymous_volume};
 pub use cluster::{Cluster, ClusterSpec, JoinTokens, Revocation, RootCa, RootRotation};
 pub use config::{Config, ConfigSpec};
 pub use container::{
     CommandLine, ContainerSpec, FileKind, FileReference, HealthCheck, MountKind, MountSpec,
-    MountedFile, RegistryAuth,
+    MountedFile, RegistryAuth, is_system_path,
 };
 pub use endpoint::{
     Endpoint, EndpointAddress, EndpointState, Peer, ServiceEndpoints, ServiceNetwork,
@@ -50,6 +54,7 @@ pub use service::{
     SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder, VirtualAddress,
 };
 pub use stack::{Deployment, STACK_LABEL, Stack, StackSpec};
+pub use storage::NodeStorage;
 pub use task::{HEALTH_CHECK_FAILED, Health, Task, TaskAddress, TaskState, TaskStatus};
 
 /// The feature level of this program. The cluster's level is raised when every manager supports it, and a manager refuses to start if the
@@ -58,5 +63,5 @@ pub use task::{HEALTH_CHECK_FAILED, Health, Task, TaskAddress, TaskState, TaskSt
 /// 1: nodes, configs. 2: services, stacks, tasks, networks, secrets. 3: networks across nodes, published ports on every node, draining. 4:
 /// encrypted networks. 5: settings that depend on hosts: ports on one address, volume options, ranges that hosts use; results of
 /// deployments. 6: approval of nodes; the longest validity of certificates; replacing the gossip key when a node is removed. 7: CPU
-/// shares, options of a tmpfs; images of the cluster; nodes download layers from each other.
-pub const FEATURE_LEVEL: u32 = 7;
+/// shares, options of a tmpfs; images of the cluster; nodes download layers from each other. 8: tasks stay with their data.
+pub const FEATURE_LEVEL: u32 = 8;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-use crate::Meta;
+use crate::{Meta, NodeStorage};
 
 /// A machine of the cluster.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -40,6 +40,9 @@ pub struct Node {
     /// Whether it waits for approval. Until then it gets no tasks, and only the addresses of the managers.
     #[prost(bool, tag = "10")]
     pub pending: bool,
+    /// Its last report of volumes and paths; `None` before the first one.
+    #[prost(message, optional, tag = "11")]
+    pub storage: Option<NodeStorage>,
 }
 
 /// The spec of a node.
@@ -135,6 +138,17 @@ pub struct NodeStatus {
     /// The address that it came from, without port.
     #[prost(string, tag = "3")]
     pub address: String,
+    /// Whether it has stopped answering, but has not missed enough heartbeats to be down. It keeps
+    /// its tasks, but gets no new tasks and no traffic.
+    #[prost(bool, tag = "4")]
+    pub unreachable: bool,
+}
+
+impl NodeStatus {
+    /// Whether other nodes send traffic to its tasks.
+    pub fn gets_traffic(&self) -> bool {
+        !self.state().is_away() && !self.unreachable
+    }
 }
 
 /// The certificate that a node was last given.

@@ -272,6 +272,9 @@ pub struct Placement {
     /// Whether running tasks are moved to nodes that have fewer.
     #[prost(bool, tag = "5")]
     pub rebalance: bool,
+    /// Whether tasks may start on any node, whatever they have left in volumes and bind mounts.
+    #[prost(bool, tag = "6")]
+    pub stateless: bool,
 }
 
 /// Tasks are spread evenly over the values of a label.
@@ -300,6 +303,14 @@ impl ServiceSpec {
     /// Whether its tasks run to completion.
     pub fn is_job(&self) -> bool {
         self.mode.as_ref().is_some_and(ServiceMode::is_job)
+    }
+
+    /// Whether it has one task on each node.
+    pub fn is_global(&self) -> bool {
+        matches!(
+            self.mode,
+            Some(ServiceMode::Global(_) | ServiceMode::GlobalJob(_))
+        )
     }
 
     /// How it is updated: by default one task after another.

@@ -50,6 +50,10 @@ pub struct Task {
     /// Since when it is draining, before it is stopped: milliseconds since 1970 (UTC); 0 if it isn't.
     #[prost(int64, tag = "16")]
     pub draining_ms: i64,
+    /// Volumes (by name) and paths that its node had before. If one that the task mounts is
+    /// missing, the node rejects the task instead of creating it.
+    #[prost(string, repeated, tag = "17")]
+    pub existing_data: Vec<String>,
 }
 
 /// A task's observed state.
@@ -85,6 +89,10 @@ pub struct TaskStatus {
     /// When it was first seen running, by the clock of `at_ms`; 0 if it never was.
     #[prost(int64, tag = "10")]
     pub running_ms: i64,
+    /// The paths in the container of the anonymous volumes that its slot keeps, including those
+    /// that the image declares. See [`crate::anonymous_volume`].
+    #[prost(string, repeated, tag = "11")]
+    pub anonymous_volumes: Vec<String>,
 }
 
 impl TaskStatus {

@@ -11,14 +11,14 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use model::{
-    Autoscale, EndpointMode, MountKind, Node, PortProtocol, PortSpec, PublishMode,
-    RestartCondition, ServiceMode, ServiceSpec, UpdateConfig,
+    Autoscale, EndpointMode, Node, PortProtocol, PortSpec, PublishMode, RestartCondition,
+    ServiceMode, ServiceSpec, UpdateConfig,
 };
 use spec::schedule::Schedule;
 use store::View;
 
-use crate::allocator;
 use crate::constraint::{Constraint, Key};
+use crate::{allocator, data};
 
 /// The name of a stack, a separator, and the name of a service. DNS labels have at most 63 characters.
 const MAX_NAME_LENGTH: usize = 63 + 1 + 63;
@@ -44,6 +44,7 @@ fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Res
     spec.task.container.config(&spec.task.resources)?;
     container::files_of(view, &spec.task.container)?;
     placement(view, spec, warnings)?;
+    data::check(view, spec, warnings)?;
     networks(view, spec, warnings)?;
     addresses(spec)?;
     ports(view, spec)?;
@@ -75,7 +76,7 @@ fn level(view: &View, spec: &ServiceSpec) -> Result<(), String> {
     let has_host_ip = endpoint.ports.iter().any(|port| !port.host_ip.is_empty());
     let of_hosts = |what| (what, allocator::HOST_SETTINGS_LEVEL);
     let used = [
-        allocator::newest_feature(&spec.task.container),
+        allocator::newest_feature(&spec.task),
         has_host_ip.then(|| of_hosts("a port of one address")),
         (!endpoint.addresses.is_empty()).then(|| of_hosts("a fixed address")),
     ];
@@ -129,13 +130,6 @@ fn mode(spec: &ServiceSpec) -> Result<(), String> {
     }
 }
 
-fn is_global(spec: &ServiceSpec) -> bool {
-    matches!(
-        spec.mode,
-        Some(ServiceMode::Global(_) | ServiceMode::GlobalJob(_))
-    )
-}
-
 fn placement(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), String> {
     let placement = &spec.task.placement;
     let constraints = placement.constraints.iter();
@@ -148,33 +142,23 @@ fn placement(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Res
             .all(|constraint| constraint.matches(node))
     };
     // Replicas that find no node say so. A global service has no task that could.
-    if is_global(spec) && view.nodes().iter().next().is_some() && !view.nodes().iter().any(fits) {
+    if spec.is_global() && view.nodes().iter().next().is_some() && !view.nodes().iter().any(fits) {
         warnings.push("no node satisfies its constraints, so it has no task".to_owned());
     }
     for preference in &placement.preferences {
         Key::parse(&preference.over).map_err(|error| format!("spread preference: {error}"))?;
     }
-    if placement.max_replicas_per_node > 0 && is_global(spec) {
+    if placement.max_replicas_per_node > 0 && spec.is_global() {
         return Err(
             "max replicas per node is only for replicated services; remove it, because a global service has one task per node"
                 .to_owned(),
         );
     }
-    if !placement.preferences.is_empty() && is_global(spec) {
+    if !placement.preferences.is_empty() && spec.is_global() {
         warnings.push("spread preferences have no effect on a global service".to_owned());
     }
     if placement.rebalance && !matches!(spec.mode, Some(ServiceMode::Replicated(_))) {
         return Err("rebalancing is only for replicated services; remove it".to_owned());
-    }
-    let mut mounts = spec.task.container.mounts.iter();
-    let volume = mounts.find(|mount| mount.kind() == MountKind::Volume && !mount.source.is_empty());
-    if placement.rebalance
-        && let Some(volume) = volume
-    {
-        warnings.push(format!(
-            "rebalancing does not move its tasks: their data is in volume `{}` of their nodes",
-            volume.source
-        ));
     }
     Ok(())
 }

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use model::{
-    Endpoint, EndpointAddress, EndpointState, Network, Node, Service, ServiceEndpoints,
-    ServiceNetwork, Task, TaskState,
+    Endpoint, EndpointAddress, EndpointState, Network, Service, ServiceEndpoints, ServiceNetwork,
+    Task, TaskState,
 };
 use store::View;
 
@@ -78,7 +78,7 @@ fn secret(view: &View, service: &Service, name: &str) -> String {
 /// Whether a task receives new connections; `None` if it is not reachable.
 pub fn state(view: &View, task: &Task) -> Option<EndpointState> {
     let node = view.nodes().get(&task.node_id)?;
-    if is_down(node) || !task.is_live() || !task.status.routable {
+    if !node.status.gets_traffic() || !task.is_live() || !task.status.routable {
         return None;
     }
     if task.draining_ms != 0 || task.desired_state() > TaskState::Running {
@@ -120,14 +120,10 @@ fn networks(view: &View, service: &Service) -> Vec<ServiceNetwork> {
     networks
 }
 
-/// Whether a task received requests before its node went down.
+/// Whether a task received requests before its node stopped answering.
 fn is_lost(view: &View, task: &Task) -> bool {
     let node = view.nodes().get(&task.node_id);
-    node.is_some_and(|node| is_down(node)) && task.is_live() && task.status.routable
-}
-
-fn is_down(node: &Node) -> bool {
-    node.status.state().is_away()
+    node.is_some_and(|node| !node.status.gets_traffic()) && task.is_live() && task.status.routable
 }
 
 fn endpoint(view: &View, service: &Service, task: &Task, state: EndpointState) -> Option<Endpoint> {

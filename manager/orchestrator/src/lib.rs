@@ -7,7 +7,8 @@
 //!   restarts, and [`reaper`] removes old tasks. Before a task stops, every node must know that it no longer receives requests (`drain`,
 //!   [`acks`]).
 //! - [`status`]: the progress of a service, for people. [`stability`]: whether its tasks work.
-//! - [`scheduler`]: which node runs a task, or why none can. [`constraint`]: placement constraints.
+//! - [`scheduler`]: which node runs a task, or why none can. [`constraint`]: placement constraints. [`data`]: which nodes have the
+//!   volumes and directories that a task needs.
 //! - [`allocator`]: ranges of networks, virtual addresses, published ports, node numbers. [`endpoints`]: where the tasks of services are
 //!   reached.
 //! - [`stack`]: deployments and removals of stacks. [`autoscale`]: changes of the number of replicas.
@@ -20,6 +21,7 @@ pub mod allocator;
 pub mod autoscale;
 pub mod check;
 pub mod constraint;
+pub mod data;
 mod drain;
 pub mod endpoints;
 pub mod gate;

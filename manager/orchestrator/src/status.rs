@@ -11,7 +11,7 @@ use crate::gate::condition;
 use crate::gate::{self, clock};
 use crate::service::remaining_slots;
 use crate::service::slots::{self, SlotTasks, Slots, failure};
-use crate::{rollout, stability};
+use crate::{data, rollout, stability};
 
 #[cfg(test)]
 mod tests;
@@ -48,7 +48,9 @@ pub fn of(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
     let tasks = Slots::of(view, &service.id);
     // Problems of tasks that are being removed don't matter.
     let remaining_slots = match &service.spec.mode {
-        Some(ServiceMode::Replicated(mode)) => remaining_slots(view, &tasks, mode.replicas),
+        Some(ServiceMode::Replicated(mode)) => {
+            remaining_slots(view, service, &tasks, mode.replicas)
+        }
         _ => tasks.clone(),
     };
     let is_job = service.spec.is_job();
@@ -97,8 +99,16 @@ pub fn of(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
         .collect();
     let meant = newest_tasks.iter().filter(|task| task.is_wanted()).count() as u64;
     status.failed = has_stopped(service) || (!is_scheduled(service) && !given_up.is_empty());
+    let data_waits = data_waits(view, service, &remaining_slots, &status);
+    status.failing |= !data_waits.is_empty();
+    let unreachable = unreachable(view, service, &serving);
     status.converged = !service.removing
+        && unreachable.is_empty()
         && !status.failed
+        && data_waits.is_empty()
+        && !newest_tasks
+            .iter()
+            .any(|task| task.is_wanted() && data::is_displaced(view, service, task))
         && !moves(service)
         && service.trouble.is_empty()
         && match is_job {
@@ -114,6 +124,8 @@ pub fn of(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
             }
         };
     status.reasons = reasons(view, service, &remaining_slots, &status, now_ms);
+    status.reasons.splice(0..0, data_waits);
+    status.reasons.extend(unreachable);
     for reason in given_up.into_iter().collect::<BTreeSet<_>>() {
         status.reasons.push(format!("given up: {reason}"));
     }
@@ -127,8 +139,51 @@ pub fn of(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
     status
 }
 
+/// The tasks that get no traffic because their node has stopped answering, one line for each.
+fn unreachable(view: &View, service: &Service, serving: &[&Task]) -> Vec<String> {
+    let line = |task: &&Task| {
+        let node = view.nodes().get(&task.node_id)?;
+        node.status.unreachable.then(|| {
+            let (task, node) = (task.name(&service.spec.name), &node.description.hostname);
+            format!("{task} gets no traffic, because {node} doesn't answer")
+        })
+    };
+    serving.iter().filter_map(line).collect()
+}
+
+/// The slots that wait for the node that has their data, one line for each. A slot that is only
+/// kept from leaving a drained node still does its work, and is a problem of that node.
+fn data_waits(
+    view: &View,
+    service: &Service,
+    tasks: &Slots<'_>,
+    status: &ServiceStatus,
+) -> Vec<String> {
+    if service.removing {
+        return Vec::new();
+    }
+    let waits = |slot: &[&Task]| {
+        let current = SlotTasks::of(slot);
+        let task = current.newest?;
+        let works = |older: &Task| older.revision == task.revision && runs(view, older);
+        let wait = data::wait_of(view, task).filter(|_| !current.older.is_some_and(works))?;
+        Some(format!(
+            "{} is waiting: {wait}",
+            task.name(&service.spec.name)
+        ))
+    };
+    let is_due = is_scheduled(service) || status.completed < status.wanted;
+    let of_job = is_due
+        .then(|| data::global_job_wait(view, service))
+        .flatten();
+    tasks.iter().filter_map(waits).chain(of_job).collect()
+}
+
 /// What a task waits for, for people: `waiting: db service_healthy 1/2, 00:12, deadline 04:48`. Empty if it doesn't wait.
 pub fn waiting(view: &View, task: &Task, now_ms: i64) -> String {
+    if let Some(wait) = data::wait_of(view, task) {
+        return wait.reason;
+    }
     if !task.is_wanted() || task.is_live() {
         return String::new();
     }
@@ -297,7 +352,7 @@ fn reasons(
     }
     let mut messages: BTreeMap<String, usize> = BTreeMap::new();
     for task in &newest_tasks {
-        if let Some(what) = what_is_wrong(task) {
+        if let Some(what) = what_is_wrong(task).filter(|_| data::wait_of(view, task).is_none()) {
             *messages.entry(what).or_default() += 1;
         }
     }

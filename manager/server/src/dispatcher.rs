@@ -11,6 +11,7 @@ mod progress;
 mod requests;
 mod session_streams;
 mod statuses;
+mod storage;
 mod streams;
 mod topology;
 mod usage;
@@ -27,6 +28,7 @@ pub(crate) use notify::{notify_streams, publish_cluster_info, rebuild_topology};
 pub(crate) use requests::RequestCounts;
 pub(crate) use session_streams::SessionStreams;
 pub(crate) use statuses::{Claim, Report, StatusReports, check_report, write};
+use storage::StorageQueries;
 pub(crate) use streams::{held_role, send_assignments, send_session};
 use topology::Topology;
 pub(crate) use usage::Usages;
@@ -39,6 +41,7 @@ pub(crate) struct DispatcherState {
     usages: Mutex<Usages>,
     histories: Mutex<Histories>,
     requests: Mutex<RequestCounts>,
+    storage: StorageQueries,
     topology: RwLock<Topology>,
     /// All events up to this version have been processed, and the affected streams are awake.
     looked: AtomicU64,
@@ -114,6 +117,11 @@ impl DispatcherState {
     /// What the HTTP proxies have answered.
     pub(crate) fn requests(&self) -> std::sync::MutexGuard<'_, RequestCounts> {
         self.requests.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// What nodes are asked about their volumes and paths.
+    pub(crate) fn storage(&self) -> &StorageQueries {
+        &self.storage
     }
 
     /// What nodes have to know of each other.

@@ -11,6 +11,7 @@
 //! | `mini_stacks` | gauge | | stacks |
 //! | `mini_tasks` | gauge | `state` | tasks, by the state they are in |
 //! | `mini_tasks_pending` | gauge | | tasks that are wanted and have no node |
+//! | `mini_tasks_waiting_for_data` | gauge | | tasks that wait because the node with their data can't run them |
 //! | `mini_scheduler_placements_total` | counter | | tasks that were given a node |
 //! | `mini_scheduler_seconds_total` | counter | | time spent on that |
 //! | `mini_dispatcher_sessions` | gauge | | nodes that have a session with this manager |
@@ -236,6 +237,14 @@ fn add_state(view: &View, metrics: &mut Vec<Metric>) {
         "Tasks that are wanted and have no node.",
         usize::try_from(pending).unwrap_or(usize::MAX),
     );
+    let tasks = view.tasks().iter();
+    gauge(
+        "mini_tasks_waiting_for_data",
+        "Tasks that wait because the node with their data can't run them.",
+        tasks
+            .filter_map(|task| orchestrator::data::wait_of(view, task))
+            .count(),
+    );
     gauge("mini_services", "Services.", view.services().len());
     gauge("mini_stacks", "Stacks.", view.stacks().len());
 }
@@ -321,6 +330,9 @@ mini_tasks{state="failed"} 1
 # HELP mini_tasks_pending Tasks that are wanted and have no node.
 # TYPE mini_tasks_pending gauge
 mini_tasks_pending 1
+# HELP mini_tasks_waiting_for_data Tasks that wait because the node with their data can't run them.
+# TYPE mini_tasks_waiting_for_data gauge
+mini_tasks_waiting_for_data 0
 # HELP mini_services Services.
 # TYPE mini_services gauge
 mini_services 0

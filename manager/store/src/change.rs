@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use model::{
-    Cluster, ClusterImage, Config, Deployment, Network, Node, Revision, Secret, Service, Stack,
-    Task,
+    Cluster, ClusterImage, Config, DataClaim, Deployment, Network, Node, Revision, Secret, Service,
+    Stack, Task,
 };
 
 /// An object of any kind.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Object {
     /// Which.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub kind: Option<Kind>,
 }
 
@@ -51,6 +51,9 @@ pub enum Kind {
     /// An image that was pushed to the cluster.
     #[prost(message, tag = "11")]
     ClusterImage(ClusterImage),
+    /// The node that has the data of a slot.
+    #[prost(message, tag = "12")]
+    DataClaim(DataClaim),
 }
 
 /// A change of an object.
@@ -150,4 +153,4 @@ macro_rules! kinds {
 }
 
 // Large objects are boxed, because every change is as large as the largest variant.
-kinds!(Cluster, Task, Config, Stack, Secret, Network, ClusterImage; boxed Node, Service, Revision, Deployment);
+kinds!(Cluster, Task, Config, Stack, Secret, Network, ClusterImage, DataClaim; boxed Node, Service, Revision, Deployment);

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use model::{
-    Cluster, ClusterImage, Config, Deployment, Network, Node, Revision, Secret, Service, Stack,
-    Task,
+    Cluster, ClusterImage, Config, DataClaim, Deployment, Network, Node, Revision, Secret, Service,
+    Stack, Task,
 };
 
 /// The kind of an event.
@@ -55,6 +55,8 @@ pub enum EventObject {
     Network(Arc<Network>),
     /// An image that was pushed to the cluster.
     ClusterImage(Arc<ClusterImage>),
+    /// The node that has the data of a slot.
+    DataClaim(Arc<DataClaim>),
 }
 
 macro_rules! event_objects {
@@ -80,7 +82,8 @@ event_objects!(
     Deployment,
     Secret,
     Network,
-    ClusterImage
+    ClusterImage,
+    DataClaim
 );
 
 /// The requested events are not kept any more. List the objects, and watch from the version of the list.

@@ -1,14 +1,16 @@
 //! The trait for objects in tables.
 
 use model::{
-    Cluster, ClusterImage, Config, Deployment, Meta, Network, Node, Revision, Secret, Service,
-    Stack, Task,
+    Cluster, ClusterImage, Config, DataClaim, Deployment, Meta, Network, Node, Revision, Secret,
+    Service, Stack, Task,
 };
 
-/// The index by owner: the service of tasks and revisions, the stack of services and other objects.
+/// The index by owner: the service of tasks, revisions and claims, the stack of services and other objects.
 pub(crate) const BY_OWNER: usize = 0;
-/// The index of tasks by node.
+/// The index of tasks and claims by node.
 pub(crate) const BY_NODE: usize = 1;
+/// The index of claims by volume or path.
+pub(crate) const BY_SOURCE: usize = 2;
 
 /// An object that is stored in a table.
 pub trait Stored: Clone + Send + Sync + 'static {
@@ -140,3 +142,16 @@ stored!(
     }
 );
 stored!(ClusterImage, 11, "image");
+stored!(
+    DataClaim,
+    12,
+    "claim",
+    const GROUPS: usize = 3;,
+    fn group(&self, index: usize) -> Option<&str> {
+        Some(match index {
+            BY_OWNER => &self.service_name,
+            BY_NODE => &self.node_id,
+            _ => &self.source,
+        })
+    }
+);

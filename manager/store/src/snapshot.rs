@@ -91,7 +91,8 @@ impl State {
             .chain(objects(&self.deployments))
             .chain(objects(&self.secrets))
             .chain(objects(&self.networks))
-            .chain(objects(&self.images));
+            .chain(objects(&self.images))
+            .chain(objects(&self.claims));
         let answers = self.requests.clone();
         let requests = self.request_order.into_iter().filter_map(move |id| {
             let reply = answers.get(&id)?.clone();
@@ -159,6 +160,7 @@ impl State {
             Kind::Secret(secret) => drop(self.secrets.put(secret)),
             Kind::Network(network) => drop(self.networks.put(network)),
             Kind::ClusterImage(image) => drop(self.images.put(image)),
+            Kind::DataClaim(claim) => drop(self.claims.put(claim)),
         }
     }
 }

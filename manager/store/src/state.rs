@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, Vector};
 use model::{
-    Cluster, ClusterImage, Config, Deployment, FEATURE_LEVEL, Network, Node, Revision, Secret,
-    Service, Stack, Task,
+    Cluster, ClusterImage, Config, DataClaim, Deployment, FEATURE_LEVEL, Network, Node, Revision,
+    Secret, Service, Stack, Task,
 };
 
 use crate::change::{Action, Change, Kind, Object, Removal};
 use crate::events::{Event, EventKind, EventObject};
 use crate::key::Key;
-use crate::object::{BY_NODE, BY_OWNER, Stored};
+use crate::object::{BY_NODE, BY_OWNER, BY_SOURCE, Stored};
 use crate::table::Table;
 use crate::transaction::{Refusal, Transaction, TransactionReply};
 
@@ -34,6 +34,7 @@ pub struct State {
     pub(crate) secrets: Table<Secret>,
     pub(crate) networks: Table<Network>,
     pub(crate) images: Table<ClusterImage>,
+    pub(crate) claims: Table<DataClaim>,
     pub(crate) requests: OrdMap<Arc<str>, TransactionReply>,
     pub(crate) request_order: Vector<Arc<str>>,
 }
@@ -139,6 +140,26 @@ impl State {
     /// The images that were pushed to the cluster.
     pub fn images(&self) -> &Table<ClusterImage> {
         &self.images
+    }
+
+    /// The claims of slots on their data.
+    pub fn claims(&self) -> &Table<DataClaim> {
+        &self.claims
+    }
+
+    /// The claims of the service with this name, which may have been removed.
+    pub fn claims_of(&self, service_name: &str) -> impl Iterator<Item = &Arc<DataClaim>> {
+        self.claims.in_group(BY_OWNER, service_name)
+    }
+
+    /// The claims on data of a node.
+    pub fn claims_on(&self, node_id: &str) -> impl Iterator<Item = &Arc<DataClaim>> {
+        self.claims.in_group(BY_NODE, node_id)
+    }
+
+    /// The claims on a volume or a path, on all nodes.
+    pub fn claims_to(&self, source: &str) -> impl Iterator<Item = &Arc<DataClaim>> {
+        self.claims.in_group(BY_SOURCE, source)
     }
 
     /// The networks.
@@ -268,6 +289,7 @@ impl State {
             }
             Kind::Secret(secret) => create(&mut self.secrets, secret, version, at_ms),
             Kind::ClusterImage(image) => create(&mut self.images, image, version, at_ms),
+            Kind::DataClaim(claim) => create(&mut self.claims, claim, version, at_ms),
             Kind::Network(network) => create(&mut self.networks, network, version, at_ms),
         }
     }
@@ -286,6 +308,7 @@ impl State {
             }
             Kind::Secret(secret) => update(&mut self.secrets, secret, version, at_ms),
             Kind::ClusterImage(image) => update(&mut self.images, image, version, at_ms),
+            Kind::DataClaim(claim) => update(&mut self.claims, claim, version, at_ms),
             Kind::Network(network) => update(&mut self.networks, network, version, at_ms),
         }
     }
@@ -303,6 +326,7 @@ impl State {
             Deployment::TABLE => Some(remove(&mut self.deployments, removal)),
             Secret::TABLE => Some(remove(&mut self.secrets, removal)),
             ClusterImage::TABLE => Some(remove(&mut self.images, removal)),
+            DataClaim::TABLE => Some(remove(&mut self.claims, removal)),
             Network::TABLE => Some(remove(&mut self.networks, removal)),
             _ => None,
         }

@@ -8,6 +8,7 @@
 //! one is broken.
 
 pub mod chaos;
+mod disk;
 mod fabric;
 mod leader;
 mod machine;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use model::{Health, Revision, Task, TaskState, TaskStatus};
 use store::View;
 
+use crate::disk::Disk;
 use crate::fabric::Fabric;
 use crate::rng::Rng;
 
@@ -26,6 +27,8 @@ pub struct Behaviour {
     pub ends: Option<(u64, i32)>,
     /// How long it takes to stop.
     pub stop_ms: u64,
+    /// The paths at which the image declares volumes.
+    pub volumes: Vec<String>,
 }
 
 impl Default for Behaviour {
@@ -38,6 +41,7 @@ impl Default for Behaviour {
             unhealthy_ms: 5000,
             ends: None,
             stop_ms: 100,
+            volumes: Vec::new(),
         }
     }
 }
@@ -75,11 +79,14 @@ pub(crate) struct Machine {
     pub(crate) unheard_ms: Option<i64>,
     /// How it sends to tasks.
     pub(crate) fabric: Fabric,
+    pub(crate) disk: Disk,
     containers: BTreeMap<String, Container>,
 }
 
 #[derive(Debug)]
 struct Container {
+    /// The task as it was first assigned.
+    task: Arc<Task>,
     status: TaskStatus,
     desired: TaskState,
     not_before_ms: i64,
@@ -149,6 +156,7 @@ impl Machine {
                 .containers
                 .entry(id.to_owned())
                 .or_insert_with(|| Container {
+                    task: task.clone(),
                     status: task.status.clone(),
                     desired: task.desired_state(),
                     not_before_ms: task.not_before_ms,
@@ -187,7 +195,7 @@ impl Machine {
                 .due_ms(images)
                 .is_some_and(|due_ms| due_ms <= now_ms)
             {
-                container.step(images, now_ms);
+                container.step(images, &mut self.disk, now_ms);
             }
         }
         has_programmed
@@ -268,7 +276,7 @@ impl Container {
         }
     }
 
-    fn step(&mut self, images: &Images, now_ms: i64) {
+    fn step(&mut self, images: &Images, disk: &mut Disk, now_ms: i64) {
         let usual = Behaviour::default();
         let behaviour = self.behaviour(images).unwrap_or(&usual);
         if self.lost {
@@ -284,8 +292,16 @@ impl Container {
             TaskState::Preparing if !behaviour.exists => {
                 self.end(TaskState::Rejected, None, "no such image", now_ms);
             }
-            TaskState::Preparing => self.reach(TaskState::Ready, now_ms),
+            TaskState::Preparing => {
+                if !disk.prepare(&self.task, &self.revision, &behaviour.volumes) {
+                    return self.end(TaskState::Rejected, None, "its data is missing", now_ms);
+                }
+                self.status.anonymous_volumes.clone_from(&behaviour.volumes);
+                self.reach(TaskState::Ready, now_ms);
+            }
             TaskState::Ready => {
+                disk.started
+                    .insert(self.task.name(&self.revision.service_name));
                 self.reach(TaskState::Starting, now_ms);
                 if self.probed() {
                     self.status.health = Health::Starting.into();

@@ -1,9 +1,9 @@
 //! Short ways to say what a service is.
 
 use model::{
-    Dependency, DependencyCondition, Global, GlobalJob, HealthCheck, NetworkAttachment, PortSpec,
-    PublishMode, Replicated, ReplicatedJob, RestartCondition, ServiceMode, ServiceSpec, StackSpec,
-    UpdateConfig, UpdateOrder,
+    Dependency, DependencyCondition, Global, GlobalJob, HealthCheck, MountKind, MountSpec,
+    NetworkAttachment, PortSpec, PublishMode, Replicated, ReplicatedJob, RestartCondition,
+    ServiceMode, ServiceSpec, StackSpec, UpdateConfig, UpdateOrder,
 };
 
 /// A service of so many replicas.
@@ -131,6 +131,26 @@ pub fn updated(mut spec: ServiceSpec, order: UpdateOrder, parallelism: u64) -> S
         order: order.into(),
         parallelism,
         ..UpdateConfig::default()
+    });
+    spec
+}
+
+/// With a volume, or with a bind mount if `source` is a path. It may end in `:ro`.
+pub fn mounting(mut spec: ServiceSpec, source: &str) -> ServiceSpec {
+    let is_path = source.starts_with('/');
+    let kind = if is_path {
+        MountKind::Bind
+    } else {
+        MountKind::Volume
+    };
+    let mounts = &mut spec.task.container.mounts;
+    mounts.push(MountSpec {
+        kind: kind.into(),
+        source: source.trim_end_matches(":ro").to_owned(),
+        target: format!("/mount{}", mounts.len()),
+        read_only: source.ends_with(":ro"),
+        create_source: is_path,
+        ..MountSpec::default()
     });
     spec
 }

@@ -1,5 +1,6 @@
 //! The world, as tests talk to it.
 
+mod data;
 mod failures;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,6 +78,7 @@ impl World {
         world.commit(vec![Change::create(Cluster {
             id: "world".to_owned(),
             spec: ClusterSpec::standard(),
+            feature_level: model::FEATURE_LEVEL,
             ..Cluster::default()
         })]);
         world
@@ -146,6 +148,7 @@ impl World {
 
     /// Deploys a stack. Returns warnings, or why it was refused.
     pub fn deploy(&mut self, spec: &StackSpec) -> Result<Vec<String>, String> {
+        self.report_storage();
         let rng = &mut self.rng;
         let ids = &mut || new_id(rng);
         let deploy = stack::deploy(&self.state, spec, "stack up", self.now_ms, ids)
@@ -180,6 +183,7 @@ impl World {
 
     /// Creates or updates a service. Returns warnings, or why it was refused.
     pub fn create(&mut self, spec: ServiceSpec) -> Result<Vec<String>, String> {
+        self.report_storage();
         let warnings = check::service(&self.state, &spec)?;
         let known = self.state.services().named(&spec.name).cloned();
         let stack_id = known

@@ -1,5 +1,6 @@
 //! The executor that runs containers, with the engine of this node. Blocking work uses a few threads.
 
+mod data;
 #[cfg(test)]
 mod engine_tests;
 mod exec;
@@ -9,6 +10,8 @@ mod logs;
 mod memory_files;
 mod network_changes;
 mod networks;
+mod node_info;
+mod observe;
 mod programmer;
 #[cfg(test)]
 mod programmer_tests;
@@ -18,7 +21,6 @@ mod reservations;
 mod run_spec;
 #[cfg(test)]
 mod run_spec_tests;
-mod template;
 mod tunnel;
 mod watch;
 
@@ -30,7 +32,6 @@ use std::time::Duration;
 
 use api::v1::{ExecInput, ExecOutput, ExecSpec};
 use engine::{Config, Engine, ErrorKind, Status, Stdio, TASK_LABEL};
-use model::TaskAddress;
 use spec::network::NetworkAttach;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
@@ -46,12 +47,13 @@ use memory_files::MemoryFiles;
 pub use network_changes::AddressChanges;
 use network_changes::NetworkChanges;
 use networks::Networks;
+pub use node_info::NodeInfo;
+use node_info::NodeInfoSource;
+use observe::observed;
 use programmer::NetworkProgrammer;
 use proxy::Proxy;
 use pull::Pulls;
-use run_spec::run_spec;
-pub use template::NodeInfo;
-use template::NodeInfoSource;
+use run_spec::{run_spec, with_template_values};
 pub use tunnel::Tunnel;
 use watch::{Process, Replacements};
 
@@ -234,11 +236,7 @@ impl Inner {
     fn look(&self, container: &str) -> Result<Container, Failure> {
         match absent(self.engine.container(container))? {
             Some(found) => self.settled(observed(&found)),
-            None => Ok(Container {
-                id: container.to_owned(),
-                observed: Observed::Missing,
-                addresses: Vec::new(),
-            }),
+            None => Ok(Container::missing(container)),
         }
     }
 
@@ -305,7 +303,15 @@ impl Inner {
         }
         self.networks.ensure(&self.engine, assigned)?;
         let files = self.files.write(assigned)?;
-        let spec = run_spec(assigned, &self.node.0(), &files)?;
+        let node = self.node.0();
+        let mut spec = run_spec(assigned, &node, &files)?;
+        let (image, mounts) = (&spec.container.image, &mut spec.container.mounts);
+        if data::keeps_anonymous_volumes(assigned) {
+            data::name_anonymous_volumes(mounts, self.engine.image_volumes(image)?, assigned);
+        }
+        with_template_values(assigned, &node, |values| {
+            data::require_existing(&self.engine, mounts, assigned, values)
+        })?;
         Ok(observed(&self.engine.create(&spec)?))
     }
 }
@@ -555,31 +561,6 @@ impl Executor for EngineExecutor {
         self.with_programmer("taking away the network", forget)
             .await?;
         self.0.tunnel.forget()
-    }
-}
-
-fn observed(found: &engine::Container) -> Container {
-    let state = &found.state;
-    let addresses = found.endpoints.iter().flat_map(|endpoint| {
-        let ipv6 = endpoint.ipv6.map(IpAddr::V6);
-        let all = std::iter::once(IpAddr::V4(endpoint.ip)).chain(ipv6);
-        all.map(|address| TaskAddress {
-            network: endpoint.network.clone(),
-            address: address.to_string(),
-        })
-    });
-    Container {
-        id: found.id().to_owned(),
-        observed: match state.status {
-            Status::Created => Observed::Created,
-            Status::Running | Status::Paused => health::of(state),
-            Status::Restarting | Status::Exited => Observed::Exited {
-                exit_code: state.exit_code.unwrap_or_default(),
-                out_of_memory: state.oom_killed,
-                error: state.error.clone().unwrap_or_default(),
-            },
-        },
-        addresses: addresses.collect(),
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use engine::{RunSpec, TASK_LABEL};
+use model::template::TemplateValues;
 use model::{
     ContainerSpec, MountedFile, NetworkAttachment, PortProtocol, PublishMode, STACK_LABEL,
 };
@@ -14,7 +15,6 @@ use spec::port::{PortSpec, Protocol};
 
 use super::NodeInfo;
 use super::memory_files::MemoryFile;
-use super::template::TemplateValues;
 use crate::assigned_task::AssignedTask;
 use crate::failure::Failure;
 
@@ -24,19 +24,9 @@ pub(super) fn run_spec(
     node: &NodeInfo,
     files: &[MemoryFile],
 ) -> Result<RunSpec, Failure> {
-    let (task, revision) = (&assigned.task, &assigned.revision);
-    let name = assigned.container_name();
-    let slot = match task.slot {
-        0 => node.id.clone(),
-        slot => slot.to_string(),
-    };
-    let names = TemplateValues {
-        service: (&task.service_id, &revision.service_name),
-        task: (&task.id, &name),
-        slot: &slot,
-        node: (&node.id, &node.hostname),
-    };
-    let mut container = filled_in(&revision.task.container, &names)?
+    let (revision, name) = (&assigned.revision, assigned.container_name());
+    let fill = |values: &TemplateValues<'_>| filled_in(&revision.task.container, values);
+    let mut container = with_template_values(assigned, node, fill)?
         .config(&revision.task.resources)
         .map_err(Failure::Invalid)?;
     container.labels.extend(labels(assigned, node, &name));
@@ -50,6 +40,25 @@ pub(super) fn run_spec(
         of_cluster: true,
         ports: ports(assigned)?,
         ..RunSpec::default()
+    })
+}
+
+/// Calls a function with the values for the placeholders of a task.
+pub(super) fn with_template_values<T>(
+    assigned: &AssignedTask,
+    node: &NodeInfo,
+    action: impl FnOnce(&TemplateValues<'_>) -> T,
+) -> T {
+    let task = &assigned.task;
+    let slot = match task.slot {
+        0 => node.id.clone(),
+        slot => slot.to_string(),
+    };
+    action(&TemplateValues {
+        service: (&task.service_id, &assigned.revision.service_name),
+        task: (&task.id, &assigned.container_name()),
+        slot: &slot,
+        node: (&node.id, &node.hostname),
     })
 }
 

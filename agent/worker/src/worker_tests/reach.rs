@@ -306,3 +306,24 @@ async fn a_node_that_was_removed_runs_and_shares_nothing() {
         Some("unprogram ")
     );
 }
+
+#[tokio::test]
+async fn a_task_does_not_start_while_its_predecessor_writes_to_the_same_volume() {
+    let mut bench = Bench::new(FakeExecutor::default()).await;
+    bench.fake.mount("pgdata");
+    bench.fake.set_flows(1);
+    bench.connect().await;
+    bench.tell(1, vec![service(Some(3_600_000), false)]).await;
+    bench.take_out("old").await;
+    bench.want("new", TaskState::Running).await;
+    let reason = "waiting until the previous task that writes to pgdata has stopped";
+    bench
+        .until("it waits", |bench| bench.says("new", reason))
+        .await;
+    bench.fake.set_flows(0);
+    bench.until_told("new", TaskState::Running).await;
+    assert_eq!(
+        bench.fake.done()[2..],
+        ["prepare new", "stop old", "start new"]
+    );
+}

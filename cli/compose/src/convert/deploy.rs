@@ -128,11 +128,13 @@ fn config(view: &View<'_>, actions: &[(&str, FailureAction)]) -> Result<UpdateCo
     Ok(config)
 }
 
-pub(super) fn placement(fields: &Fields<'_>, deploy: &Fields<'_>) -> Result<Placement> {
+pub(super) fn placement<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<Placement> {
     let wide = fields.maybe("x-rebalance", View::boolean)?;
+    let stateless = super::extensions::stateless(fields, deploy)?;
     let Some(view) = deploy.get("placement") else {
         return Ok(Placement {
             rebalance: wide.unwrap_or(false),
+            stateless,
             ..Placement::default()
         });
     };
@@ -146,6 +148,7 @@ pub(super) fn placement(fields: &Fields<'_>, deploy: &Fields<'_>) -> Result<Plac
             .maybe("x-rebalance", View::boolean)?
             .or(wide)
             .unwrap_or(false),
+        stateless,
     };
     fields.finish()?;
     Ok(placement)

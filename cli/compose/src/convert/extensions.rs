@@ -142,11 +142,15 @@ pub(super) fn canary<'a>(
 }
 
 pub(super) fn prefer_local<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<bool> {
-    let view = either(fields, deploy, "x-prefer-local");
-    Ok(view
-        .map(|view| view.boolean())
-        .transpose()?
-        .unwrap_or(false))
+    flag(fields, deploy, "x-prefer-local")
+}
+
+pub(super) fn stateless<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<bool> {
+    flag(fields, deploy, "x-stateless")
+}
+
+fn flag<'a>(fields: &Fields<'a>, deploy: &Fields<'a>, key: &'static str) -> Result<bool> {
+    either(fields, deploy, key).map_or(Ok(false), |view| view.boolean())
 }
 
 pub(super) fn drain_ms<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<Option<u64>> {

@@ -128,6 +128,7 @@ fn warn_of_cluster_keys(fields: &Fields<'_>, deploy: &Fields<'_>) {
         ("x-gate", IGNORED),
         ("x-rebalance", IGNORED),
         ("x-schedule", SCHEDULE),
+        ("x-stateless", IGNORED),
     ];
     fields.unsupported(&extensions);
     deploy.unsupported(&extensions);

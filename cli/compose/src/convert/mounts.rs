@@ -15,6 +15,8 @@ pub(super) struct Volumes(BTreeMap<String, Volume>);
 
 struct Volume {
     name: String,
+    /// Whether it must exist already.
+    external: bool,
     /// Labels for a new volume; empty for an external one.
     labels: BTreeMap<String, String>,
     /// What to mount as the volume; empty for a local directory.
@@ -34,6 +36,7 @@ impl Volumes {
             let volume = match view.node.is_null() {
                 true => Volume {
                     name: full(stack, &key.text),
+                    external: false,
                     labels: StackSpec::labels(stack),
                     options: BTreeMap::new(),
                     refused: None,
@@ -51,7 +54,7 @@ impl Volumes {
             Some(host::Volume {
                 key,
                 name: volume.name,
-                external: volume.labels.is_empty(),
+                external: volume.external,
                 spec: VolumeSpec {
                     labels: volume.labels,
                     options: VolumeOptions::new(volume.options).ok()?,
@@ -125,6 +128,7 @@ impl Volumes {
             source.notes.warn(location.at, &location.path, why.clone());
         }
         mount.source = volume.name.clone();
+        mount.external = volume.external;
         mount.driver_options = volume.options.clone();
         let own = std::mem::take(&mut mount.labels);
         mount.labels = volume.labels.clone();
@@ -144,6 +148,7 @@ fn volume(short: &str, view: &View<'_>, stack: &str) -> Result<Volume> {
     if external {
         return Ok(Volume {
             name: name.unwrap_or_else(|| short.to_owned()),
+            external,
             labels: BTreeMap::new(),
             options: BTreeMap::new(),
             refused: None,
@@ -168,6 +173,7 @@ fn volume(short: &str, view: &View<'_>, stack: &str) -> Result<Volume> {
     labels.extend(StackSpec::labels(stack));
     Ok(Volume {
         name: name.unwrap_or_else(|| full(stack, short)),
+        external,
         labels,
         options,
         refused,

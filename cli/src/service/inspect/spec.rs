@@ -74,6 +74,7 @@ pub(super) fn of(spec: &ServiceSpec) -> Value {
                 "MaxReplicas": task.placement.max_replicas_per_node,
                 "Platforms": platforms,
                 "Rebalance": task.placement.rebalance,
+                "Stateless": task.placement.stateless,
             },
             "Networks": networks,
             "ForceUpdate": task.force,

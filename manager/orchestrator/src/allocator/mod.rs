@@ -25,7 +25,7 @@ use hosts::HostRanges;
 
 pub(crate) use features::newest_feature;
 pub use features::{
-    ENCRYPTION_LEVEL, HOST_SETTINGS_LEVEL, SLICES_LEVEL, can_encrypt, supports_slices,
+    DATA_LEVEL, ENCRYPTION_LEVEL, HOST_SETTINGS_LEVEL, SLICES_LEVEL, can_encrypt, supports_slices,
 };
 pub(crate) use hosts::{host_ranges, overlaps};
 pub use ingress::{

@@ -11,18 +11,24 @@ use super::chooser::{Chooser, fails};
 use super::filter::{STATIC_FILTERS, passes};
 use super::group::Group;
 use super::node_set::{NodeInfo, NodeSet};
+use crate::data::{self, Location, Locator};
 
 /// Returns the node with too many tasks of a revision, if the node for the next task has at least two fewer. If tasks are spread over
-/// labels, the labels are compared first. Returns `None` if no move helps, or if tasks have data in volumes.
+/// labels, the labels are compared first. Returns `None` if no move helps, or if tasks stay with their data.
 ///
 /// Each move makes the spread more even, so there is always a last one.
 pub(crate) fn crowded_node(view: &View, revision: &Revision, now_ms: i64) -> Option<String> {
     let group = Group::known(view, revision);
-    if group.volume.is_some() {
+    let service = view.services().get(&revision.service_id);
+    let location = service.map_or_else(Location::default, |service| {
+        Locator::new(view).locate(view, service, &revision.task, 1)
+    });
+    if service.is_some_and(|it| data::has_own_data(view, it)) {
         return None;
     }
     let node_set = Scheduler::new(view).node_set;
-    let to = Chooser::new(&node_set, &group, &HashMap::new(), now_ms).next(&node_set, &group)?;
+    let to = Chooser::new(&node_set, &group, &location, &HashMap::new(), now_ms)
+        .next(&node_set, &group)?;
     let target = node_set.at(to);
     let to = target.node.as_deref()?;
     if fails(&group, target, now_ms) {

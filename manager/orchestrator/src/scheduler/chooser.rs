@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BinaryHeap, HashMap};
 use super::filter::{CAPACITY_FILTERS, STATIC_FILTERS, passes};
 use super::group::Group;
 use super::node_set::{NodeInfo, NodeSet};
+use crate::data::Location;
 
 /// A node with this many recent failures of a service is only used if there is no other.
 const MAX_FAILURES: usize = 5;
@@ -57,14 +58,15 @@ impl Chooser {
     pub(super) fn new(
         node_set: &NodeSet,
         group: &Group,
+        location: &Location,
         replaced: &HashMap<usize, u32>,
         now_ms: i64,
     ) -> Self {
         let nodes: Vec<_> = node_set
             .nodes()
-            .map(|(place, _, info)| Candidate {
+            .map(|(place, node, info)| Candidate {
                 place,
-                fit: passes(STATIC_FILTERS, group, info),
+                fit: location.allows(&node.id) && passes(STATIC_FILTERS, group, info),
                 failing: fails(group, info, now_ms),
                 staying: info.wanted(group) - replaced.get(&place).unwrap_or(&0),
             })
@@ -97,43 +99,6 @@ impl Chooser {
 pub(super) fn fails(group: &Group, node: &NodeInfo, now_ms: i64) -> bool {
     let after_ms = now_ms.saturating_sub(FAILURE_WINDOW_MS);
     node.failures_after(group, after_ms) >= MAX_FAILURES
-}
-
-/// Whether the spread stays within `max_skew` if this node gets a task.
-pub(super) fn keeps_even(node_set: &NodeSet, group: &Group, place: usize) -> bool {
-    let Some(node) = &node_set.at(place).node else {
-        return false;
-    };
-    let mut beside: Vec<_> = node_set
-        .nodes()
-        .map(|(_, other, info)| {
-            (
-                other,
-                passes(STATIC_FILTERS, group, info),
-                info.wanted_of_revision(group),
-            )
-        })
-        .collect();
-    for spread in &group.spread {
-        let own = spread.over.value(node);
-        let mut values = BTreeMap::<&str, (bool, u32)>::new();
-        for (other, fit, wanted) in &beside {
-            let (any, sum) = values.entry(spread.over.value(other)).or_default();
-            *any |= *fit;
-            *sum += wanted;
-        }
-        let least = values
-            .values()
-            .filter(|(any, _)| *any)
-            .map(|(_, sum)| *sum)
-            .min();
-        let here = values.get(own).map_or(0, |(_, sum)| *sum);
-        if spread.max_skew > 0 && here + 1 > least.unwrap_or(0).saturating_add(spread.max_skew) {
-            return false;
-        }
-        beside.retain(|(other, ..)| spread.over.value(other) == own);
-    }
-    true
 }
 
 fn build_tree(

@@ -26,6 +26,7 @@ pub(super) const STATIC_FILTERS: &[&dyn Filter] = &[
     &SpreadLabelFilter,
     &EncryptionFilter,
     &AddressRangeFilter,
+    &ExternalVolumeFilter,
 ];
 
 /// Filters whose result changes with each placed task. A node that fails one of them fails it until something is freed.
@@ -59,6 +60,7 @@ impl Filter for ReadyFilter {
             node.status.state() == NodeState::Ready
                 && node.spec.availability() == Availability::Active
                 && !node.pending
+                && !node.status.unreachable
         })
     }
 
@@ -69,6 +71,7 @@ impl Filter for ReadyFilter {
             Some(node) if node.status.state() != NodeState::Ready => {
                 node.status.state().to_string()
             }
+            Some(node) if node.status.unreachable => "unreachable".to_owned(),
             Some(node) if node.pending => "waiting for approval".to_owned(),
             Some(node) => node.spec.availability().to_string(),
         };
@@ -212,6 +215,28 @@ impl Filter for AddressRangeFilter {
     fn explain(&self, group: &Group, node: &NodeInfo) -> String {
         let (used, subnet) = AddressRangeFilter::taken(group, node).unwrap_or_default();
         format!("host uses {used}, which overlaps the network's range {subnet}")
+    }
+}
+
+/// The node has the volumes that are never created.
+struct ExternalVolumeFilter;
+
+impl ExternalVolumeFilter {
+    fn missing<'a>(group: &'a Group, node: &NodeInfo) -> Option<&'a str> {
+        let has = |name: &str| node.node.as_ref().is_some_and(|node| node.has_data(name));
+        let mut names = group.external_volumes.iter().map(String::as_str);
+        names.find(|name| !has(name))
+    }
+}
+
+impl Filter for ExternalVolumeFilter {
+    fn check(&self, group: &Group, node: &NodeInfo) -> bool {
+        ExternalVolumeFilter::missing(group, node).is_none()
+    }
+
+    fn explain(&self, group: &Group, node: &NodeInfo) -> String {
+        let name = ExternalVolumeFilter::missing(group, node).unwrap_or_default();
+        format!("external volume `{name}` does not exist")
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ipnet::Ipv4Net;
-use model::{MountKind, Platform, PortSpec, PublishMode, Resources, Revision};
+use model::{Platform, PortSpec, PublishMode, Resources, Revision};
 use store::{Key, View};
 
 use crate::allocator;
@@ -29,8 +29,8 @@ pub(super) struct Group {
     pub(super) max_per_node: u64,
     /// The spread preferences, most important first.
     pub(super) spread: Vec<Spread>,
-    /// A volume that they leave their data in.
-    pub(super) volume: Option<String>,
+    /// The volumes that their node must have.
+    pub(super) external_volumes: Vec<String>,
     /// The newest feature that they use, and its feature level.
     pub(super) feature: Option<(&'static str, u32)>,
     /// Whether a network of theirs is encrypted.
@@ -84,13 +84,14 @@ impl Group {
                     })
                 })
                 .collect(),
-            volume: task
+            external_volumes: task
                 .container
                 .mounts
                 .iter()
-                .find(|mount| mount.kind() == MountKind::Volume && !mount.source.is_empty())
-                .map(|mount| mount.source.clone()),
-            feature: allocator::newest_feature(&task.container),
+                .filter(|mount| mount.external && !mount.source.contains("{{"))
+                .map(|mount| mount.source.clone())
+                .collect(),
+            feature: allocator::newest_feature(task),
             encrypted: false,
             subnets: Vec::new(),
             is_complete: true,

@@ -3,8 +3,8 @@
 //! A [`Scheduler`] tracks what every node runs. It is built from a view and updated by events. Nodes pass filters (`filter`), and the best
 //! of the rest is chosen (`chooser`). Tasks of one revision are placed together, so that what they have in common is computed once.
 //!
-//! If a revision mounts a named volume, a slot's new task goes to the node of its previous one, because its data is there. This comes
-//! before all preferences.
+//! Tasks with volumes or bind mounts are placed one after another, by [`Scheduler::place_pending`]
+//! (`with_data`), because each decides where the data is for those that follow.
 
 mod balance;
 mod chooser;
@@ -13,6 +13,7 @@ mod group;
 mod node_set;
 #[cfg(test)]
 mod tests;
+mod with_data;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -23,11 +24,13 @@ use store::{Change, Event, EventObject, Kind, Object, Stored, View};
 
 use crate::Plan;
 use crate::allocator;
+use crate::data::{self, Location};
 pub(crate) use balance::crowded_node;
 use chooser::Chooser;
-use filter::{CAPACITY_FILTERS, STATIC_FILTERS, passes, refusal};
+use filter::{CAPACITY_FILTERS, STATIC_FILTERS, refusal};
 use group::Group;
 use node_set::{NodeInfo, NodeSet};
+use with_data::DataPlacement;
 
 /// How long a pending task keeps its message before it is updated, in milliseconds.
 const REASON_INTERVAL_MS: i64 = 5000;
@@ -57,8 +60,8 @@ struct PendingTask<'a> {
 /// The decision for a task.
 #[derive(Clone)]
 enum Decision {
-    /// Its node, and what to say of that.
-    Assign(String, String),
+    /// The ID of its node, and the data that must exist there.
+    Assign(String, Vec<String>),
     /// Why it waits.
     Wait(Arc<str>),
 }
@@ -90,7 +93,9 @@ impl Scheduler {
                     self.node_set.set_node(&node.id, known);
                     self.settled = false;
                 }
-                EventObject::Service(_) | EventObject::Network(_) => self.settled = false,
+                EventObject::Service(_) | EventObject::Network(_) | EventObject::DataClaim(_) => {
+                    self.settled = false;
+                }
                 EventObject::Revision(revision) if view.revisions().get(&revision.id).is_none() => {
                     self.groups.remove(&revision.id);
                 }
@@ -100,7 +105,7 @@ impl Scheduler {
     }
 
     /// Assigns a node to every new task of a plan, or explains why there is none. If a task already has a node, it is assigned if it fits
-    /// there.
+    /// there. Tasks with data are left for [`Scheduler::place_pending`].
     pub fn place(&mut self, view: &View, plan: &mut Plan, now_ms: i64) {
         let created = self.take_over_changes(view, &plan.changes);
         let mut groups: Vec<(Arc<Group>, Vec<usize>)> = Vec::new();
@@ -124,7 +129,7 @@ impl Scheduler {
             }
             self.planned.insert(task.id.clone());
             self.node_set.put(task, group.clone());
-            if needs_node(task) {
+            if needs_node(task) && !data::may_have_data(view, task) {
                 asking.push(at);
             }
         }
@@ -164,14 +169,22 @@ impl Scheduler {
             tasks.sort_by_key(|task| (task.meta.created_ms, task.slot));
         }
         groups.sort_by_key(|tasks| tasks.first().map(|task| task.meta.created_ms));
+        let mut placement = DataPlacement::new(view);
         for tasks in groups {
             let Some(first) = tasks.first() else {
                 continue;
             };
             let group = self.group(view, &first.service_id, first.revision);
-            let pending_tasks: Vec<_> = tasks.iter().map(|task| PendingTask::of(task)).collect();
-            let decisions = self.decide(view, &group, &pending_tasks, now_ms);
-            for (task, decision) in tasks.into_iter().zip(decisions) {
+            let (with_data, others): (Vec<_>, Vec<_>) = tasks
+                .into_iter()
+                .partition(|task| data::may_have_data(view, task));
+            let mut decisions: Vec<Decision> = with_data
+                .iter()
+                .map(|task| placement.decide(self, &group, task, now_ms))
+                .collect();
+            let pending_tasks: Vec<_> = others.iter().map(|task| PendingTask::of(task)).collect();
+            decisions.extend(self.decide(view, &group, &pending_tasks, now_ms));
+            for (task, decision) in with_data.into_iter().chain(others).zip(decisions) {
                 if decision.is_recorded(task) {
                     continue;
                 }
@@ -185,6 +198,8 @@ impl Scheduler {
                 plan.changes.push(Change::update(task));
             }
         }
+        // Claims come first, in case only a part of a large plan is committed.
+        plan.changes.splice(0..0, placement.changes());
         self.settled = plan == Plan::default();
         plan
     }
@@ -232,24 +247,25 @@ impl Scheduler {
             return vec![Decision::Wait(reason); pending_tasks.len()];
         }
         let replaced = self.replaced(view, group, pending_tasks);
-        let previous_nodes = previous_nodes(view, group, pending_tasks);
         let mut decisions: Vec<Option<Decision>> = pending_tasks
             .iter()
-            .map(|pending| match previous_nodes.get(&pending.slot) {
-                _ if !pending.bound.is_empty() => Some(self.bound(group, pending)),
-                Some(previous_node) => self.previous_node(group, pending, previous_node),
-                None => None,
-            })
+            .map(|pending| (!pending.bound.is_empty()).then(|| self.bound(group, pending)))
             .collect();
         if decisions.iter().any(Option::is_none) {
-            let mut chooser = Chooser::new(&self.node_set, group, &replaced, now_ms);
+            let mut chooser = Chooser::new(
+                &self.node_set,
+                group,
+                &Location::default(),
+                &replaced,
+                now_ms,
+            );
             let mut reason: Option<Arc<str>> = None;
             for (pending, decision) in pending_tasks.iter().zip(&mut decisions) {
                 if decision.is_some() {
                     continue;
                 }
                 *decision = Some(match chooser.next(&self.node_set, group) {
-                    Some(place) => self.assign(group, pending, place, "assigned".to_owned()),
+                    Some(place) => self.assign(group, pending, place),
                     None => Decision::Wait(
                         reason
                             .get_or_insert_with(|| Arc::from(self.explain(group)))
@@ -294,7 +310,7 @@ impl Scheduler {
                 let refused = refusal(STATIC_FILTERS, group, node)
                     .or_else(|| refusal(CAPACITY_FILTERS, group, node));
                 match refused {
-                    None => return self.assign(group, pending, place, "assigned".to_owned()),
+                    None => return self.assign(group, pending, place),
                     Some((_, why)) => Some(why),
                 }
             }
@@ -303,38 +319,13 @@ impl Scheduler {
         Decision::Wait(Arc::from(format!("its node is not suitable ({why})")))
     }
 
-    /// Places a task whose slot had a node before and left data there.
-    fn previous_node(
-        &mut self,
-        group: &Arc<Group>,
-        pending: &PendingTask<'_>,
-        previous_node: &str,
-    ) -> Option<Decision> {
-        let place = self.node_set.find(previous_node)?;
-        let node = self.node_set.at(place);
-        let fit = passes(STATIC_FILTERS, group, node)
-            && passes(CAPACITY_FILTERS, group, node)
-            && (group.hard().next().is_none() || chooser::keeps_even(&self.node_set, group, place));
-        let volume = group.volume.as_deref().unwrap_or_default();
-        fit.then(|| {
-            let message = format!("assigned to the node that has its volume `{volume}`");
-            self.assign(group, pending, place, message)
-        })
-    }
-
-    fn assign(
-        &mut self,
-        group: &Arc<Group>,
-        pending: &PendingTask<'_>,
-        place: usize,
-        message: String,
-    ) -> Decision {
+    fn assign(&mut self, group: &Arc<Group>, pending: &PendingTask<'_>, place: usize) -> Decision {
         self.node_set.assign(pending.id, place, group);
         self.settled = false;
         let node = self.node_set.at(place).node.as_ref();
         Decision::Assign(
             node.map(|node| node.id.clone()).unwrap_or_default(),
-            message,
+            Vec::new(),
         )
     }
 
@@ -406,6 +397,9 @@ impl Scheduler {
 /// Whether a global service may have a task on this node: the node is available, matches the constraints, can run the image, and has enough
 /// resources left by other services. The error says why not.
 pub fn fits(view: &View, revision: &Revision, node: &Node) -> Result<(), String> {
+    if !data::global_job_fits(view, revision, node) {
+        return Err("its data is on another node".to_owned());
+    }
     let group = Group::known(view, revision);
     let mut reserved = Resources::default();
     if group.needs != Resources::default() {
@@ -461,10 +455,11 @@ impl Decision {
 
     fn write(self, task: &mut Task, group: &Group, now_ms: i64) {
         let (state, message) = match self {
-            Decision::Assign(node_id, message) => {
+            Decision::Assign(node_id, existing_data) => {
                 task.node_id = node_id;
+                task.existing_data = existing_data;
                 task.ports.clone_from(&group.ports);
-                (TaskState::Assigned, message)
+                (TaskState::Assigned, "assigned".to_owned())
             }
             Decision::Wait(reason) => (TaskState::Pending, reason.to_string()),
         };
@@ -489,33 +484,6 @@ fn unallocated(view: &View, service_id: &str) -> Option<String> {
         "" => "waits for the addresses and ports of its service".to_owned(),
         trouble => trouble.to_owned(),
     })
-}
-
-/// For each slot, the node of its newest task, if tasks leave data in volumes.
-fn previous_nodes(
-    view: &View,
-    group: &Group,
-    pending_tasks: &[PendingTask<'_>],
-) -> HashMap<u64, String> {
-    let mut previous_nodes = HashMap::<u64, &Arc<Task>>::new();
-    if group.volume.is_none() {
-        return HashMap::new();
-    }
-    let slots: BTreeSet<u64> = pending_tasks.iter().map(|pending| pending.slot).collect();
-    for task in view.tasks_of(&group.service_id) {
-        if task.slot == 0 || task.node_id.is_empty() || !slots.contains(&task.slot) {
-            continue;
-        }
-        let age = |task: &Task| (task.meta.created_ms, task.meta.version);
-        let newest = previous_nodes.entry(task.slot).or_insert(task);
-        if age(task) > age(newest) {
-            *newest = task;
-        }
-    }
-    previous_nodes
-        .into_iter()
-        .map(|(slot, task)| (slot, task.node_id.clone()))
-        .collect()
 }
 
 fn created_task(change: &Change) -> Option<&Task> {

@@ -416,43 +416,6 @@ fn a_node_on_which_a_service_fails_comes_last() {
 }
 
 #[test]
-fn a_slot_with_a_volume_goes_back_to_where_its_data_is() {
-    let nodes = vec![node("a", &[]), node("b", &[])];
-    let volume = |revision: &mut Revision| {
-        revision.task.container.mounts = vec![MountSpec {
-            kind: MountKind::Volume.into(),
-            source: "data".to_owned(),
-            target: "/data".to_owned(),
-            ..MountSpec::default()
-        }];
-        reserve(3000)(revision);
-    };
-    let mut before = on("b", task("s", 1));
-    before.status.state = TaskState::Failed.into();
-    let back = Task {
-        id: "again".to_owned(),
-        ..task("s", 1)
-    };
-    let place = |state: &State| {
-        let mut asked = plan(vec![back.clone()]);
-        Scheduler::new(state).place(state, &mut asked, NOW_MS);
-        let task = tasks_in(&asked)[0];
-        (task.node_id.clone(), task.status.message.clone())
-    };
-    let revisions = vec![revision("s", volume), revision("t", reserve(3000))];
-    let mut state = view(nodes, revisions, vec![before]);
-    assert_eq!(
-        place(&state),
-        (
-            "b".to_owned(),
-            "assigned to the node that has its volume `data`".to_owned()
-        )
-    );
-    commit(&mut state, vec![Change::create(on("b", task("t", 1)))]);
-    assert_eq!(place(&state), ("a".to_owned(), "assigned".to_owned()));
-}
-
-#[test]
 fn tasks_on_encrypted_networks_go_where_can_be_encrypted() {
     let placed = |encrypted: bool, able: &[&str], expected: &[&str]| {
         let nodes = ["a", "b"].map(|id| {

@@ -199,6 +199,11 @@ impl Lines {
             &was.rebalance.to_string(),
             &is.rebalance.to_string(),
         );
+        self.value(
+            "stateless",
+            &was.stateless.to_string(),
+            &is.stateless.to_string(),
+        );
         self.differs("platforms", was.platforms != is.platforms);
         let networks = |task: &TaskSpec| -> Vec<String> {
             let networks = task.networks.iter();

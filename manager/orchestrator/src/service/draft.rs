@@ -29,6 +29,7 @@ pub(super) struct Draft<'a, 'i> {
     created: Vec<Task>,
     changed: BTreeMap<&'a str, Task>,
     removed: Vec<Change>,
+    claims: Vec<Change>,
     recheck_ms: Option<i64>,
     /// For each task, what nodes have to program before it stops.
     waits: BTreeMap<&'a str, Wait>,
@@ -53,6 +54,7 @@ impl<'a, 'i> Draft<'a, 'i> {
             created: Vec::new(),
             changed: BTreeMap::new(),
             removed: Vec::new(),
+            claims: Vec::new(),
             recheck_ms: None,
             waits: BTreeMap::new(),
         }
@@ -231,20 +233,26 @@ impl<'a, 'i> Draft<'a, 'i> {
         }
     }
 
+    /// Adds changes of the service's claims on its data.
+    pub(super) fn claim(&mut self, changes: Vec<Change>) {
+        self.claims.extend(changes);
+    }
+
     /// Whether nothing is changed.
     pub(super) fn is_empty(&self) -> bool {
         self.created.is_empty()
             && self.changed.is_empty()
             && self.revisions.is_empty()
             && self.removed.is_empty()
+            && self.claims.is_empty()
             && self.service == *self.known
     }
 
-    /// The finished plan. The order of changes is safe if only the first part is committed: revisions and the service first, then tasks
+    /// The finished plan. The order of changes is safe if only the first part is committed: claims, revisions and the service first, then tasks
     /// that stop, then new tasks, and last the ended tasks that they replace.
     pub(super) fn plan(mut self) -> Plan {
         let unacknowledged = self.await_nodes();
-        let mut changes = Vec::new();
+        let mut changes = self.claims;
         changes.extend(self.revisions.into_iter().map(Change::create));
         if self.service != *self.known {
             changes.push(Change::update(self.service));

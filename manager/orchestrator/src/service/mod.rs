@@ -40,7 +40,7 @@ use store::View;
 use crate::gate::{self, GateStatus};
 use crate::plan::{Ids, Plan};
 use crate::rollout::Gate;
-use crate::{Acks, allocator, reaper};
+use crate::{Acks, allocator, data, reaper};
 use draft::Draft;
 use rules::Rules;
 use slots::Slots;
@@ -62,6 +62,7 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now_ms: i64, ids: I
         return removal::remove_rest(view, service_id, &slots);
     };
     let mut draft = Draft::new(view, acks, known, now_ms, ids);
+    draft.claim(data::record(view, known, &slots));
     if known.removing {
         removal::carry_on(&mut draft, &slots);
         return draft.plan();

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{RolloutState, Task, TaskState};
+use model::{RolloutState, Service, Task, TaskState};
 use store::View;
 
 use super::draft::Draft;
@@ -13,6 +13,7 @@ use super::rolling::{KeptSlot, continue_rollout};
 use super::rules::Rules;
 use super::slot::{initial_state, reconcile_slot};
 use super::slots::{SlotTasks, Slots, is_runnable, serves};
+use crate::data;
 use crate::rollout::Gate;
 
 /// Keeps one slot for each replica. `may_grow` says whether missing slots may be created.
@@ -46,7 +47,7 @@ pub(super) fn reconcile<'a>(
     let surplus = taken
         .len()
         .saturating_sub(usize::try_from(replicas).unwrap_or(usize::MAX));
-    let leaving = slots_to_remove(draft.view, &taken, surplus);
+    let leaving = slots_to_remove(draft.view, &draft.service, &taken, surplus);
     let mut kept = Vec::new();
     for (place, slot) in taken.iter().enumerate() {
         if leaving.contains(&place) {
@@ -61,7 +62,11 @@ pub(super) fn reconcile<'a>(
     if may_grow && (taken.len() as u64) < replicas {
         let used: BTreeSet<u64> = taken.iter().map(|slot| slot[0].slot).collect();
         let missing = replicas - taken.len() as u64;
-        let free = (1..).filter(|number| !used.contains(number));
+        // Slots that have data return before new ones are added.
+        let with_data = data::slots_with_data(draft.view, &draft.service);
+        let new = (1..).filter(|number| !with_data.contains(number));
+        let numbers = with_data.iter().copied().chain(new);
+        let free = numbers.filter(|number| !used.contains(number));
         let revision = revision_of_new(draft, rules, gate);
         for number in free.take(usize::try_from(missing).unwrap_or(usize::MAX)) {
             let tasks = vacant.get(&number).copied().unwrap_or_default();
@@ -75,7 +80,12 @@ pub(super) fn reconcile<'a>(
 }
 
 /// The tasks of the slots that remain with this number of replicas.
-pub(crate) fn remaining_slots<'a>(view: &View, slots: &Slots<'a>, replicas: u64) -> Slots<'a> {
+pub(crate) fn remaining_slots<'a>(
+    view: &View,
+    service: &Service,
+    slots: &Slots<'a>,
+    replicas: u64,
+) -> Slots<'a> {
     let taken: Vec<&[&Task]> = slots
         .iter()
         .filter(|slot| slot[0].slot > 0 && SlotTasks::of(slot).newest.is_some())
@@ -83,15 +93,21 @@ pub(crate) fn remaining_slots<'a>(view: &View, slots: &Slots<'a>, replicas: u64)
     let surplus = taken
         .len()
         .saturating_sub(usize::try_from(replicas).unwrap_or(usize::MAX));
-    let leaving = slots_to_remove(view, &taken, surplus);
+    let leaving = slots_to_remove(view, service, &taken, surplus);
     slots.without(&leaving.iter().map(|place| taken[*place][0].slot).collect())
 }
 
 /// Chooses the slots to remove when scaling down: first those that aren't running, then those that don't serve, then those that are
-/// draining, then those on nodes with the most tasks, then the highest numbers.
-fn slots_to_remove(view: &View, taken: &[&[&Task]], count: usize) -> BTreeSet<usize> {
-    if count == 0 {
-        return BTreeSet::new();
+/// draining, then those on nodes with the most tasks, then the highest numbers. If slots have data,
+/// only their numbers count: otherwise, a new slot with an empty volume could replace one that waits for its node.
+fn slots_to_remove(
+    view: &View,
+    service: &Service,
+    taken: &[&[&Task]],
+    count: usize,
+) -> BTreeSet<usize> {
+    if count == 0 || data::has_own_data(view, service) {
+        return (taken.len() - count..taken.len()).collect();
     }
     let mut on_node = BTreeMap::<&str, usize>::new();
     let mut ranked = Vec::with_capacity(taken.len());

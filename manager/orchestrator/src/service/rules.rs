@@ -1,18 +1,18 @@
 //! Properties of a service that stay the same while one plan is made.
 
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    Node, RestartPolicy, Revision, RolloutState, Service, ServiceMode, Task, TaskState,
-    UpdateConfig, UpdateOrder,
+    Node, RestartPolicy, Revision, RolloutState, Service, Task, TaskState, UpdateConfig,
+    UpdateOrder,
 };
 use store::View;
 
 use super::slots::{NodeCondition, Slots, condition_of};
 use crate::constraint::Constraint;
-use crate::{restart, rollout, stability};
+use crate::{data, restart, rollout, stability};
 
 /// What holds for all tasks of a service.
 pub(super) struct Rules<'a> {
@@ -34,6 +34,10 @@ pub(super) struct Rules<'a> {
     slots: usize,
     /// Revisions of which a task was let start.
     started: Vec<u64>,
+    /// Revisions whose tasks keep anonymous volumes.
+    with_anonymous_volumes: BTreeSet<u64>,
+    /// Whether slots belong to nodes, so that a task is replaced on the same node.
+    has_own_data: bool,
     revisions: BTreeMap<u64, KnownRevision<'a>>,
     ready_nodes: OnceCell<usize>,
     /// How long a new task is monitored, in milliseconds.
@@ -73,15 +77,11 @@ impl<'a> Rules<'a> {
                 started.push(task.revision);
             }
         }
-        let mode = service.spec.mode.as_ref();
         let monitor_ms = rollout::monitor_ms(&update_config(service));
         Rules {
             view,
             goal: service.revision,
-            per_node: matches!(
-                mode,
-                Some(ServiceMode::Global(_) | ServiceMode::GlobalJob(_))
-            ),
+            per_node: service.spec.is_global(),
             is_job: service.spec.is_job(),
             open,
             always: service.spec.gate.always,
@@ -89,6 +89,13 @@ impl<'a> Rules<'a> {
             order: update_config(service).order(),
             slots: slots.iter().count(),
             started,
+            with_anonymous_volumes: slots
+                .tasks()
+                .iter()
+                .filter(|task| !task.status.anonymous_volumes.is_empty())
+                .map(|task| task.revision)
+                .collect(),
+            has_own_data: data::has_own_data(view, service),
             revisions: view.revisions_of(&service.id).map(known).collect(),
             ready_nodes: OnceCell::new(),
             monitor_ms,
@@ -154,13 +161,22 @@ impl<'a> Rules<'a> {
         if self.is_job {
             return false;
         }
+        let mut revisions = [old, new]
+            .into_iter()
+            .filter_map(|number| self.revision(number));
         match self.order {
-            UpdateOrder::StartFirst => true,
+            // The new task can't go to another node if there is no room beside the old one.
+            UpdateOrder::StartFirst => {
+                !self.has_own_data
+                    || !revisions.any(|it| {
+                        !it.ports.is_empty() || it.task.placement.max_replicas_per_node > 0
+                    })
+            }
             UpdateOrder::StopFirst => false,
-            UpdateOrder::Auto => [old, new]
-                .into_iter()
-                .filter_map(|number| self.revision(number))
-                .all(|revision| !has_exclusive_resource(revision)),
+            UpdateOrder::Auto => {
+                !self.with_anonymous_volumes.contains(&old)
+                    && !revisions.any(has_exclusive_resource)
+            }
         }
     }
 

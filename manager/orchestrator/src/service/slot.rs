@@ -3,7 +3,7 @@
 //! Invariants: a task only starts when no other task of the slot may be running, except the one that it replaces start-first. Of two tasks
 //! that serve, one is stopped only after every node knows the other one, and a task of the new revision is proven. If a task's node is no
 //! longer suitable, the task stays until there is another node. If its node is leaving the cluster, it is stopped first, and its successor
-//! starts afterwards.
+//! starts afterwards. If its node is down and has its data, the task is left alone until the node returns.
 
 use model::{Task, TaskState};
 
@@ -13,6 +13,7 @@ use super::slots::{
     NodeCondition, SlotTasks, condition_and_node, has_ended, is_runnable, may_live, node_condition,
     node_name, serves,
 };
+use crate::data;
 use crate::restart::{self, RestartDecision};
 
 /// Why tasks of a node that is leaving the cluster stop.
@@ -320,7 +321,10 @@ fn must_change_node(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task, revis
     let (node_condition, node) = condition_and_node(draft.view, &task.node_id);
     match node_condition {
         NodeCondition::Paused | NodeCondition::Draining | NodeCondition::Leaving => true,
-        NodeCondition::Active => node.is_some_and(|node| !rules.suits(revision, node)),
+        NodeCondition::Active => {
+            node.is_some_and(|node| !rules.suits(revision, node))
+                || data::is_displaced(draft.view, &draft.service, task)
+        }
         NodeCondition::Down | NodeCondition::Gone => false,
     }
 }
@@ -387,7 +391,13 @@ fn task_condition(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task) -> Task
     debug_assert!(is_runnable(task), "only those are asked about");
     let (node_condition, node) = condition_and_node(view, &task.node_id);
     match node_condition {
+        NodeCondition::Down if data::is_stranded(view, &draft.service, task) => {
+            TaskCondition::Active
+        }
         NodeCondition::Down | NodeCondition::Gone => TaskCondition::Lost,
+        _ if data::is_displaced(view, &draft.service, task) => {
+            TaskCondition::MustMove("its slot was moved to another node".to_owned())
+        }
         NodeCondition::Draining | NodeCondition::Leaving => {
             let node = node_name(view, &task.node_id);
             TaskCondition::MustMove(format!("node {node} is drained"))

@@ -107,7 +107,8 @@ fn wake(manager: &Manager, event: &Event) {
         | EventObject::Revision(_)
         | EventObject::Stack(_)
         | EventObject::Deployment(_)
-        | EventObject::ClusterImage(_) => {}
+        | EventObject::ClusterImage(_)
+        | EventObject::DataClaim(_) => {}
     }
 }
 

@@ -27,6 +27,8 @@ pub(crate) struct SessionStreams {
     problems: Mutex<NodeProblems>,
     /// Whether the node is to send a heartbeat at once.
     heartbeat_requested: AtomicBool,
+    /// The number of the last storage query whose answer is stored.
+    storage_answered: AtomicU64,
 }
 
 impl SessionStreams {
@@ -98,6 +100,16 @@ impl SessionStreams {
     /// Whether the node is to send a heartbeat at once.
     pub(crate) fn is_heartbeat_requested(&self) -> bool {
         self.heartbeat_requested.load(Ordering::SeqCst)
+    }
+
+    /// Notes that the node's answer to a storage query is stored.
+    pub(crate) fn set_storage_answered(&self, number: u64) {
+        self.storage_answered.store(number, Ordering::SeqCst);
+    }
+
+    /// Whether the node's answer to this storage query, or to a later one, is stored.
+    pub(crate) fn has_answered_storage(&self, number: u64) -> bool {
+        self.storage_answered.load(Ordering::SeqCst) >= number
     }
 
     /// Returns when the node's assignments may have changed.

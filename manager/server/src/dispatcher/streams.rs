@@ -6,6 +6,7 @@ use std::time::Duration;
 use api::refusal;
 use api::v1::{AssignmentsMessage, SessionMessage};
 use model::{Node, NodeRole};
+use orchestrator::allocator::DATA_LEVEL;
 use store::View;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -23,6 +24,7 @@ pub(crate) async fn send_session(
     tx: mpsc::Sender<Result<SessionMessage, Status>>,
 ) {
     let mut common = manager.dispatcher().cluster_info().subscribe();
+    let mut storage = manager.dispatcher().storage().subscribe();
     let mut leadership = manager.consensus().leadership();
     let term = leadership.borrow_and_update().term;
     // Read only once: a new node should not cause a message to all others.
@@ -51,6 +53,9 @@ pub(crate) async fn send_session(
             return;
         };
         message.heartbeat_ms = message.heartbeat_ms.max(round_ms);
+        let query = storage.borrow_and_update().clone();
+        let reports_storage = !message.pending && message.feature_level >= DATA_LEVEL;
+        message.storage_query = reports_storage.then_some(query);
         // While a cluster is being created, a node may register before this is known.
         let is_known = !message.roots_pem.is_empty() && !message.manager_addresses.is_empty();
         if is_known && last.as_ref() != Some(&message) {
@@ -61,6 +66,7 @@ pub(crate) async fn send_session(
         }
         tokio::select! {
             changed = common.changed() => if changed.is_err() { return },
+            changed = storage.changed() => if changed.is_err() { return },
             changed = leadership.changed() => if changed.is_err() { return },
             () = streams.session_changed() => {}
             () = streams.ended() => {}
@@ -154,6 +160,7 @@ fn message(
         feature_level: common.feature_level,
         speak,
         pending: node.pending,
+        storage_query: None,
     })
 }
 

@@ -25,7 +25,7 @@ pub(crate) struct Topology {
     peers: BTreeMap<String, Digested<Peer>>,
     /// Decides which node is reached if several have the same address. The others are not sent to nodes.
     address_owners: AddressOwners,
-    /// Nodes that are not down.
+    /// Nodes whose tasks get traffic.
     up: BTreeSet<String>,
     /// Services that are on a network.
     services: BTreeMap<String, Digested<ServiceEndpoints>>,
@@ -184,7 +184,7 @@ impl Topology {
     }
 
     fn put_peer(&mut self, node: &Node) -> bool {
-        match is_up(node) {
+        match node.status.gets_traffic() {
             true => self.up.insert(node.id.clone()),
             false => self.up.remove(&node.id),
         };
@@ -289,10 +289,6 @@ impl Topology {
         (self.published_by, self.secrets) = (networks, secrets);
         differs
     }
-}
-
-fn is_up(node: &Node) -> bool {
-    !node.status.state().is_away()
 }
 
 /// Names of the secrets with certificates that the HTTP ingress needs for a service.

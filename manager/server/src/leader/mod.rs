@@ -20,6 +20,7 @@ use crate::dispatcher::{self, RequestCounts};
 use crate::manager::Manager;
 
 pub(crate) use gossip::draw_next as draw_next_gossip_key;
+pub(crate) use nodes::set_unreachable;
 pub(crate) use suspicion::is_there;
 
 /// How often it looks even if nothing has changed.
@@ -116,6 +117,7 @@ fn begin(manager: &Manager) {
     forget(manager);
     dispatcher::rebuild_topology(manager, &view);
     dispatcher::publish_cluster_info(manager, &view);
+    manager.dispatcher().storage().update(&view);
 }
 
 /// Ends all sessions, and forgets what nodes have reported. Nodes will find the next leader.
@@ -136,6 +138,8 @@ fn forget(manager: &Manager) {
 
 /// Runs all periodic checks. What fails is retried next time.
 async fn run_checks(manager: &Manager, key_rotation: &mut gossip::KeyRotation) {
+    let view = manager.replica().view();
+    manager.dispatcher().storage().update(&view);
     let outcomes = [
         ("mark silent nodes", nodes::mark_silent(manager).await),
         (

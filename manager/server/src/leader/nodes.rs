@@ -52,6 +52,35 @@ pub(super) async fn mark_silent(manager: &Manager) -> Result<(), Status> {
     marked.map(|_| ())
 }
 
+/// Stores whether a node that is not down has stopped answering.
+pub(crate) async fn set_unreachable(
+    manager: &Manager,
+    node_id: &str,
+    unreachable: bool,
+) -> Result<(), Status> {
+    let mut has_changed = false;
+    let change = |view: &View| {
+        let known = view.nodes().get(node_id);
+        let known =
+            known.filter(|it| !it.status.state().is_away() && it.status.unreachable != unreachable);
+        has_changed = known.is_some();
+        Ok(Vec::from_iter(known.map(|known| {
+            let mut node = Node::clone(known);
+            node.status.unreachable = unreachable;
+            Change::update(node)
+        })))
+    };
+    manager.change("", change).await?;
+    match (has_changed, unreachable) {
+        (true, true) => {
+            tracing::warn!(node = node_id, "a node is unreachable, and gets no traffic")
+        }
+        (true, false) => tracing::info!(node = node_id, "a node is reachable again"),
+        (false, _) => {}
+    }
+    Ok(())
+}
+
 /// Ends the sessions of nodes that are marked as down. They registered while that was being written, and only become ready by registering
 /// again.
 fn end_stale_sessions(manager: &Manager) {
@@ -82,6 +111,7 @@ fn mark(view: &View, silent: &[String]) -> Vec<Change> {
         .map(|node| {
             let mut node = Node::clone(node);
             node.status.state = NodeState::Down.into();
+            node.status.unreachable = false;
             node.status.message = "heartbeat failure".to_owned();
             Change::update(node)
         })

@@ -1,4 +1,5 @@
-//! Checks nodes that other nodes can't reach, to find out whether they are down.
+//! Checks nodes that other nodes can't reach. A node that doesn't answer gets no traffic any more,
+//! but keeps its tasks: only missed heartbeats make it down.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -18,21 +19,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Manager {
     /// Sets the nodes that others can't reach, according to gossip, and the gossip port. If this manager leads, it requests a heartbeat
-    /// from each of them. A node that sends none within a second, and doesn't accept connections either, is down.
+    /// from each of them. A node that sends none within a second, and doesn't accept connections either, is unreachable.
     pub fn suspect_nodes(&self, suspected: BTreeSet<String>, port: u16) {
         if self.consensus().leadership().borrow().is_self {
             for node in &suspected {
-                suspect(self, node, Some(port));
+                suspect(self, node, port);
             }
         }
         *self.suspected() = suspected;
     }
 }
 
-/// Requests a heartbeat from a node, and marks it as down if none arrives within a second. If its daemon is only busy, the kernel still
-/// accepts connections at the gossip port, and the node keeps its normal heartbeat timeout. Without a port this isn't checked, because
-/// another host may have the node's address.
-fn suspect(manager: &Manager, node_id: &str, port: Option<u16>) {
+/// Requests a heartbeat from a node, and marks it as unreachable if none arrives within a second.
+/// If its daemon is only busy, the kernel still accepts connections at the gossip port.
+fn suspect(manager: &Manager, node_id: &str, port: u16) {
     if !manager.sessions().request_heartbeat(node_id) {
         return;
     }
@@ -41,53 +41,52 @@ fn suspect(manager: &Manager, node_id: &str, port: Option<u16>) {
     let address = node.map_or_else(String::new, |node| node.status.address.clone());
     let (manager, node_id) = (manager.clone(), node_id.to_owned());
     tokio::spawn(async move {
-        while manager.sessions().awaits_heartbeat(&node_id) {
-            let listens = async {
-                match port {
-                    Some(port) => listens(&address, port).await,
-                    None => false,
+        let is_silent = || manager.sessions().awaits_heartbeat(&node_id);
+        while is_silent() {
+            let ((), is_there) = tokio::join!(awake(HEARTBEAT_TIMEOUT), listens(&address, port));
+            // A leader without a quorum may be the one that is cut off.
+            if is_there || !is_silent() || !manager.has_quorum() {
+                continue;
+            }
+            if nodes::set_unreachable(&manager, &node_id, true)
+                .await
+                .is_ok()
+            {
+                if !is_silent() {
+                    // It answered meanwhile. If this fails, its next heartbeat does the same.
+                    let _ = nodes::set_unreachable(&manager, &node_id, false).await;
                 }
-            };
-            let ((), is_there) = tokio::join!(awake(HEARTBEAT_TIMEOUT), listens);
-            if !is_there {
-                manager.sessions().expire_now(&node_id, Instant::now());
-                // What cannot be done now is tried at the next look.
-                let _ = nodes::mark_silent(&manager).await;
                 return;
             }
         }
     });
 }
 
-/// Whether a node is up. A node with a session has to send a heartbeat, or is down. A node without one gets a second to register, because
-/// it may still be looking for this leader.
+/// Whether a node is up, when another host asks for its name or address. A node with a session has
+/// to send a heartbeat within a second, or is down. A node without one gets a second to register,
+/// because it may still be looking for this leader.
 pub(crate) async fn is_there(manager: &Manager, node_id: &str) -> bool {
-    let has_session = manager.sessions().streams(node_id).is_some();
-    if has_session {
-        suspect(manager, node_id, None);
-    }
-    let patience = if has_session {
-        HEARTBEAT_TIMEOUT * 3
-    } else {
-        HEARTBEAT_TIMEOUT
-    };
-    let started = Instant::now();
-    while started.elapsed() < patience {
+    let is_away = || {
         let view = manager.replica().view();
         let node = view.nodes().get(node_id);
-        if node.is_none_or(|node| node.status.state().is_away()) {
-            return false;
-        }
-        let has_spoken = {
-            let sessions = manager.sessions();
-            sessions.streams(node_id).is_some() && !sessions.awaits_heartbeat(node_id)
-        };
-        if has_spoken {
-            return true;
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        node.is_none_or(|node| node.status.state().is_away())
+    };
+    let has_session = || manager.sessions().streams(node_id).is_some();
+    let has_answered = || has_session() && !manager.sessions().awaits_heartbeat(node_id);
+    let had_session = has_session();
+    if had_session {
+        manager.sessions().request_heartbeat(node_id);
     }
-    has_session
+    if within(HEARTBEAT_TIMEOUT, || is_away() || has_answered()).await {
+        return !is_away();
+    }
+    if !had_session {
+        return false;
+    }
+    manager.sessions().expire_now(node_id, Instant::now());
+    // If this fails, the node still counts as up.
+    let _ = nodes::mark_silent(manager).await;
+    !is_away()
 }
 
 /// Whether the node accepts connections. There are several attempts, because a lost packet is only repeated after a second.
@@ -106,12 +105,21 @@ async fn listens(address: &str, port: u16) -> bool {
 
 /// Waits for this time, not counting moments in which this process itself was held up and could not receive anything.
 async fn awake(time: Duration) {
+    within(time, || false).await;
+}
+
+/// The same, but returns true as soon as a condition holds.
+async fn within(time: Duration, mut holds: impl FnMut() -> bool) -> bool {
     let mut left = time;
-    while !left.is_zero() {
+    while !holds() {
+        if left.is_zero() {
+            return false;
+        }
         let started = Instant::now();
         tokio::time::sleep(POLL_INTERVAL).await;
         if started.elapsed() < POLL_INTERVAL * 2 {
             left = left.saturating_sub(POLL_INTERVAL);
         }
     }
+    true
 }

@@ -148,6 +148,13 @@ impl Service for Control {
             .map(Response::new)
     }
 
+    async fn move_service(&self, request: Request<MoveServiceRequest>) -> Answer<ServiceReply> {
+        let id = request_id(&request)?;
+        services::move_slot(&self.0, &id, request.get_ref())
+            .await
+            .map(Response::new)
+    }
+
     async fn get_service(&self, request: Request<GetServiceRequest>) -> Answer<ServiceReply> {
         services::get(&self.0, &request.get_ref().service)
             .await

@@ -26,6 +26,7 @@ use super::request::caller;
 use crate::dispatcher::{Report, check_report, send_assignments, send_session};
 use crate::errands::{CallerChannels, Errands, LogMessage};
 use crate::gate::Caller;
+use crate::leader;
 use crate::manager::Manager;
 
 /// The reply to a node whose session has ended. It registers again.
@@ -103,6 +104,10 @@ impl Service for Dispatcher {
         if let Some(changed) = info.changed.clone() {
             self.note(&node_id, &from, changed, false).await?;
         }
+        if let Some(report) = info.storage.clone() {
+            super::storage::store(&self.0, &node_id, report).await?;
+        }
+        leader::set_unreachable(&self.0, &node_id, false).await?;
         let next_ms = u32::try_from(period.as_millis()).unwrap_or(u32::MAX);
         Ok(Response::new(HeartbeatReply { next_ms }))
     }
@@ -148,6 +153,7 @@ impl Service for Dispatcher {
                 };
                 let mut node = Node::clone(known);
                 node.status.state = state.into();
+                node.status.unreachable = false;
                 message.clone_into(&mut node.status.message);
                 Ok(vec![Change::update(node)])
             })
@@ -378,6 +384,7 @@ impl Dispatcher {
             }
             if comes {
                 node.status.state = NodeState::Ready.into();
+                node.status.unreachable = false;
                 node.status.message.clear();
             }
             node.status.address.clone_from(&address);

@@ -25,6 +25,7 @@ mod secrets;
 )]
 mod services;
 mod stacks;
+mod storage;
 mod strip;
 mod tasks;
 mod uses;

@@ -8,6 +8,7 @@ use api::v1::{
     ListNodesReply, NodeReply, NodeView, RemoveNodeReply, RemoveNodeRequest, UpdateNodeRequest,
 };
 use model::{Availability, Node, NodeRole, NodeState};
+use orchestrator::data;
 use std::time::Duration;
 use store::{Change, View};
 use tonic::Status;
@@ -38,7 +39,10 @@ pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<NodeReply
     let view = manager.read().await?;
     let node = find(&view, name_or_id)?;
     Ok(NodeReply {
-        node: Some(show(node, &Problems::of(&view, manager), manager)),
+        node: Some(NodeView {
+            data: data::on_node(&view, &node.id),
+            ..show(node, &Problems::of(&view, manager), manager)
+        }),
     })
 }
 
@@ -197,7 +201,8 @@ pub(crate) fn waits(node: &Node) -> Option<String> {
 
 /// Whether other nodes can't reach a node that is not down yet.
 fn is_suspected(node: &Node, manager: &Manager) -> bool {
-    node.status.state() == NodeState::Ready && manager.suspected().contains(&node.id)
+    node.status.state() == NodeState::Ready
+        && (node.status.unreachable || manager.suspected().contains(&node.id))
 }
 
 pub(super) fn show(node: &Node, problems: &Problems, manager: &Manager) -> NodeView {
@@ -221,6 +226,7 @@ pub(super) fn show(node: &Node, problems: &Problems, manager: &Manager) -> NodeV
         reachable,
         suspected: is_suspected(node, manager),
         problems: problems.of_node(&node.id),
+        data: Vec::new(),
     }
 }
 

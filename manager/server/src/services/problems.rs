@@ -1,11 +1,11 @@
 //! Problems of nodes: what they report themselves, and what only the leader knows. They include nodes that are being removed, wait for
-//! approval or were refused, so that people know what to do.
+//! approval, were refused or can't be drained, so that people know what to do.
 
 use std::sync::PoisonError;
 
 use api::v1::Problem;
 use model::{NodeState, Service};
-use orchestrator::allocator;
+use orchestrator::{allocator, data};
 use store::View;
 
 use super::nodes;
@@ -49,15 +49,20 @@ impl Problems {
         let standing = view.nodes().iter().flat_map(|node| {
             let turned_away = refused.remove(&node.id);
             let texts = [nodes::unfinished(node), nodes::waits(node), turned_away];
-            texts.into_iter().flatten().map(move |text| OfNode {
-                node_id: node.id.clone(),
-                hostname: node.description.hostname.clone(),
-                problem: Problem {
-                    about: vec![node.id.clone()],
-                    text,
-                    ..Problem::default()
-                },
-            })
+            let kept = data::kept_by_drain(view, node);
+            texts
+                .into_iter()
+                .flatten()
+                .chain(kept)
+                .map(move |text| OfNode {
+                    node_id: node.id.clone(),
+                    hostname: node.description.hostname.clone(),
+                    problem: Problem {
+                        about: vec![node.id.clone()],
+                        text,
+                        ..Problem::default()
+                    },
+                })
         });
         Problems(known.chain(standing).collect())
     }

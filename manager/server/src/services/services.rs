@@ -1,18 +1,18 @@
 //! What people ask of services.
 
 use api::v1::{
-    CreateServiceRequest, ListServicesReply, RemoveServiceReply, RollbackServiceRequest,
-    ServiceReply, ServiceView, UpdateServiceRequest,
+    CreateServiceRequest, ListServicesReply, MoveServiceRequest, RemoveServiceReply,
+    RollbackServiceRequest, ServiceReply, ServiceView, UpdateServiceRequest,
 };
 use model::{Service, ServiceSpec};
-use orchestrator::{allocator, check, endpoints, service, stack, status};
+use orchestrator::{allocator, check, data, endpoints, service, stack, status};
 use store::{Change, EventObject, View};
 use tonic::Status;
 
 use super::find::find;
 use super::problems::Problems;
 use super::request::check_size;
-use super::strip;
+use super::{nodes, storage, strip};
 use crate::clock::now_ms;
 use crate::manager::{Manager, SERVICES_LEVEL};
 
@@ -24,6 +24,7 @@ pub(crate) async fn create(
     let spec = request
         .spec
         .ok_or_else(|| Status::invalid_argument("no spec given"))?;
+    storage::refresh_for(manager, std::slice::from_ref(&spec)).await?;
     let mut warnings = Vec::new();
     manager
         .change(request_id, |view| {
@@ -49,6 +50,7 @@ pub(crate) async fn update(
     let spec = request
         .spec
         .ok_or_else(|| Status::invalid_argument("no spec given"))?;
+    storage::refresh_for(manager, std::slice::from_ref(&spec)).await?;
     let mut warnings = Vec::new();
     manager
         .change(request_id, |view| {
@@ -114,6 +116,37 @@ pub(crate) async fn abort(
         })
         .await?;
     reply(manager, name_or_id, Vec::new())
+}
+
+pub(crate) async fn move_slot(
+    manager: &Manager,
+    request_id: &str,
+    request: &MoveServiceRequest,
+) -> Result<ServiceReply, Status> {
+    storage::refresh(manager, Vec::new()).await?;
+    let (name, slot) = split_slot(&manager.replica().view(), &request.service);
+    let mut warnings = Vec::new();
+    manager
+        .change(request_id, |view| {
+            let (known, node) = (changeable(view, name)?, nodes::find(view, &request.node)?);
+            let moved = data::move_slot(view, known, slot, node)
+                .map_err(|error| Status::failed_precondition(error.to_string()))?;
+            warnings = moved.warnings;
+            Ok(moved.changes)
+        })
+        .await?;
+    reply(manager, name, warnings)
+}
+
+/// Splits `db.2` into the service and the slot, unless a service has that whole name.
+fn split_slot<'a>(view: &View, text: &'a str) -> (&'a str, Option<u64>) {
+    let split = text
+        .rsplit_once('.')
+        .filter(|_| view.services().named(text).is_none());
+    match split.map(|(name, slot)| (name, slot.parse())) {
+        Some((name, Ok(slot))) => (name, Some(slot)),
+        _ => (text, None),
+    }
 }
 
 pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<ServiceReply, Status> {

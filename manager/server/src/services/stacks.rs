@@ -33,6 +33,7 @@ pub(crate) async fn deploy(
         .spec
         .ok_or_else(|| Status::invalid_argument("no stack given"))?;
     check_name("stack", &spec.name)?;
+    super::storage::refresh_for(manager, &spec.services).await?;
     carry_out(manager, request_id, request.plan, &spec.name, |view| {
         let spec = with_auth(view, spec.clone());
         stack::deploy(view, &spec, "stack up", now_ms(), &mut identity::new_id)

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use api::v1::{GetTaskRequest, ListTasksReply, ListTasksRequest, TaskView};
 use model::{NodeState, Task};
-use orchestrator::status;
+use orchestrator::{data, status};
 use store::View;
 use tonic::Status;
 
@@ -117,6 +117,9 @@ fn show(view: &View, task: &Task, now_ms: i64) -> TaskView {
             |node| node.description.hostname.clone(),
         ),
         waiting: status::waiting(view, task, now_ms),
+        advice: data::wait_of(view, task)
+            .map(|wait| wait.advice)
+            .unwrap_or_default(),
         usage: None,
         node_is_down: node.is_some_and(|node| node.status.state() == NodeState::Down),
         task: Some(task.clone()),

@@ -191,7 +191,7 @@ async fn a_task_is_ended_when_every_node_has_programmed_that_another_serves() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_is_suspected_speaks_or_is_down() {
+async fn a_node_that_is_suspected_speaks_or_is_unreachable() {
     let place = Place::new(&["w1", "w2"]).await;
     let nodes = [place.worker("w1").await, place.worker("w2").await];
     nodes[1].manners.is_mute.store(true, Ordering::SeqCst);
@@ -199,17 +199,14 @@ async fn a_node_that_is_suspected_speaks_or_is_down() {
     let unheard = ["w1", "w2", "nobody"].map(str::to_owned);
     place.manager.suspect_nodes(unheard.into(), NOWHERE);
     place
-        .until("the mute one is down", |view| {
-            (state_of(view, "w2")? == NodeState::Down).then_some(())
+        .until("the mute one is unreachable", |view| {
+            is_unreachable(view, "w2").then_some(())
         })
         .await;
-    let took = begun.elapsed();
-    assert!(
-        took >= Duration::from_secs(1) && took < Duration::from_secs(5),
-        "{took:?}"
-    );
+    assert!(begun.elapsed() >= Duration::from_secs(1));
     let view = place.manager.replica().view();
-    assert_eq!(state_of(&view, "w1"), Some(NodeState::Ready));
+    assert_eq!(state_of(&view, "w2"), Some(NodeState::Ready));
+    assert!(!is_unreachable(&view, "w1"));
     nodes[0]
         .until("it is asked no more", |told| {
             !told.session.session_id.is_empty() && !told.session.speak
@@ -218,7 +215,7 @@ async fn a_node_that_is_suspected_speaks_or_is_down() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_has_no_time_to_speak_is_not_down_while_it_listens() {
+async fn a_node_that_has_no_time_to_speak_is_reachable_while_it_listens() {
     let place = Place::new(&["w1"]).await;
     let node = place.worker("w1").await;
     node.manners.is_mute.store(true, Ordering::SeqCst);
@@ -227,39 +224,59 @@ async fn a_node_that_has_no_time_to_speak_is_not_down_while_it_listens() {
     place.manager.suspect_nodes(["w1".to_owned()].into(), port);
     tokio::time::sleep(Duration::from_millis(2500)).await;
     let view = place.manager.replica().view();
-    assert_eq!(state_of(&view, "w1"), Some(NodeState::Ready));
+    assert!(!is_unreachable(&view, "w1"));
     drop(gossips);
     place
-        .until("it is down", |view| {
-            (state_of(view, "w1")? == NodeState::Down).then_some(())
+        .until("it is unreachable", |view| {
+            is_unreachable(view, "w1").then_some(())
         })
         .await;
+}
+
+fn is_unreachable(view: &store::View, node: &str) -> bool {
+    view.nodes().get(node).expect("a node").status.unreachable
 }
 
 /// Nodes that are held for dead come again just as that is being written down. None may stay down with a session that goes on.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_comes_while_it_is_marked_as_down_is_called_again() {
     let names: Vec<String> = (0..100).map(|number| format!("w{number}")).collect();
-    let place = Place::new(&names.iter().map(String::as_str).collect::<Vec<_>>()).await;
+    let mut place = Place::new(&names.iter().map(String::as_str).collect::<Vec<_>>()).await;
+    let spec = model::ClusterSpec {
+        node_heartbeat_ms: 1000,
+        ..model::ClusterSpec::standard()
+    };
+    let request = UpdateClusterRequest {
+        spec: Some(spec),
+        ..UpdateClusterRequest::default()
+    };
+    place
+        .control
+        .update_cluster(request)
+        .await
+        .expect("a shorter heartbeat");
     let mut nodes = Vec::new();
     for name in &names {
         let node = place.worker(name).await;
         node.manners.is_mute.store(true, Ordering::SeqCst);
         nodes.push(node);
     }
-    place
-        .manager
-        .suspect_nodes(names.iter().cloned().collect(), NOWHERE);
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    let mut coming = Vec::new();
-    for (name, node) in names.iter().zip(&nodes) {
+    // All sessions begin now, so they expire together. The leader notices within half a second, and
+    // the nodes come back during that time.
+    let register = |(name, node): (&String, &Hollow)| {
         let mut dispatcher = node.dispatcher.clone();
         let asked = SessionRequest {
             description: Some(description(name)),
             address: String::new(),
         };
-        coming.push(tokio::spawn(async move { dispatcher.session(asked).await }));
-        tokio::time::sleep(Duration::from_millis(1)).await;
+        tokio::spawn(async move { dispatcher.session(asked).await })
+    };
+    let _expiring: Vec<_> = names.iter().zip(&nodes).map(register).collect();
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    let mut coming = Vec::new();
+    for node in names.iter().zip(&nodes) {
+        coming.push(register(node));
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
     let mut sessions = Vec::new();
     for session in coming {

@@ -19,7 +19,7 @@ struct Setting {
     show: fn(&ServiceSpec) -> Option<String>,
 }
 
-const SETTINGS: [Setting; 11] = [
+const SETTINGS: [Setting; 12] = [
     Setting {
         label: "mini.depends-on",
         read: read_dependencies,
@@ -79,6 +79,11 @@ const SETTINGS: [Setting; 11] = [
         label: "mini.rebalance",
         read: |spec, text| set(&mut spec.task.placement.rebalance, boolean(text)),
         show: |spec| unless_default(spec.task.placement.rebalance),
+    },
+    Setting {
+        label: "mini.stateless",
+        read: |spec, text| set(&mut spec.task.placement.stateless, boolean(text)),
+        show: |spec| unless_default(spec.task.placement.stateless),
     },
     Setting {
         label: "mini.http-ports",

@@ -191,6 +191,7 @@ fn read_placement(placement: docker::TaskSpecPlacement) -> Result<Placement> {
             .map(platform)
             .collect(),
         rebalance: false,
+        stateless: false,
     })
 }
 

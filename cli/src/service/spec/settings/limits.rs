@@ -37,6 +37,9 @@ pub(crate) struct LimitOptions {
     /// Move running tasks to nodes with fewer tasks, one per minute
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     rebalance: Option<bool>,
+    /// Let tasks start on any node, without the data that they left in volumes and bind mounts
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    stateless: Option<bool>,
 }
 
 impl LimitOptions {
@@ -70,6 +73,9 @@ impl LimitOptions {
         }
         if let Some(most) = self.replicas_max_per_node {
             spec.task.placement.max_replicas_per_node = most;
+        }
+        if let Some(stateless) = self.stateless {
+            spec.task.placement.stateless = stateless;
         }
         if let Some(rebalance) = self.rebalance {
             spec.task.placement.rebalance = rebalance;

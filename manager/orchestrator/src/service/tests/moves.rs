@@ -57,6 +57,7 @@ fn a_drained_node_is_not_left_for_nowhere() {
 fn what_cannot_be_twice_stays_until_there_is_a_node_for_it() {
     let mut world = World::new(1);
     let mut spec = web("v1", 1);
+    spec.task.placement.stateless = true;
     spec.task.container.mounts.push(MountSpec {
         kind: MountKind::Volume.into(),
         source: "posts".into(),

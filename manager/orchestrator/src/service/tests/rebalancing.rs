@@ -168,6 +168,7 @@ fn the_new_task_runs_before_the_old_one_ends_where_both_may() {
     );
     check(
         |spec| {
+            spec.task.placement.stateless = true;
             spec.task.container.mounts.push(MountSpec {
                 kind: MountKind::Bind.into(),
                 source: "/srv".to_owned(),

@@ -76,6 +76,7 @@ impl World {
             ..Node::default()
         };
         node.status.state = NodeState::Ready.into();
+        node.description.feature_level = model::FEATURE_LEVEL;
         self.commit(vec![Change::create(node)]);
     }
 

@@ -9,6 +9,9 @@ const MAX_TEXT_BYTES: usize = 1024;
 const MAX_NAME_BYTES: usize = 256;
 /// Most addresses of a task.
 const MAX_ADDRESSES: usize = 64;
+/// The maximum number of anonymous volumes of a task, and the maximum length of a path (`PATH_MAX`).
+const MAX_VOLUMES: usize = 64;
+const MAX_PATH_BYTES: usize = 4096;
 
 /// A report about a task, compared with the stored task.
 #[derive(Clone, Debug, PartialEq)]
@@ -52,6 +55,10 @@ pub(crate) fn check_report(
     status.addresses.truncate(MAX_ADDRESSES);
     let is_short = |it: &TaskAddress| it.network.len() + it.address.len() <= MAX_NAME_BYTES;
     status.addresses.retain(is_short);
+    status
+        .anonymous_volumes
+        .retain(|path| path.len() <= MAX_PATH_BYTES);
+    status.anonymous_volumes.truncate(MAX_VOLUMES);
     status.routable &= state == TaskState::Running && status.health() != Health::Unhealthy;
     let same = TaskStatus {
         at_ms: task.status.at_ms,

@@ -5,8 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::Node;
 
-use super::is_up;
-
 /// The addresses that nodes have.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct AddressOwners {
@@ -30,7 +28,7 @@ impl AddressOwners {
     pub(super) fn put(&mut self, node: &Node) -> BTreeSet<String> {
         let address = &node.status.address;
         let claim = AddressClaim {
-            is_up: is_up(node),
+            is_up: node.status.gets_traffic(),
             joined_ms: node.meta.created_ms,
             node: node.id.clone(),
         };

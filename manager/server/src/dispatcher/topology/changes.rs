@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use orchestrator::allocator;
 use store::{Event, EventKind, EventObject, View};
 
-use super::{Topology, is_up};
+use super::Topology;
 
 /// The nodes that have to be updated.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -101,7 +101,10 @@ impl Topology {
                 }
                 EventObject::Node(node) => {
                     dirty.nodes.insert(node.id.clone());
-                    let is_up = view.nodes().get(&node.id).is_some_and(|node| is_up(node));
+                    let is_up = view
+                        .nodes()
+                        .get(&node.id)
+                        .is_some_and(|node| node.status.gets_traffic());
                     if self.up.contains(&node.id) != is_up {
                         let tasks = view.tasks_on(&node.id);
                         let on_networks =
@@ -119,7 +122,8 @@ impl Topology {
                 | EventObject::Revision(_)
                 | EventObject::Stack(_)
                 | EventObject::Deployment(_)
-                | EventObject::ClusterImage(_) => {}
+                | EventObject::ClusterImage(_)
+                | EventObject::DataClaim(_) => {}
             }
         }
         dirty

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use model::{Cluster, Network, Node, Rollout, Service, ServiceMode, Task, TaskState};
+use model::{Cluster, Network, Node, Rollout, Service, Task, TaskState};
 use orchestrator::allocator;
 use prost::Message;
 use store::{Event, EventKind, EventObject, View};
@@ -88,6 +88,13 @@ impl Dirty {
                 self.services
                     .extend(moving.map(|service| service.id.clone()));
             }
+            EventObject::DataClaim(claim) => {
+                let service = view.services().named(&claim.service_name);
+                self.services
+                    .extend(service.map(|service| service.id.clone()));
+                // Global jobs run where the data is.
+                self.services.extend(self.global.iter().cloned());
+            }
             EventObject::Config(_)
             | EventObject::Revision(_)
             | EventObject::Deployment(_)
@@ -170,6 +177,12 @@ impl Dirty {
             self.allocation |= !view.networks().is_empty();
             let there = view.tasks_on(&node.id).map(|task| task.service_id.clone());
             self.services.extend(there);
+            // A host that has joined again has the data of its old entry.
+            let claims = view.claims().iter();
+            let of_host = claims.filter(|claim| claim.node_name == node.description.hostname);
+            let owners = of_host.filter_map(|claim| view.services().named(&claim.service_name));
+            self.services
+                .extend(owners.map(|service| service.id.clone()));
             let everywhere = self.global.iter().chain(&self.rebalanced);
             self.services.extend(everywhere.cloned());
         }
@@ -177,10 +190,7 @@ impl Dirty {
 
     fn index(&mut self, service: &Service) {
         let id = &service.id;
-        if matches!(
-            service.spec.mode,
-            Some(ServiceMode::Global(_) | ServiceMode::GlobalJob(_))
-        ) {
+        if service.spec.is_global() {
             self.global.insert(id.clone());
         }
         if service.spec.task.placement.rebalance {
@@ -234,7 +244,9 @@ fn digest_node(node: &Node) -> u64 {
     node.spec.encode_to_vec().hash(&mut hasher);
     node.description.encode_to_vec().hash(&mut hasher);
     (node.status.state, &node.status.address, node.leaving_ms).hash(&mut hasher);
-    node.pending.hash(&mut hasher);
+    let storage = node.storage.as_ref();
+    storage.map(Message::encode_to_vec).hash(&mut hasher);
+    (node.pending, node.status.unreachable).hash(&mut hasher);
     hasher.finish()
 }
 

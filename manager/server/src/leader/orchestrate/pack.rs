@@ -120,6 +120,7 @@ fn based(mut change: Change, view: &View) -> Change {
             Kind::Secret(secret) => base(view.secrets(), secret),
             Kind::Network(network) => base(view.networks(), network),
             Kind::ClusterImage(image) => base(view.images(), image),
+            Kind::DataClaim(claim) => base(view.claims(), claim),
         },
         Some(Action::Remove(removal)) => {
             removal.version = known_version(view, removal).unwrap_or(removal.version);
@@ -136,7 +137,7 @@ fn base<T: Stored>(table: &Table<T>, object: &mut T) {
 }
 
 fn known_version(view: &View, removal: &Removal) -> Option<u64> {
-    use model::{Deployment, Network, Revision, Service, Stack};
+    use model::{DataClaim, Deployment, Network, Revision, Service, Stack};
     let id = removal.id.as_str();
     match removal.table {
         Task::TABLE => Some(view.tasks().get(id)?.meta.version),
@@ -144,6 +145,7 @@ fn known_version(view: &View, removal: &Removal) -> Option<u64> {
         Revision::TABLE => Some(view.revisions().get(id)?.meta.version),
         Stack::TABLE => Some(view.stacks().get(id)?.meta.version),
         Deployment::TABLE => Some(view.deployments().get(id)?.meta.version),
+        DataClaim::TABLE => Some(view.claims().get(id)?.meta.version),
         Network::TABLE => Some(view.networks().get(id)?.meta.version),
         _ => None,
     }
@@ -170,6 +172,7 @@ fn name(change: &Change) -> Option<(u32, String)> {
         Kind::Secret(secret) => of(secret),
         Kind::Network(network) => of(network),
         Kind::ClusterImage(image) => of(image),
+        Kind::DataClaim(claim) => of(claim),
     })
 }
 
@@ -180,6 +183,7 @@ pub(super) fn service_of(change: &Change) -> Option<&str> {
             Kind::Service(service) => Some(&service.id),
             Kind::Task(task) => Some(&task.service_id),
             Kind::Revision(revision) => Some(&revision.service_id),
+            Kind::DataClaim(claim) => Some(&claim.service_id),
             _ => None,
         },
         Action::Remove(removal) if removal.table == model::Service::TABLE => Some(&removal.id),

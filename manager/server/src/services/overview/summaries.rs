@@ -22,7 +22,7 @@ pub(super) fn node(
 ) -> NodeSummary {
     let is_manager = node.spec.role() == NodeRole::Manager;
     let state = node.status.state();
-    let reachable = !state.is_away() && (live.reachable || !is_manager);
+    let reachable = node.status.gets_traffic() && (live.reachable || !is_manager);
     let condition = match node.spec.availability() {
         _ if !reachable => "unreachable",
         Availability::Drain if view.tasks_on(&node.id).any(|task| task.is_live()) => "draining",
@@ -36,6 +36,7 @@ pub(super) fn node(
         None if !is_manager && node.spec.availability() == Availability::Drain => String::new(),
         None if state == NodeState::Down => "the node is down".to_owned(),
         None if state == NodeState::Disconnected => "the node is disconnected".to_owned(),
+        None if node.status.unreachable => "the node doesn't answer".to_owned(),
         None if is_manager && !live.reachable && node.member.is_some() => {
             "the manager doesn't answer the leader".to_owned()
         }

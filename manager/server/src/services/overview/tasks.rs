@@ -140,7 +140,7 @@ pub(super) fn summary(view: &View, service: &Service, task: &Task, now_ms: i64) 
             }
         }
         state if state.is_final() => (Phase::Stopped, task.reason.clone()),
-        _ if node.is_some_and(|node| node.status.state().is_away()) => {
+        _ if node.is_some_and(|node| !node.status.gets_traffic()) => {
             (Phase::Unknown, "its node doesn't answer".to_owned())
         }
         _ if task.draining_ms != 0 || !task.is_wanted() => {

@@ -1,32 +1,23 @@
-//! `{{.Task.Slot}}` and the like, in texts of a service. Pure.
+//! Placeholders such as `{{.Task.Slot}}` in the texts of a service.
 
-use crate::failure::Failure;
-
-/// The node's values for templates.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NodeInfo {
-    /// Its id.
-    pub id: String,
-    /// Its name.
-    pub hostname: String,
-}
-
-/// Returns current values: a host may be renamed.
-pub(super) struct NodeInfoSource(pub(super) Box<dyn Fn() -> NodeInfo + Send + Sync>);
-
-impl std::fmt::Debug for NodeInfoSource {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.0().fmt(f)
-    }
-}
+/// A placeholder for the service, the task or the node that does not exist.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "unknown placeholder {{{{{0}}}}}: there are .Service.ID, .Service.Name, .Task.ID, .Task.Name, .Task.Slot, .Node.ID and .Node.Hostname"
+)]
+pub struct UnknownPlaceholder(String);
 
 /// The values for a task's templates.
 #[derive(Debug)]
-pub(super) struct TemplateValues<'a> {
-    pub(super) service: (&'a str, &'a str),
-    pub(super) task: (&'a str, &'a str),
-    pub(super) slot: &'a str,
-    pub(super) node: (&'a str, &'a str),
+pub struct TemplateValues<'a> {
+    /// The ID and the name of the service.
+    pub service: (&'a str, &'a str),
+    /// The ID and the name of the task.
+    pub task: (&'a str, &'a str),
+    /// The number of the slot, or the ID of the node for a global service.
+    pub slot: &'a str,
+    /// The ID and the name of the node.
+    pub node: (&'a str, &'a str),
 }
 
 impl TemplateValues<'_> {
@@ -44,7 +35,7 @@ impl TemplateValues<'_> {
     }
 
     /// Expands the placeholders for service, task and node. Other braces are left for the program.
-    pub(super) fn expand(&self, text: &str) -> Result<String, Failure> {
+    pub fn expand(&self, text: &str) -> Result<String, UnknownPlaceholder> {
         let mut result = String::new();
         let mut rest = text;
         while let Some((before, after)) = rest.split_once("{{") {
@@ -56,11 +47,7 @@ impl TemplateValues<'_> {
             let path = inside.trim();
             match self.of(path) {
                 Some(value) => result += value,
-                None if is_ours(path) => {
-                    return Err(Failure::Invalid(format!(
-                        "unknown placeholder {{{{{path}}}}}: there are .Service.ID, .Service.Name, .Task.ID, .Task.Name, .Task.Slot, .Node.ID and .Node.Hostname"
-                    )));
-                }
+                None if is_ours(path) => return Err(UnknownPlaceholder(path.to_owned())),
                 None => result += &format!("{{{{{inside}}}}}"),
             }
             rest = behind;

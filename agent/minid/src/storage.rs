@@ -1,0 +1,147 @@
+//! Finds the volumes and paths of this host for the managers. A thread of its own does that, so
+//! that a file server that hangs doesn't stop the heartbeats.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+use api::v1::{StorageQuery, StorageReport};
+use model::NodeStorage;
+use tokio::sync::watch;
+
+/// The time between two scans without a new query.
+const INTERVAL: Duration = Duration::from_secs(5);
+
+/// The last query that was scanned for, and the result.
+type Answer = Option<(StorageQuery, NodeStorage)>;
+
+/// Answers the leader's queries. Its thread ends when it is dropped.
+pub(crate) struct StorageScanner {
+    query: Option<StorageQuery>,
+    queries: mpsc::Sender<StorageQuery>,
+    answers: watch::Receiver<Answer>,
+}
+
+impl StorageScanner {
+    /// Starts the thread, which waits for the first query.
+    pub(crate) fn start(data_root: PathBuf) -> Self {
+        let (queries, received) = mpsc::channel();
+        let (sender, answers) = watch::channel(None);
+        std::thread::spawn(move || answer(&data_root, &received, &sender));
+        StorageScanner {
+            query: None,
+            queries,
+            answers,
+        }
+    }
+
+    /// Sets the query to answer. After `None`, the same query is answered again.
+    pub(crate) fn ask(&mut self, query: Option<StorageQuery>) {
+        if let Some(new) = query.clone().filter(|_| query != self.query) {
+            // The thread runs as long as the sender exists.
+            let _ = self.queries.send(new);
+        }
+        self.query = query;
+    }
+
+    /// Waits for the answer to a new query, or for a change of the answer. Cancel safe.
+    pub(crate) async fn next_report(&mut self) -> StorageReport {
+        while self.answers.changed().await.is_ok() {
+            if let Some((query, storage)) = &*self.answers.borrow_and_update()
+                && self.query.as_ref() == Some(query)
+            {
+                return StorageReport {
+                    number: query.number,
+                    storage: Some(storage.clone()),
+                };
+            }
+        }
+        std::future::pending().await
+    }
+}
+
+fn answer(
+    data_root: &Path,
+    queries: &mpsc::Receiver<StorageQuery>,
+    answers: &watch::Sender<Answer>,
+) {
+    let Ok(mut query) = queries.recv() else {
+        return;
+    };
+    let mut reported = None;
+    loop {
+        match scan(data_root, &query.paths) {
+            Ok(storage) if reported.as_ref() == Some(&storage) => {}
+            Ok(storage) => {
+                reported = Some(storage.clone());
+                answers.send_replace(Some((query.clone(), storage)));
+            }
+            // An empty report would mean that the volumes were removed.
+            Err(error) => {
+                tracing::warn!(%error, "can't report this host's volumes to the managers")
+            }
+        }
+        match queries.recv_timeout(INTERVAL) {
+            Ok(next) => (query, reported) = (queries.try_iter().last().unwrap_or(next), None),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
+    }
+}
+
+fn scan(data_root: &Path, paths: &[String]) -> engine::Result<NodeStorage> {
+    let mut storage = NodeStorage::default();
+    for (name, is_local) in engine::named_volumes(data_root)? {
+        let list = if is_local {
+            &mut storage.local
+        } else {
+            &mut storage.remote
+        };
+        list.push(name);
+    }
+    for path in paths {
+        match is_empty_directory(Path::new(path)) {
+            Ok(true) => storage.empty.push(path.clone()),
+            Err(error)
+                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {}
+            // A path that can't be read may have data.
+            Ok(false) | Err(_) => storage.local.push(path.clone()),
+        }
+    }
+    Ok(storage.sorted())
+}
+
+/// The root of a new ext4 file system counts as empty.
+fn is_empty_directory(path: &Path) -> io::Result<bool> {
+    Ok(path.metadata()?.is_dir()
+        && path
+            .read_dir()?
+            .all(|entry| entry.is_ok_and(|it| it.file_name() == "lost+found")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_have_content_are_empty_or_are_missing() {
+        let root = tempfile::tempdir().unwrap();
+        let path = |name: &str| root.path().join(name).display().to_string();
+        for directory in ["empty", "new-disk/lost+found", "used"] {
+            std::fs::create_dir_all(path(directory)).unwrap();
+        }
+        std::fs::write(path("used/file"), "").unwrap();
+        let asked = [
+            "used",
+            "used/file",
+            "used/file/below",
+            "missing",
+            "new-disk",
+            "empty",
+        ];
+        let storage = scan(root.path(), &asked.map(path)).unwrap();
+        assert_eq!(storage.local, ["used", "used/file"].map(path));
+        assert_eq!(storage.empty, ["empty", "new-disk"].map(path));
+    }
+}

@@ -1,0 +1,150 @@
+//! The data of a task on this node: its slot keeps anonymous volumes, and data that has existed is
+//! never replaced by an empty copy.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use engine::{Engine, ErrorKind, MountKind, Record};
+use model::template::TemplateValues;
+use model::{anonymous_volume, is_system_path};
+use spec::mount::{MountSource, MountSpec, normal};
+use spec::volume::VolumeSpec;
+
+use crate::assigned_task::AssignedTask;
+use crate::failure::Failure;
+
+/// The label of a volume that a slot keeps in place of an anonymous one. Its value is the path in
+/// the container.
+const ANONYMOUS_LABEL: &str = "mini.volume.target";
+
+/// Whether the tasks of a slot share their anonymous volumes. Each run of a job, and each task of a
+/// stateless service, gets new ones.
+pub(super) fn keeps_anonymous_volumes(assigned: &AssignedTask) -> bool {
+    assigned.task.job_iteration == 0 && !assigned.revision.task.placement.stateless
+}
+
+/// Gives the anonymous volumes of a task the names that its slot uses. `of_image` has the paths at
+/// which the image declares volumes.
+pub(super) fn name_anonymous_volumes(
+    mounts: &mut Vec<MountSpec>,
+    of_image: Vec<PathBuf>,
+    assigned: &AssignedTask,
+) {
+    for target in of_image {
+        if mounts.iter().all(|mount| mount.target != target) {
+            mounts.push(MountSpec {
+                source: MountSource::Volume {
+                    name: None,
+                    nocopy: false,
+                    made: VolumeSpec::default(),
+                },
+                target,
+                read_only: false,
+                propagation: None,
+            });
+        }
+    }
+    for mount in mounts.iter_mut().filter(|mount| !mount.read_only) {
+        if let MountSource::Volume {
+            name: name @ None,
+            made,
+            ..
+        } = &mut mount.source
+            && made.options.is_empty()
+        {
+            let target = mount.target.display().to_string();
+            *name = Some(anonymous_volume(
+                &assigned.revision.service_name,
+                assigned.task.slot,
+                &target,
+            ));
+            made.labels.insert(ANONYMOUS_LABEL.to_owned(), target);
+        }
+    }
+}
+
+/// Refuses a task if an external volume is missing, or data that this node had before. Bind mounts
+/// of such data are changed so that starting the container doesn't create them either.
+pub(super) fn require_existing(
+    engine: &Engine,
+    mounts: &mut [MountSpec],
+    assigned: &AssignedTask,
+    values: &TemplateValues<'_>,
+) -> Result<(), Failure> {
+    let requested = assigned.revision.task.container.mounts.iter();
+    let external = requested
+        .filter(|mount| mount.external)
+        .map(|mount| (&mount.source, "does not exist"));
+    let existing = assigned
+        .task
+        .existing_data
+        .iter()
+        .map(|source| (source, "no longer exists"));
+    let mut required = BTreeMap::new();
+    for (source, problem) in external.chain(existing) {
+        required.insert(values.expand(source)?, problem);
+    }
+    let missing = |what: String, problem: &str, create: String| {
+        Failure::Invalid(format!(
+            "{what} {problem} on this node, and the task does not start without its data: restore it, or run `{create}` there to start empty"
+        ))
+    };
+    for mount in mounts {
+        let path = match &mut mount.source {
+            MountSource::Bind { source, create, .. } => {
+                let path = normal(source).display().to_string();
+                *create &= !required.contains_key(&path);
+                path
+            }
+            MountSource::Volume {
+                name: Some(name), ..
+            } if required.contains_key(name) => {
+                match engine.volume(name) {
+                    Err(error) if error.kind() == ErrorKind::NotFound => {
+                        let create = format!("minictl volume create {name}");
+                        return Err(missing(format!("volume {name}"), required[name], create));
+                    }
+                    found => drop(found?),
+                }
+                continue;
+            }
+            MountSource::Volume { .. } | MountSource::Tmpfs { .. } => continue,
+        };
+        match (required.get(&path), Path::new(&path).metadata()) {
+            (Some(problem), Err(error)) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(missing(path.clone(), problem, format!("mkdir -p {path}")));
+            }
+            // The engine reports other errors.
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// The paths in a container of the anonymous volumes that its slot keeps.
+pub(super) fn anonymous_volumes(record: &Record) -> Vec<String> {
+    let targets = record
+        .spec
+        .container
+        .mounts
+        .iter()
+        .filter_map(|mount| match &mount.source {
+            MountSource::Volume { made, .. } => made.labels.get(ANONYMOUS_LABEL).cloned(),
+            MountSource::Bind { .. } | MountSource::Tmpfs { .. } => None,
+        });
+    targets.collect()
+}
+
+/// The volumes and paths that a container can write to.
+pub(super) fn written(record: &Record) -> Vec<String> {
+    let writable = record.mounts.iter().filter(|mount| !mount.read_only);
+    let sources = writable.filter_map(|mount| match &mount.kind {
+        MountKind::Volume { name, .. } => Some(name.clone()),
+        MountKind::Bind { source, .. } => {
+            (!is_system_path(source)).then(|| source.display().to_string())
+        }
+        MountKind::Tmpfs { .. } => None,
+    });
+    sources.collect()
+}

@@ -1,0 +1,61 @@
+//! `minictl service move`.
+
+use api::v1::MoveServiceRequest;
+
+use super::requests::{ChangedService, WaitArgs};
+use crate::context::Context;
+use crate::failure::{Failure, Outcome, print, warn};
+use crate::remote::Client;
+use crate::wait::report;
+
+/// Run a task on another node than the one that has its data
+///
+/// A task that writes to a volume or a bind mount runs only on the node that has that data. This command gives it another node. Nothing is copied or deleted: the task uses the volumes and directories that the new node has under the same names, and starts empty if there are none.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  minictl service move --without-data shop_db node3
+  minictl service move --without-data queue.2 node1")]
+pub(crate) struct Args {
+    /// Confirm that the data stays on the old node
+    #[arg(long)]
+    without_data: bool,
+    #[command(flatten)]
+    wait: WaitArgs,
+    /// Name or ID of the service, with the number of the slot if it has several
+    #[arg(value_name = "SERVICE[.SLOT]")]
+    service: String,
+    /// Name or ID of the new node
+    #[arg(value_name = "NODE")]
+    node: String,
+}
+
+/// Moves the slot and waits until its task runs on the new node.
+pub(crate) fn move_slot(args: &Args, context: &Context) -> Outcome {
+    let (slot, node) = (&args.service, &args.node);
+    if !args.without_data {
+        return Err(Failure::new(format!(
+            "the data of {slot} is not copied to {node}; restore it there first if it is needed, then repeat the command with --without-data"
+        )));
+    }
+    let client = Client::of(context)?;
+    let request = MoveServiceRequest {
+        service: slot.clone(),
+        node: node.clone(),
+    };
+    let reply = client.call(request, |channel, request| async move {
+        api::control(channel).move_service(request).await
+    })?;
+    reply.warnings.iter().for_each(|warning| warn(warning));
+    print(&format!("{slot}\n"))?;
+    let service = reply
+        .service
+        .unwrap_or_default()
+        .service
+        .unwrap_or_default();
+    let before = service.rollout.as_ref().map(|rollout| rollout.started_ms);
+    let ended = args
+        .wait
+        .with(&client, &ChangedService { service, before })?;
+    report(&format!("move of {slot}"), "the move", &ended)
+}

@@ -1,0 +1,55 @@
+//! The volumes and paths that a node has.
+
+use crate::Node;
+
+/// A node's named volumes, and those of the paths that services mount that exist on it. A path is
+/// absolute, so it can't be mistaken for a volume. All lists are sorted.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct NodeStorage {
+    /// Volumes whose files are stored on the node, files, and directories with content.
+    #[prost(string, repeated, tag = "1")]
+    pub local: Vec<String>,
+    /// Volumes on a file server, or in memory.
+    #[prost(string, repeated, tag = "2")]
+    pub remote: Vec<String>,
+    /// Directories without content.
+    #[prost(string, repeated, tag = "3")]
+    pub empty: Vec<String>,
+}
+
+impl NodeStorage {
+    /// Sorts the lists.
+    pub fn sorted(mut self) -> Self {
+        for list in [&mut self.local, &mut self.remote, &mut self.empty] {
+            list.sort_unstable();
+        }
+        self
+    }
+}
+
+impl Node {
+    /// Whether it has reported a volume with this name, or content at this path.
+    pub fn has_data(&self, source: &str) -> bool {
+        self.has_remote_volume(source) || self.reports(|it| &it.local, source)
+    }
+
+    /// Whether it has reported a volume with this name whose files are not stored on the node.
+    pub fn has_remote_volume(&self, name: &str) -> bool {
+        self.reports(|it| &it.remote, name)
+    }
+
+    /// Whether it has reported an empty directory at this path.
+    pub fn has_empty_directory(&self, path: &str) -> bool {
+        self.reports(|it| &it.empty, path)
+    }
+
+    /// Whether it is known not to have a volume with this name.
+    pub fn lacks_volume(&self, name: &str) -> bool {
+        self.storage.is_some() && !self.has_data(name)
+    }
+
+    fn reports(&self, list: fn(&NodeStorage) -> &Vec<String>, source: &str) -> bool {
+        let list = self.storage.as_ref().map(list);
+        list.is_some_and(|list| list.binary_search_by(|it| it.as_str().cmp(source)).is_ok())
+    }
+}

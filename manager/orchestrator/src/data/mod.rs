@@ -1,0 +1,243 @@
+//! Keeps tasks with their data.
+//!
+//! Volumes and bind mounts are on one node. When the scheduler places a task that mounts one, it
+//! stores a [`DataClaim`] in the same transaction. From then on, the slot runs only on that node,
+//! and other services that mount the same data run there too. If the node can't run them, they
+//! wait. Only [`move_slot`] gives a slot another node.
+//!
+//! - `location` decides on which nodes a slot may run, and explains why it waits.
+//! - `claims` creates, confirms and removes claims.
+//! - `storage` handles the nodes' reports, which find data that has no claim yet.
+//! - `moves` has what a person can do, and `check` what a person is told before a deployment.
+//!
+//! A claim doesn't say that a task has written anything, only that it could have. The tests are in
+//! `tests/world/tests/data`, where simulated nodes have disks.
+
+mod check;
+mod claims;
+mod location;
+mod moves;
+mod storage;
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+
+use model::template::TemplateValues;
+use model::{DataAccess, DataClaim, Node, Service, ServiceMode, ServiceSpec, Task, TaskSpec};
+use store::View;
+
+pub(crate) use check::check;
+pub use claims::is_supported;
+pub(crate) use claims::{claim_for, put, record};
+pub use location::{DataWait, kept_by_drain, wait_of};
+pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait};
+pub use moves::{MoveError, Moved, move_slot};
+pub use storage::{mounted_paths, new_sources, report};
+
+use crate::service::slots::{NodeCondition, node_condition};
+
+/// A volume or a path of the node that a slot mounts.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct DataMount {
+    /// The name of the volume, or the absolute path.
+    source: String,
+    access: DataAccess,
+}
+
+/// The data that a slot mounts with this task specification, sorted by source. Anonymous volumes
+/// are included once a node has reported them.
+fn mounts(view: &View, service: &Service, task: &TaskSpec, slot: u64) -> Vec<DataMount> {
+    if service.spec.task.placement.stateless {
+        return Vec::new();
+    }
+    let writer = match service.spec.is_job() {
+        true => DataAccess::Job,
+        false => DataAccess::Owner,
+    };
+    let named = task.container.mounts.iter().filter_map(|mount| {
+        Some(DataMount {
+            source: expand(&mount.local_source()?, service, slot)?,
+            access: match mount.read_only {
+                true => DataAccess::Reader,
+                false => writer,
+            },
+        })
+    });
+    let anonymous = claims_of_slot(view, service, slot)
+        .filter(|claim| claim.anonymous && writer == DataAccess::Owner)
+        .map(|claim| DataMount {
+            source: claim.source.clone(),
+            access: writer,
+        });
+    let mut mounts: Vec<DataMount> = named.chain(anonymous).collect();
+    mounts.sort();
+    mounts.dedup_by(|later, first| later.source == first.source);
+    mounts
+}
+
+/// The data that a task mounts. Tasks of global services have a node of their own, and no claims.
+fn mounts_of(view: &View, service: &Service, task: &Task) -> Vec<DataMount> {
+    match task.slot {
+        0 => Vec::new(),
+        slot => mounts(view, service, spec_of(view, service, task), slot),
+    }
+}
+
+/// What a task runs. A revision that the view lacks is being created from the service.
+pub(crate) fn spec_of<'a>(view: &'a View, service: &'a Service, task: &Task) -> &'a TaskSpec {
+    let revision = view.revision(&task.service_id, task.revision);
+    revision.map_or(&service.spec.task, |revision| &revision.task)
+}
+
+/// Fills in the placeholders that are the same for all tasks of a slot, and keeps those of the
+/// node. Returns `None` if each task has a source of its own.
+fn expand(source: &str, service: &Service, slot: u64) -> Option<String> {
+    const OF_TASK: &str = "\0";
+    let values = TemplateValues {
+        service: (&service.id, &service.spec.name),
+        task: (OF_TASK, OF_TASK),
+        slot: &slot.to_string(),
+        node: ("{{.Node.ID}}", "{{.Node.Hostname}}"),
+    };
+    // Nodes reject a task with an unknown placeholder, so it has no data.
+    let expanded = values.expand(source).ok()?;
+    (!expanded.contains(OF_TASK)).then_some(expanded)
+}
+
+/// Whether the source of a mount is a path of the node, and not the name of a volume.
+pub fn is_path(source: &str) -> bool {
+    source.starts_with('/')
+}
+
+/// A source for people: ``volume `pgdata` `` or `/srv/data`.
+struct Source<'a>(&'a str);
+
+impl fmt::Display for Source<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match is_path(self.0) {
+            true => f.write_str(self.0),
+            false => write!(f, "volume `{}`", self.0),
+        }
+    }
+}
+
+fn claims_of_slot<'a>(
+    view: &'a View,
+    service: &Service,
+    slot: u64,
+) -> impl Iterator<Item = &'a Arc<DataClaim>> + use<'a> {
+    let prefix = DataClaim::id_of(&service.spec.name, slot, "");
+    let claims: Vec<_> = view.claims().with_prefix(&prefix).collect();
+    claims.into_iter()
+}
+
+fn own_claim<'a>(
+    view: &'a View,
+    service: &Service,
+    slot: u64,
+    source: &str,
+) -> Option<&'a DataClaim> {
+    let id = DataClaim::id_of(&service.spec.name, slot, source);
+    view.claims().get(&id).map(Arc::as_ref)
+}
+
+/// Whether the service of a claim exists and wants that slot to run.
+fn is_active(view: &View, claim: &DataClaim) -> bool {
+    let service = view.services().named(&claim.service_name);
+    service.is_some_and(|service| !service.removing && claim.slot <= slot_count(service))
+}
+
+fn slot_count(service: &Service) -> u64 {
+    match service.spec.mode {
+        Some(ServiceMode::Replicated(mode)) => mode.replicas,
+        Some(ServiceMode::ReplicatedJob(job)) => job.completions,
+        Some(ServiceMode::Global(_) | ServiceMode::GlobalJob(_)) | None => 0,
+    }
+}
+
+/// The ID of the node that has the data of a claim. A host that has joined the cluster again has a
+/// new ID; it is recognised by its name and by the data.
+fn node_of<'a>(view: &'a View, claim: &'a DataClaim) -> &'a str {
+    let is_present = |node: &Node| !node.status.state().is_away() && !node.pending;
+    let node = view.nodes().get(&claim.node_id);
+    if node.is_some_and(|node| is_present(node)) {
+        return &claim.node_id;
+    }
+    let rejoined = view.nodes().iter().find(|node| {
+        is_present(node)
+            && node.description.hostname == claim.node_name
+            && node.has_data(&claim.source)
+    });
+    rejoined.map_or(&claim.node_id, |node| &node.id)
+}
+
+/// The claims that tie a task's slot to a node.
+fn owned<'a>(view: &'a View, service: &Service, task: &Task) -> Vec<&'a DataClaim> {
+    let mounts = mounts_of(view, service, task).into_iter();
+    mounts
+        .filter(|mount| mount.access == DataAccess::Owner)
+        .filter_map(|mount| own_claim(view, service, task.slot, &mount.source))
+        .filter(|claim| claim.access() == DataAccess::Owner)
+        .collect()
+}
+
+/// Whether any slot of a service belongs to a node.
+pub(crate) fn has_own_data(view: &View, service: &Service) -> bool {
+    let mut claims = view.claims_of(&service.spec.name);
+    claims.any(|claim| claim.access() == DataAccess::Owner)
+}
+
+/// The numbers of the slots of a service that belong to a node.
+pub(crate) fn slots_with_data(view: &View, service: &Service) -> BTreeSet<u64> {
+    let claims = view.claims_of(&service.spec.name);
+    let owned = claims.filter(|claim| claim.access() == DataAccess::Owner);
+    owned.map(|claim| claim.slot).collect()
+}
+
+/// A service as it will be with a new specification.
+fn with_spec(view: &View, spec: &ServiceSpec) -> Service {
+    let known = view.services().named(&spec.name);
+    Service {
+        spec: spec.clone(),
+        ..known.map(|known| Service::clone(known)).unwrap_or_default()
+    }
+}
+
+/// Whether a source depends on the node, so that reports of nodes say nothing about it.
+fn has_placeholder(source: &str) -> bool {
+    source.contains("{{")
+}
+
+/// Whether the placement of a task may depend on data.
+pub(crate) fn may_have_data(view: &View, task: &Task) -> bool {
+    let service = view.services().get(&task.service_id);
+    service.is_some_and(|service| !mounts_of(view, service, task).is_empty())
+}
+
+/// Whether a task's slot was given another node than the one that the task is on.
+pub(crate) fn is_displaced(view: &View, service: &Service, task: &Task) -> bool {
+    let is_elsewhere = |claim: &&DataClaim| node_of(view, claim) != task.node_id;
+    !task.node_id.is_empty()
+        && has_own_data(view, service)
+        && owned(view, service, task).iter().any(is_elsewhere)
+}
+
+/// Whether a task is on a node that is down, and no other node can take over. Such a task is not
+/// replaced, so it continues undisturbed if only the network or the daemon has failed.
+pub(crate) fn is_stranded(view: &View, service: &Service, task: &Task) -> bool {
+    node_condition(view, &task.node_id) == NodeCondition::Down
+        && !owned(view, service, task).is_empty()
+        && !is_displaced(view, service, task)
+}
+
+/// The data that slots have left on a node, for people: ``volume `pgdata` of db.1``.
+pub fn on_node(view: &View, node_id: &str) -> Vec<String> {
+    view.claims_on(node_id)
+        .filter(|claim| claim.access() != DataAccess::Reader)
+        .map(|claim| {
+            let source = Source(&claim.source);
+            format!("{source} of {}.{}", claim.service_name, claim.slot)
+        })
+        .collect()
+}

@@ -1,0 +1,76 @@
+//! What nodes are asked about their volumes and paths, and what follows from their reports.
+
+use std::collections::BTreeSet;
+
+use model::{DataClaim, MountSpec, Node, NodeStorage, Service, ServiceSpec};
+use store::{Change, View};
+
+use super::{expand, has_placeholder, is_path, is_supported, slot_count, with_spec};
+
+/// If each slot has a path of its own, nodes look for those of this many slots.
+const MAX_SLOTS: u64 = 256;
+
+/// The paths that nodes should look for.
+pub fn mounted_paths(view: &View) -> BTreeSet<String> {
+    let all = view.services().iter().flat_map(|service| sources(service));
+    all.filter(|source| is_path(source)).collect()
+}
+
+/// The volumes and paths that a service mounts with this specification, but not yet.
+pub fn new_sources(view: &View, spec: &ServiceSpec) -> BTreeSet<String> {
+    let known = view.services().named(&spec.name);
+    &sources(&with_spec(view, spec)) - &known.map(|it| sources(it)).unwrap_or_default()
+}
+
+fn sources(service: &Service) -> BTreeSet<String> {
+    let mounts = service.spec.task.container.mounts.iter();
+    let of_slots = |source: String| {
+        let slots = if has_placeholder(&source) {
+            slot_count(service)
+        } else {
+            1
+        };
+        (1..=slots.clamp(1, MAX_SLOTS)).filter_map(move |slot| expand(&source, service, slot))
+    };
+    let all = mounts
+        .filter_map(MountSpec::local_source)
+        .flat_map(of_slots);
+    all.filter(|source| !has_placeholder(source)).collect()
+}
+
+/// Stores what a node has just reported; `None` if its storage is unknown. A claim on a volume ends
+/// when both its service and the volume have been removed.
+pub fn report(view: &View, node_id: &str, storage: Option<NodeStorage>) -> Vec<Change> {
+    let Some(known) = view.nodes().get(node_id).filter(|_| is_supported(view)) else {
+        return Vec::new();
+    };
+    let node = Node {
+        storage,
+        ..Node::clone(known)
+    };
+    let has_ended = |claim: &DataClaim| {
+        !is_path(&claim.source)
+            && !has_placeholder(&claim.source)
+            && node.lacks_volume(&claim.source)
+            && view.services().named(&claim.service_name).is_none()
+    };
+    let ended = view.claims_on(node_id).filter(|claim| has_ended(claim));
+    let mut changes: Vec<Change> = ended.map(|claim| Change::remove(&**claim)).collect();
+    if node.storage != known.storage {
+        changes.push(Change::update(node));
+    }
+    changes
+}
+
+/// The nodes that have reported a volume or a path. An empty directory only counts if no node has
+/// content there.
+pub(super) fn holders<'a>(view: &'a View, source: &str) -> Vec<&'a Node> {
+    let nodes = || view.nodes().iter().map(AsRef::as_ref);
+    let with_data: Vec<&Node> = nodes().filter(|it: &&Node| it.has_data(source)).collect();
+    if !with_data.is_empty() {
+        return with_data;
+    }
+    nodes()
+        .filter(|it| it.has_empty_directory(source))
+        .collect()
+}

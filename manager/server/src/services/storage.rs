@@ -1,0 +1,96 @@
+//! Stores which volumes and paths nodes have, and asks them again before a decision depends on it.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use api::v1::StorageReport;
+use model::{Availability, Node, ServiceSpec};
+use orchestrator::allocator::DATA_LEVEL;
+use orchestrator::data;
+use prost::Message;
+use store::View;
+use tonic::Status;
+
+use crate::manager::Manager;
+
+/// The maximum size of a report, in bytes. After a larger one, the node's storage is unknown.
+const MAX_BYTES: usize = 256 << 10;
+/// How long a request waits for the reports. Clients then repeat it.
+const TIMEOUT: Duration = Duration::from_millis(2400);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Stores the report of a node.
+pub(super) async fn store(
+    manager: &Manager,
+    node_id: &str,
+    report: StorageReport,
+) -> Result<(), Status> {
+    let storage = report.storage.filter(|it| it.encoded_len() <= MAX_BYTES);
+    let storage = storage.map(model::NodeStorage::sorted);
+    let change = |view: &View| Ok(data::report(view, node_id, storage.clone()));
+    manager.change("", change).await?;
+    if let Some(streams) = manager
+        .sessions()
+        .streams(node_id)
+        .filter(|_| storage.is_some())
+    {
+        streams.set_storage_answered(report.number);
+    }
+    Ok(())
+}
+
+/// Asks the nodes for their storage if a service is about to mount something new.
+///
+/// # Errors
+/// As [`refresh`].
+pub(super) async fn refresh_for(manager: &Manager, specs: &[ServiceSpec]) -> Result<(), Status> {
+    let view = manager.replica().view();
+    let new: BTreeSet<String> = specs
+        .iter()
+        .flat_map(|spec| data::new_sources(&view, spec))
+        .collect();
+    if new.is_empty() {
+        return Ok(());
+    }
+    refresh(
+        manager,
+        new.into_iter().filter(|it| data::is_path(it)).collect(),
+    )
+    .await
+}
+
+/// Asks the nodes for their storage, also for these paths, and waits until the answers are stored.
+/// For a node that can't be reached, its last report counts.
+///
+/// # Errors
+/// `Unavailable` if an active node doesn't answer in time, because it may have the data.
+pub(super) async fn refresh(manager: &Manager, paths: Vec<String>) -> Result<(), Status> {
+    let view = manager.replica().view();
+    if !data::is_supported(&view) {
+        return Ok(());
+    }
+    let number = manager.dispatcher().storage().ask(&view, paths);
+    let is_awaited = |node: &Node| {
+        let streams = manager.sessions().streams(&node.id);
+        node.status.gets_traffic()
+            && !node.pending
+            && node.description.feature_level >= DATA_LEVEL
+            && !streams.is_some_and(|it| it.has_answered_storage(number))
+    };
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let view = manager.replica().view();
+        let mut awaited = view.nodes().iter().filter(|it| is_awaited(it)).peekable();
+        if awaited.peek().is_some() && Instant::now() < deadline {
+            continue;
+        }
+        let Some(node) = awaited.find(|it| it.spec.availability() == Availability::Active) else {
+            return Ok(());
+        };
+        let name = &node.description.hostname;
+        return Err(Status::unavailable(format!(
+            "node {name} has not reported its volumes and directories, and may have the data; see the log of its minid, or go on without it after `minictl node update --availability pause {name}`"
+        )));
+    }
+}
