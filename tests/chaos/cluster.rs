@@ -1,6 +1,7 @@
 //! The cluster that things happen to, and how they are made to happen.
 
 mod host;
+mod ledger;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread::{self, sleep};
@@ -11,6 +12,7 @@ use tests::wait;
 
 use crate::event::{Event, Return, SERVICES, Service, Wire};
 use crate::report::{LoadResult, QUESTIONS, Waited};
+use ledger::Ledger;
 
 /// Clients of each load: one load for each service and node.
 const CLIENTS: usize = 2;
@@ -21,12 +23,14 @@ const ASK: [fn(&ChaosCluster) -> String; QUESTIONS.len()] = [
     ChaosCluster::untrue_word,
     ChaosCluster::silent_port,
     ChaosCluster::unknown_name,
+    ChaosCluster::missing_rows,
 ];
 
 /// The cluster with its services, and the load on it.
 pub(crate) struct ChaosCluster {
     /// Before the cluster goes, it goes.
     loads: Vec<(Service, String, Load)>,
+    ledgers: Vec<Ledger>,
     cluster: ClusterWithClient,
     managers: Vec<String>,
     workers: Vec<String>,
@@ -57,6 +61,7 @@ impl ChaosCluster {
             addresses: BTreeMap::new(),
             waited: Default::default(),
             loads: Vec::new(),
+            ledgers: Vec::new(),
         };
         let network = ["network", "create", "-d", "overlay", NETWORK];
         chaos.cluster.on("node1", network).ok();
@@ -75,6 +80,7 @@ impl ChaosCluster {
             );
             chaos.cluster.serve(service.name(), manner, &flags);
         }
+        chaos.ledgers = Ledger::start_all(&chaos.cluster, &chaos.workers);
         if let Err(missing) = chaos.settle() {
             panic!(
                 "the services never were as they are wanted: {missing}\n{}",
@@ -178,6 +184,9 @@ impl ChaosCluster {
             Event::Scale(service, count) => {
                 self.wanted[*service as usize] = *count;
                 self.minictl(&format!("service scale -q -d {}={count}", service.name()));
+                let ledger = self.ledgers[*service as usize].name;
+                self.minictl(&format!("service scale -q {ledger}=0"));
+                self.minictl(&format!("service scale -q {ledger}=1"));
             }
             Event::Update(service) => {
                 self.updates += 1;
@@ -187,6 +196,8 @@ impl ChaosCluster {
                     "service update -q --env-add VERSION={version} {}",
                     service.name()
                 ));
+                let ledger = self.ledgers[*service as usize].name;
+                self.minictl(&format!("service update -q --force {ledger}"));
             }
             Event::Broken(service) => self.break_update(*service),
             Event::Drain(node) => {
@@ -408,7 +419,7 @@ impl ChaosCluster {
                 return format!("{name} is {}", state.text());
             }
         }
-        let wanted: usize = self.wanted.iter().sum();
+        let wanted: usize = self.wanted.iter().sum::<usize>() + self.ledgers.len();
         let containers: Vec<usize> = self
             .nodes()
             .iter()
@@ -418,6 +429,17 @@ impl ChaosCluster {
             return format!("{wanted} containers should run, not {containers:?}");
         }
         String::new()
+    }
+
+    /// Acknowledged rows that are missing.
+    fn missing_rows(&self) -> String {
+        let faults = self.ledgers.iter().filter_map(|it| it.fault(&self.cluster));
+        faults.collect::<Vec<_>>().join("; ")
+    }
+
+    /// How many rows were acknowledged.
+    pub(crate) fn rows(&self) -> usize {
+        self.ledgers.iter().map(|it| it.acknowledged().len()).sum()
     }
 
     /// A published port that a node does not answer.

@@ -104,9 +104,10 @@ fn main() -> ExitCode {
         _ => "broken",
     };
     println!(
-        "seed {}: {word} after {} events",
+        "seed {}: {word} after {} events and {} acknowledged rows",
         options.seed,
-        spans.len() / 2
+        spans.len() / 2,
+        chaos.rows()
     );
     ExitCode::from(u8::from(word != "ok"))
 }

@@ -12,10 +12,11 @@ const SOON: f64 = 10.0;
 /// How long a task may take to end: 3 s for its connections (`--drain-timeout`), and 8 s for itself (`--stop-grace-period`).
 const ENDS: f64 = 11.0;
 /// The checks after an event, each with its deadline in seconds. The commands' output can't be right until replaced tasks have ended.
-pub(crate) const QUESTIONS: [(&str, f64); 3] = [
+pub(crate) const QUESTIONS: [(&str, f64); 4] = [
     ("the commands tell what is so", SOON + ENDS),
     ("every node answers", SOON),
     ("every name resolves", SOON),
+    ("every row is there", SOON + ENDS),
 ];
 
 /// How long one of the [`QUESTIONS`] had to wait for its yes.
@@ -242,10 +243,10 @@ mod tests {
     #[test]
     fn what_should_not_have_been_is_named() {
         let flushed = Event::Flush("node2".to_owned());
-        let none = [0.0; 3];
+        let none = [0.0; 4];
         let spans = [
             (None, none),
-            (Some(flushed), [15.0, 4.0, 12.0]),
+            (Some(flushed), [15.0, 4.0, 12.0, 0.0]),
             (None, none),
         ];
         let spans = spans.map(|(event, waited)| Span {

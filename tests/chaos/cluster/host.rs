@@ -50,6 +50,12 @@ impl ChaosCluster {
                     let mut named = known.iter().filter(|known| known["Hostname"] == node);
                     !known.is_empty() && named.all(|known| known["Status"] == "Down")
                 });
+                for ledger in self.ledgers.iter().filter(|it| it.node == node) {
+                    self.until(
+                        &format!("all views say that {} waits", ledger.name),
+                        |chaos| ledger.is_reported_as_waiting(&chaos.cluster),
+                    );
+                }
                 let wipe =
                     "minictl ps -aq | xargs -r minictl rm -f; rm -rf \"$MINI_DATA_ROOT/cluster\"";
                 self.cluster.sh(node, wipe).ok();
