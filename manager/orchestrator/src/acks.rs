@@ -44,6 +44,15 @@ impl Acks {
         self.lagging(view, version).next().is_none()
     }
 
+    /// The newest version that every node has programmed, except those that are down.
+    pub(crate) fn of_all(&self, view: &View) -> u64 {
+        let version = |node: &Node| self.covered.as_ref()?.get(&node.id).copied();
+        let versions = self
+            .lagging(view, u64::MAX)
+            .map(|it| version(it).unwrap_or(0));
+        versions.min().unwrap_or(u64::MAX)
+    }
+
     fn lagging<'v>(&self, view: &'v View, version: u64) -> impl Iterator<Item = &'v Node> {
         let covered = self.covered.as_ref();
         let nodes = view.nodes().iter().map(AsRef::as_ref);

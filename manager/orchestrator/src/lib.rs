@@ -6,6 +6,7 @@
 //! - [`service`]: the tasks of a service: slots, restarts, jobs. [`rollout`] paces updates, [`gate`] delays starts, [`restart`] delays
 //!   restarts, and [`reaper`] removes old tasks. Before a task stops, every node must know that it no longer receives requests (`drain`,
 //!   [`acks`]).
+//! - [`planner`]: what is planned when, and how plans become transactions.
 //! - [`status`]: the progress of a service, for people. [`stability`]: whether its tasks work.
 //! - [`scheduler`]: which node runs a task, or why none can. [`constraint`]: placement constraints. [`data`]: which nodes have the
 //!   volumes and directories that a task needs.
@@ -27,6 +28,7 @@ pub mod endpoints;
 pub mod gate;
 pub mod images;
 pub mod plan;
+pub mod planner;
 pub mod reaper;
 pub mod restart;
 pub mod rollout;

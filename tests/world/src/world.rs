@@ -14,7 +14,7 @@ use orchestrator::status::{self, ServiceStatus};
 use orchestrator::{Acks, autoscale, check, service, stack};
 use store::{Change, Event, EventKind, EventObject, State, Transaction, View};
 
-use crate::leader::{Leader, Next, new_id};
+use crate::leader::{Leader, new_id};
 use crate::machine::{Behaviour, Images, Machine};
 use crate::rng::Rng;
 use crate::rules::{self, Machines, Rules};
@@ -379,18 +379,14 @@ impl World {
         let mut any = false;
         let acks = self.acks();
         for _ in 0..Leader::most_rounds(&self.state) {
-            let leader = self.leader.get_or_insert_with(|| Leader::new(&self.state));
-            match leader.next(&self.state, &acks, self.now_ms, &mut self.rng) {
-                Next::Commit(changes) => {
-                    any = true;
-                    if !self.carry_out(changes) {
-                        return true;
-                    }
-                }
-                Next::Rest => {
-                    self.nothing_is_left();
-                    return any;
-                }
+            let leader = self.leader.get_or_insert_default();
+            let Some(round) = leader.round(&self.state, &acks, self.now_ms, &mut self.rng) else {
+                self.nothing_is_left();
+                return any;
+            };
+            any = true;
+            if !round.into_iter().all(|changes| self.carry_out(changes)) {
+                return true;
             }
         }
         self.panic("the leader does not come to rest");
@@ -419,7 +415,10 @@ impl World {
         if self.state.services().len() > FEW && !self.commits.is_multiple_of(64) {
             return;
         }
-        let waits = self.leader.as_ref().is_some_and(Leader::waits_for_nodes);
+        let waits = self
+            .leader
+            .as_ref()
+            .is_some_and(|it| it.planner.waits_for_nodes());
         let (commits, at_ms) = self.looked;
         if commits == self.commits && self.now_ms - at_ms < LOOK_MS && !waits {
             return;
@@ -446,7 +445,7 @@ impl World {
             })
             .filter_map(|machine| Some(machine.unheard_ms? + DOWN_MS));
         let leader = match &self.leader {
-            Some(leader) => leader.next_ms(),
+            Some(leader) => leader.planner.next_due(),
             None => Some(self.leads_from_ms),
         };
         let next = containers.chain(silent).chain(leader);
@@ -480,7 +479,7 @@ impl World {
             }
         }
         if let Some(leader) = &mut self.leader {
-            leader.observe(&self.state, events);
+            leader.observe(events);
         }
         if let Err(broken) = self.rules.check(&self.state, events, &self.machines) {
             self.panic(&broken);

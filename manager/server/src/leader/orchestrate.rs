@@ -1,31 +1,20 @@
-//! Carries out the plans of the orchestrator. Events mark services as dirty, a round makes plans for dirty services, and the plans are
-//! committed. This causes new events, until nothing changes any more.
-//!
-//! All state in memory is derived from the view. It is built when this manager begins to lead. The plans of a round are committed or
-//! discarded before the next round.
-
-mod dirty;
-mod pack;
-mod round;
-mod timers;
+//! Runs the rounds of the orchestrator's [`Planner`], and commits their plans.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
+use orchestrator::autoscale::Usage;
+use orchestrator::planner::{Key, Leader, Outcome, Pack, Planner, Round};
+use store::View;
 use store::transaction::RefusalKind;
 
 use crate::clock::now_ms;
+use crate::dispatcher::{Claim, covered};
 use crate::manager::Manager;
-use pack::Pack;
-use round::{Planner, Round};
-use timers::Key;
 
 /// How often autoscaling is evaluated.
 const SCALE_INTERVAL: Duration = Duration::from_secs(5);
-/// The delay before a refused plan is made again. It doubles each time.
-const MIN_BACKOFF_MS: i64 = 10;
-const MAX_BACKOFF_MS: i64 = 1000;
 /// The maximum pause after a long round, so that other tasks can run. The pause is as long as the round.
 const MAX_REST: Duration = Duration::from_millis(25);
 /// The same after a long round without any changes. The pause is longer than the round.
@@ -39,48 +28,54 @@ pub(super) async fn orchestrate(manager: Manager, term: u64) {
     let mut follower = manager.replica().follow();
     let mut version = manager.replica().version();
     let mut progress = manager.dispatcher().progress().subscribe();
-    let mut planner = Planner::new(manager.clone());
-    let mut refused = BTreeMap::<Key, u32>::new();
+    let (mut planner, mut leader) = (Planner::default(), LeadingManager::new(&manager));
     let mut next_scale = Instant::now() + SCALE_INTERVAL;
     loop {
         version.borrow_and_update();
         progress.borrow_and_update();
         let (view, new_events) = follower.take();
-        let scale = Instant::now() >= next_scale;
-        if scale {
+        if new_events.is_none() {
+            leader.claims.clear();
+        }
+        leader.scales = Instant::now() >= next_scale;
+        if leader.scales {
             next_scale = Instant::now() + SCALE_INTERVAL;
         }
         let started = Instant::now();
         let planning = manager.raft_runtime().beside(move || {
-            let round = planner.round(&view, new_events, now_ms(), scale);
-            (planner, round)
+            let acks = covered(&leader.manager, &view);
+            let round = planner.round(&mut leader, &view, new_events, &acks, now_ms());
+            (planner, leader, round)
         });
         let round;
-        (planner, round) = match planning.await {
+        (planner, leader, round) = match planning.await {
             Ok(planned) => planned,
             Err(error) => {
                 // A plan that panics must not stop all others, so everything is planned again.
                 tracing::error!(%error, "the orchestrator failed; it starts again");
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 follower = manager.replica().follow();
-                planner = Planner::new(manager.clone());
+                (planner, leader) = (Planner::default(), LeadingManager::new(&manager));
                 continue;
             }
         };
         let took = started.elapsed();
         manager.counters().round(took);
-        let Round { packs, quiet, more } = round;
-        let nothing = packs.is_empty() && quiet.is_empty() && !more;
+        let Round { packs, more } = round;
+        let nothing = packs.is_empty() && !more;
         if !packs.is_empty() {
             let committed = join_all(packs.into_iter().map(|pack| commit(&manager, term, pack)));
             for (keys, outcome) in committed.await {
                 for key in keys {
-                    settle(&mut planner, &mut refused, key, outcome);
+                    if let Key::Service(id) = &key {
+                        leader.claims.remove(id);
+                    }
+                    planner.settle(key, outcome, now_ms());
                 }
             }
         }
         // Waits for reports that are being written, and then plans again with them.
-        join_all(quiet).await;
+        join_all(std::mem::take(&mut leader.writes)).await;
         if took > SHORT_ROUND {
             let rest = match nothing {
                 true => (took * IDLE_REST_FACTOR).min(MAX_IDLE_REST),
@@ -101,29 +96,66 @@ pub(super) async fn orchestrate(manager: Manager, term: u64) {
     }
 }
 
-/// What became of a plan.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Outcome {
-    Done,
-    /// Another change came first: plan again.
-    Overtaken,
-    /// It could not be committed, so it is planned again after a delay.
-    Failed,
+/// This manager, as the planner sees it.
+struct LeadingManager {
+    manager: Manager,
+    /// Whether autoscaling is due in this round.
+    scales: bool,
+    /// For each service, the claim on the tasks that its plan changes. Nodes' reports on them wait
+    /// until the plan is committed.
+    claims: BTreeMap<String, Claim>,
+    /// Reports that have to be written before some services can be planned.
+    writes: Vec<BoxFuture<'static, ()>>,
 }
 
-fn settle(planner: &mut Planner, refused: &mut BTreeMap<Key, u32>, key: Key, outcome: Outcome) {
-    if outcome == Outcome::Done {
-        refused.remove(&key);
-        planner.mark_dirty(key);
-        return;
+impl LeadingManager {
+    fn new(manager: &Manager) -> Self {
+        LeadingManager {
+            manager: manager.clone(),
+            scales: false,
+            claims: BTreeMap::new(),
+            writes: Vec::new(),
+        }
     }
-    let times = refused.entry(key.clone()).or_default();
-    *times += 1;
-    if outcome == Outcome::Overtaken && *times == 1 {
-        planner.mark_dirty(key);
-    } else {
-        let pause = MIN_BACKOFF_MS << (*times).min(10);
-        planner.mark_dirty_at(key, now_ms() + pause.min(MAX_BACKOFF_MS));
+}
+
+impl Leader for LeadingManager {
+    fn new_id(&mut self) -> String {
+        identity::new_id()
+    }
+
+    fn usage(&self, view: &View, service_id: &str) -> Option<BTreeMap<String, Usage>> {
+        let dispatcher = self.manager.dispatcher();
+        self.scales
+            .then(|| dispatcher.usages().of(view, service_id, Instant::now()))
+    }
+
+    fn hold_reports(&mut self, view: &View, service_id: &str, task_ids: Vec<String>) -> bool {
+        // This is kept until the next claim exists, so that no report gets in between.
+        let _before = self.claims.remove(service_id);
+        if task_ids.is_empty() {
+            return true;
+        }
+        let claim = self.manager.dispatcher().reports().claim(task_ids.clone());
+        let is_quiet = claim.is_quiet();
+        // Reports that were written after the view was taken would make the plan void.
+        let newest = self.manager.replica().view();
+        let is_current = is_quiet
+            && task_ids.iter().all(|id| {
+                let version = |view: &View| view.tasks().get(id).map(|task| task.meta.version);
+                version(&newest) == version(view)
+            });
+        if !is_current {
+            self.writes.push(Box::pin(claim.quiet()));
+        }
+        self.claims.insert(service_id.to_owned(), claim);
+        is_current
+    }
+
+    fn measure_placement(&self, place: impl FnOnce() -> usize) {
+        let started = Instant::now();
+        let placed = place();
+        self.manager.counters().placed(placed, started.elapsed());
     }
 }
 

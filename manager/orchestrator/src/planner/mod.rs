@@ -1,113 +1,140 @@
-//! One round: processes events, and makes plans for what is dirty.
+//! The leader's loop, without its waiting and committing. Events mark services as dirty, a round
+//! makes plans for dirty services, and the caller commits them. This causes new events, until
+//! nothing changes any more. Managers and the simulation of services both run it.
+
+mod dirty;
+mod pack;
+mod timers;
 
 use std::collections::BTreeMap;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Instant;
 
-use orchestrator::scheduler::Scheduler;
-use orchestrator::{Acks, Plan, allocator, autoscale, service, stack};
 use store::change::Action;
 use store::{Change, Event, Kind, Object, Transaction, View};
 
-use super::dirty::Dirty;
-use super::pack::{Pack, altered_tasks, pack, service_of, squash};
-use super::timers::{Key, Timers};
-use crate::dispatcher::{Claim, covered};
-use crate::manager::Manager;
+use crate::scheduler::Scheduler;
+use crate::{Acks, Plan, allocator, autoscale, service, stack};
+use dirty::Dirty;
+pub use pack::Pack;
+use pack::{altered_tasks, pack, service_of, squash};
+pub use timers::Key;
+use timers::Timers;
 
 /// After this number of changes, the rest waits for the next round, so that commits can begin.
 const MAX_CHANGES: usize = 10_000;
 /// The minimum delay before something is planned again, in milliseconds.
 const MIN_PAUSE_MS: i64 = 10;
+/// The maximum delay before a refused plan is made again, in milliseconds.
+const MAX_BACKOFF_MS: i64 = 1000;
 
-/// What a round comes to.
-pub(super) struct Round {
-    pub(super) packs: Vec<Pack>,
-    /// Reports that have to be written before some services can be planned.
-    pub(super) quiet: Vec<Pin<Box<dyn Future<Output = ()> + Send>>>,
-    /// Whether something that is dirty is left.
-    pub(super) more: bool,
+/// What a round needs from the leader, besides the state and the time.
+pub trait Leader {
+    /// An ID for a new object.
+    fn new_id(&mut self) -> String;
+
+    /// The usage of a service's tasks, by task ID, if it should be autoscaled in this round.
+    fn usage(&self, view: &View, service_id: &str) -> Option<BTreeMap<String, autoscale::Usage>>;
+
+    /// Holds back the nodes' reports on the tasks that a service's plan changes, in place of those
+    /// held for it before. Returns false if there are reports that `view` lacks; the plan is then
+    /// made again in the next round.
+    fn hold_reports(&mut self, view: &View, service_id: &str, task_ids: Vec<String>) -> bool;
+
+    /// Calls `place`, which runs the scheduler and returns how many tasks it has placed.
+    fn measure_placement(&self, place: impl FnOnce() -> usize);
 }
 
-/// The state of the planner. All of it is derived from the view.
-pub(super) struct Planner {
-    manager: Manager,
+/// The result of a round.
+pub struct Round {
+    /// They may be committed at the same time. Each key must be passed to [`Planner::settle`]
+    /// before the next round.
+    pub packs: Vec<Pack>,
+    /// Whether services are left for another round.
+    pub more: bool,
+}
+
+/// What became of a plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// It was committed.
+    Done,
+    /// Another change came first.
+    Overtaken,
+    /// It could not be committed for another reason.
+    Failed,
+}
+
+/// What a leader remembers between rounds. All of it is derived from the view.
+#[derive(Default)]
+pub struct Planner {
     scheduler: Scheduler,
     dirty: Dirty,
     waiting: bool,
     timers: Timers,
-    /// For each service, the claim on tasks that its plan changes. Nodes' reports on them wait until it is committed.
-    claims: BTreeMap<String, Claim>,
     /// For each service, the version that it waits for nodes to program.
     unacknowledged: BTreeMap<String, u64>,
-    acks: Acks,
+    /// How many plans in a row were not committed.
+    refused: BTreeMap<Key, u32>,
 }
 
 impl Planner {
-    pub(super) fn new(manager: Manager) -> Self {
-        Planner {
-            manager,
-            scheduler: Scheduler::default(),
-            dirty: Dirty::default(),
-            waiting: true,
-            timers: Timers::default(),
-            claims: BTreeMap::new(),
-            unacknowledged: BTreeMap::new(),
-            acks: Acks::all(),
-        }
-    }
-
     /// Whether a service waits for nodes to program a change.
-    pub(super) fn waits_for_nodes(&self) -> bool {
+    pub fn waits_for_nodes(&self) -> bool {
         !self.unacknowledged.is_empty()
     }
 
-    /// It has to be looked at again.
-    pub(super) fn mark_dirty(&mut self, key: Key) {
+    /// When the next round is due without an event: milliseconds since 1970 (UTC).
+    pub fn next_due(&self) -> Option<i64> {
+        self.timers.next()
+    }
+
+    /// Notes what became of a plan. After repeated refusals, the delay before the next one doubles.
+    pub fn settle(&mut self, key: Key, outcome: Outcome, now_ms: i64) {
+        if outcome == Outcome::Done {
+            self.refused.remove(&key);
+            return self.mark_dirty(key);
+        }
+        let times = self.refused.entry(key.clone()).or_default();
+        *times += 1;
+        if outcome == Outcome::Overtaken && *times == 1 {
+            self.mark_dirty(key);
+        } else {
+            let pause = MIN_PAUSE_MS << (*times).min(10);
+            self.timers
+                .set(key, Some(now_ms + pause.min(MAX_BACKOFF_MS)));
+        }
+    }
+
+    fn mark_dirty(&mut self, key: Key) {
         // A plan that was not committed may have assigned tasks.
         self.waiting = true;
         match key {
             Key::Allocation => self.dirty.allocation = true,
             Key::Waiting => {}
             Key::Stack(id) => drop(self.dirty.stacks.insert(id)),
-            Key::Service(id) => {
-                self.claims.remove(&id);
-                self.dirty.services.insert(id);
-            }
+            Key::Service(id) => drop(self.dirty.services.insert(id)),
         }
     }
 
-    /// It has to be looked at again then.
-    pub(super) fn mark_dirty_at(&mut self, key: Key, at_ms: i64) {
-        if let Key::Service(id) = &key {
-            self.claims.remove(id);
-        }
-        self.timers.set(key, Some(at_ms));
-    }
-
-    /// When the next thing is due.
-    pub(super) fn next_due(&self) -> Option<i64> {
-        self.timers.next()
-    }
-
-    /// Processes events, and makes plans for what is dirty. Earlier plans have been committed or discarded.
-    pub(super) fn round(
+    /// Makes plans for what has changed or is due. `new_events` are those since the last round, up
+    /// to `view`. With `None`, which the first round needs, everything is planned.
+    pub fn round(
         &mut self,
+        leader: &mut impl Leader,
         view: &View,
         new_events: Option<Vec<Arc<[Event]>>>,
+        acks: &Acks,
         now_ms: i64,
-        scale: bool,
     ) -> Round {
         self.process_events(view, new_events);
-        self.process_acks(view);
+        self.process_acks(acks.of_all(view));
         for key in self.timers.take(now_ms) {
             self.mark_dirty(key);
         }
         let shared = self.shared(view, now_ms);
         let mut work = speculate(view, &shared.changes, now_ms).unwrap_or_else(|| view.clone());
         let mut of_services = BTreeMap::<String, Vec<Change>>::new();
-        let waiting = self.place_waiting(&work, now_ms);
+        let waiting = self.place_waiting(leader, &work, now_ms);
         if let Some(placed) = speculate(&work, &waiting, now_ms) {
             work = placed;
             for change in waiting {
@@ -116,32 +143,24 @@ impl Planner {
                 }
             }
         }
-        let mut quiet: Vec<Pin<Box<dyn Future<Output = ()> + Send>>> = Vec::new();
-        if scale {
-            self.scale(&work, &mut of_services, now_ms);
-        }
+        self.scale(leader, &work, &mut of_services, now_ms);
         let mut count = 0;
         let mut later = Vec::new();
         while count < MAX_CHANGES
             && let Some(id) = self.dirty.services.pop_first()
         {
-            match self.plan_service(view, &work, &id, now_ms) {
-                Ok(changes) => {
+            match self.plan_service(leader, view, &work, &id, acks, now_ms) {
+                Some(changes) => {
                     count += changes.len();
                     of_services.entry(id).or_default().extend(changes);
                 }
-                Err(written) => {
-                    quiet.push(written);
-                    later.push(id);
-                }
+                None => later.push(id),
             }
         }
         self.dirty.services.extend(later);
-        let more = !self.dirty.services.is_empty() && quiet.is_empty();
         Round {
             packs: gather(view, shared, of_services),
-            quiet,
-            more,
+            more: !self.dirty.services.is_empty(),
         }
     }
 
@@ -151,7 +170,6 @@ impl Planner {
             self.dirty = Dirty::everything(view);
             self.waiting = true;
             self.timers = Timers::default();
-            self.claims.clear();
             return;
         };
         // This is needed even without events, to forget discarded plans.
@@ -165,12 +183,10 @@ impl Planner {
         }
     }
 
-    fn process_acks(&mut self, view: &View) {
-        let covered = covered(&self.manager, view);
-        self.acks = covered.acks;
+    fn process_acks(&mut self, programmed: u64) {
         let dirty = &mut self.dirty.services;
         self.unacknowledged.retain(|id, version| {
-            let waits = *version > covered.all;
+            let waits = *version > programmed;
             if !waits {
                 dirty.insert(id.clone());
             }
@@ -214,83 +230,63 @@ impl Planner {
         shared
     }
 
-    fn place_waiting(&mut self, work: &View, now_ms: i64) -> Vec<Change> {
+    fn place_waiting(&mut self, leader: &impl Leader, work: &View, now_ms: i64) -> Vec<Change> {
         if !std::mem::take(&mut self.waiting) {
             return Vec::new();
         }
-        let started = Instant::now();
-        let plan = self.scheduler.place_pending(work, now_ms);
+        let mut plan = Plan::default();
+        leader.measure_placement(|| {
+            plan = self.scheduler.place_pending(work, now_ms);
+            plan.changes.iter().filter(|it| is_placed(it)).count()
+        });
         self.timers.set(Key::Waiting, again(&plan, now_ms));
-        let placed = plan.changes.iter().filter(|change| is_placed(change));
-        self.manager
-            .counters()
-            .placed(placed.count(), started.elapsed());
         plan.changes
     }
 
-    /// The changes that a service needs now, or the reports that have to be written before.
+    /// The changes that a service needs now; `None` if reports have to be written before.
     fn plan_service(
         &mut self,
+        leader: &mut impl Leader,
         view: &View,
         work: &View,
         id: &str,
+        acks: &Acks,
         now_ms: i64,
-    ) -> Result<Vec<Change>, Pin<Box<dyn Future<Output = ()> + Send>>> {
-        let mut plan = service::reconcile(work, id, &self.acks, now_ms, &mut identity::new_id);
+    ) -> Option<Vec<Change>> {
+        let mut plan = service::reconcile(work, id, acks, now_ms, &mut || leader.new_id());
         match plan.unacknowledged {
             Some(version) => self.unacknowledged.insert(id.to_owned(), version),
             None => self.unacknowledged.remove(id),
         };
-        let key = Key::Service(id.to_owned());
-        // Kept until the next claim exists, so that no report gets in between.
-        let _before = self.claims.remove(id);
-        if plan.is_empty() {
-            self.timers.set(key, again(&plan, now_ms));
-            return Ok(Vec::new());
-        }
-        let altered: Vec<(String, u64)> = altered_tasks(view, &plan.changes)
-            .map(|(task, version)| (task.to_owned(), version))
-            .collect();
-        if !altered.is_empty() {
-            let tasks = altered.iter().map(|(task, _)| task.clone()).collect();
-            let claim = self.manager.dispatcher().reports().claim(tasks);
-            let quiet = claim.is_quiet();
-            // Reports that were written after the view was taken would make the plan void.
-            let newest = self.manager.replica().view();
-            let same = altered.iter().all(|(task, _)| {
-                let known = |view: &View| view.tasks().get(task).map(|task| task.meta.version);
-                known(&newest) == known(view)
-            });
-            let written = claim.quiet();
-            self.claims.insert(id.to_owned(), claim);
-            if !quiet || !same {
-                return Err(Box::pin(written));
-            }
+        let altered = altered_tasks(view, &plan.changes).map(|(task, _)| task.to_owned());
+        if !leader.hold_reports(view, id, altered.collect()) {
+            return None;
         }
         if plan.changes.iter().any(is_created_task) {
-            let started = Instant::now();
-            self.scheduler.place(work, &mut plan, now_ms);
-            let placed = plan.changes.iter().filter(|change| is_placed(change));
-            self.manager
-                .counters()
-                .placed(placed.count(), started.elapsed());
-        } else {
+            leader.measure_placement(|| {
+                self.scheduler.place(work, &mut plan, now_ms);
+                plan.changes.iter().filter(|it| is_placed(it)).count()
+            });
+        } else if !plan.is_empty() {
             self.scheduler.place(work, &mut plan, now_ms);
         }
-        self.timers.set(key, again(&plan, now_ms));
-        Ok(plan.changes)
+        self.timers
+            .set(Key::Service(id.to_owned()), again(&plan, now_ms));
+        Some(plan.changes)
     }
 
     /// Scales services according to their usage. They are planned again when that is committed.
-    fn scale(&mut self, work: &View, of_services: &mut BTreeMap<String, Vec<Change>>, now_ms: i64) {
+    fn scale(
+        &mut self,
+        leader: &impl Leader,
+        work: &View,
+        of_services: &mut BTreeMap<String, Vec<Change>>,
+        now_ms: i64,
+    ) {
         let ids: Vec<String> = self.dirty.scaled().cloned().collect();
         for id in ids {
-            let Some(known) = work.services().get(&id) else {
+            let Some((known, usage)) = work.services().get(&id).zip(leader.usage(work, &id)) else {
                 continue;
-            };
-            let usage = {
-                let usages = self.manager.dispatcher().usages();
-                usages.of(work, &id, Instant::now())
             };
             let Some(decided) = autoscale::decide(work, known, &usage, now_ms) else {
                 continue;
@@ -345,13 +341,7 @@ fn speculate(view: &View, changes: &[Change], now_ms: i64) -> Option<View> {
         changes: changes.to_vec(),
         ..Transaction::default()
     });
-    match applied.reply.refusal {
-        None => Some(work),
-        Some(refusal) => {
-            tracing::debug!(%refusal, "plans contradict each other");
-            None
-        }
-    }
+    applied.reply.refusal.is_none().then_some(work)
 }
 
 fn again(plan: &Plan, now_ms: i64) -> Option<i64> {

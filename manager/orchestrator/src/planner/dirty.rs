@@ -1,12 +1,13 @@
-//! Tracks which services, stacks and networks have to be planned again after events. Pure.
+//! Tracks which services, stacks and networks have to be planned again after events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use model::{Cluster, Network, Node, Rollout, Service, Task, TaskState};
-use orchestrator::allocator;
 use prost::Message;
 use store::{Event, EventKind, EventObject, View};
+
+use crate::allocator;
 
 /// What has to be planned again, and the indexes that are needed to find it.
 #[derive(Debug, Default)]

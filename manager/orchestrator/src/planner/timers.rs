@@ -1,10 +1,10 @@
-//! Times at which something has to be planned again without an event. Pure.
+//! Times at which something has to be planned again without an event.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What is planned for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Key {
+pub enum Key {
     /// Ranges, addresses and ports.
     Allocation,
     /// Tasks that wait for a node.

@@ -1,4 +1,4 @@
-//! Plans become transactions. Pure.
+//! Plans become transactions.
 
 use std::collections::BTreeMap;
 
@@ -17,9 +17,11 @@ const MAX_STEP_BYTES: usize = 3 << 19;
 
 /// Transactions that follow one another, and the keys of their plans.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Pack {
-    pub(super) keys: Vec<Key>,
-    pub(super) steps: Vec<Vec<Change>>,
+pub struct Pack {
+    /// What the plans are for.
+    pub keys: Vec<Key>,
+    /// The changes of each transaction. If one is refused, the later ones must be dropped.
+    pub steps: Vec<Vec<Change>>,
 }
 
 /// Combines plans into transactions: small plans share one, and large ones are split into steps.
