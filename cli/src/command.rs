@@ -319,7 +319,7 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Ui(args) => return ui::ui(args, context),
         Command::Why(args) => return why::why(&args, context),
         Command::Context(Noun { verb }) => return contexts::perform(verb),
-        Command::Lab(Noun { verb }) => return lab::perform(verb, &lab::cluster::Daemons),
+        Command::Lab(Noun { verb }) => return lab::perform(verb),
         Command::Internal(Noun { verb }) => return internal::perform(verb, context),
     };
     container::perform(of_container, context)

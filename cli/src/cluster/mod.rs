@@ -8,7 +8,7 @@ mod join_token;
 mod leave;
 pub(crate) mod messages;
 mod restore;
-mod settings;
+pub(crate) mod settings;
 mod status;
 mod unlock;
 mod unlock_key;

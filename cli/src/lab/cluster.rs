@@ -9,8 +9,8 @@ use crate::cluster::{AddressArgs, create_cluster, join_cluster};
 use crate::failure::Failure;
 use crate::remote::{Client, Endpoint};
 
-/// Real daemons, over their sockets.
-pub(crate) struct Daemons;
+/// Real daemons, over their sockets, and the settings of their cluster.
+pub(super) struct Daemons(pub(super) ClusterSpec);
 
 fn place(advertise: &str) -> AddressArgs {
     AddressArgs {
@@ -27,8 +27,8 @@ fn boxed(failure: Failure) -> Box<dyn std::error::Error + Send + Sync> {
 impl Cluster for Daemons {
     fn init(&self, socket: &Path, advertise: &str) -> ClusterResult<Tokens> {
         let client = Client::to(Endpoint::Unix(socket.to_owned())).map_err(boxed)?;
-        let made = create_cluster(&client, &place(advertise), ClusterSpec::standard(), false)
-            .map_err(boxed)?;
+        let made =
+            create_cluster(&client, &place(advertise), self.0.clone(), false).map_err(boxed)?;
         Ok(Tokens {
             manager: made.manager_token,
             worker: made.worker_token,

@@ -1,7 +1,7 @@
 //! A cluster on this one machine: one file per verb.
 
 mod args;
-pub(crate) mod cluster;
+mod cluster;
 pub(crate) mod down;
 pub(crate) mod exec;
 pub(crate) mod heal;
@@ -15,7 +15,6 @@ pub(crate) mod start;
 pub(crate) mod unpause;
 pub(crate) mod up;
 
-use ::lab::Cluster;
 use clap::Subcommand;
 
 use crate::failure::Outcome;
@@ -37,10 +36,10 @@ pub(crate) enum LabCommand {
     Down(down::Args),
 }
 
-/// Carries the verb out; `cluster` makes the calls to daemons that form one.
-pub(crate) fn perform(command: LabCommand, cluster: &dyn Cluster) -> Outcome {
+/// Carries the verb out.
+pub(crate) fn perform(command: LabCommand) -> Outcome {
     match command {
-        LabCommand::Up(args) => up::up(args, cluster),
+        LabCommand::Up(args) => up::up(args),
         LabCommand::Ls(args) => ls::list(args),
         LabCommand::Exec(args) => exec::exec(args),
         LabCommand::Kill(args) => kill::kill(args),

@@ -4,8 +4,11 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use ::lab::{Cluster, Ipv4Net, Spec};
+use model::ClusterSpec;
 
 use super::args::LabArgs;
+use super::cluster::Daemons;
+use crate::cluster::settings::Settings;
 use crate::failure::{Failure, Outcome, print};
 
 /// Start a cluster of several hosts on this machine
@@ -37,10 +40,20 @@ pub(crate) struct Args {
     /// Run this daemon (default: minid next to minictl, or in PATH)
     #[arg(long, value_name = "PATH")]
     minid: Option<PathBuf>,
+    #[command(flatten)]
+    settings: Settings,
 }
 
 /// Starts the lab and prints how to use it.
-pub(crate) fn up(args: Args, cluster: &dyn Cluster) -> Outcome {
+pub(crate) fn up(args: Args) -> Outcome {
+    if args.no_cluster && args.settings.any() {
+        return Err(Failure::new(
+            "with --no-cluster, give the settings of the cluster to `minictl cluster init`",
+        ));
+    }
+    let mut daemons = Daemons(ClusterSpec::standard());
+    args.settings.apply(&mut daemons.0);
+    let cluster: &dyn Cluster = &daemons;
     let begun = Instant::now();
     let spec = Spec {
         name: args.lab.name.clone(),
