@@ -41,6 +41,8 @@ pub(crate) fn daemon(home: &Path, more: &[&str]) -> Member {
             .arg(home.join("data"))
             .arg("--run-root")
             .arg(home.join("run"))
+            .arg("--name")
+            .arg(home.file_name().expect("the name of the member"))
             .args(&more)
             .stderr(log(&home.join("log")));
         command
