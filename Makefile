@@ -19,9 +19,9 @@ define collect
 endef
 
 BUILD_PACKAGES := gcc libc6-dev
-TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl
+TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl iptables
 DEMO_PACKAGES  := mmdebstrap docker-registry iproute2 nftables curl
-BENCH_PACKAGES := $(TEST_PACKAGES) e2fsprogs iptables
+BENCH_PACKAGES := $(TEST_PACKAGES) e2fsprogs
 # The programs that benchmarks compare us with: the command, and the Debian package to install if it is missing. Docker and containerd
 # come from tests/setup/docker.
 PEERS          := runc:runc crun:crun
@@ -143,7 +143,7 @@ lab-files: deb
 
 clients: dev
 	@command -v npm >/dev/null || tests/setup/packages 'the clients' nodejs npm
-	@tests/setup/packages 'the clients' $(TEST_PACKAGES) python3-venv tmux iptables
+	@tests/setup/packages 'the clients' $(TEST_PACKAGES) python3-venv tmux
 	$(CARGO) build --manifest-path tests/clients/files/bollard/Cargo.toml --target-dir $(TARGET_DIR)/clients
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' ENGINE='$(ENGINE)' RANDOM_SECONDS='$(SECONDS)' \
 	    BOLLARD=$(abspath $(TARGET_DIR))/clients/debug/bollard-job tests/clients/run $(JOBS)

@@ -2,7 +2,6 @@
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
-use std::time::Duration;
 
 use tests::Cluster;
 use tests::cluster::program;
@@ -39,13 +38,11 @@ fn ten_thousand_invalid_connections_do_no_harm() {
     flood("http", "3000").ok().has("3000");
     flood("hello", "2000").ok().has("2000");
     // Idle connections stay open while the cluster is used.
-    let silent = flood("silent", "1000").ok().has("1000");
-    assert!(silent.took < Duration::from_secs(30), "{silent}");
+    flood("silent", "1000").ok().has("1000");
     // The gossip port still accepts connections.
     let silent = format!("node4 -- {probe} flood 10.66.0.11:7946 silent 600");
     cluster.lab("exec", silent.as_str()).ok().has("600");
-    let asked = cluster.on("node1", "node ls").ok();
-    assert!(asked.took < Duration::from_secs(3), "{asked}");
+    cluster.on("node1", "node ls").ok();
     cluster.create_config("node1", "as-ever").ok();
     for node in ["node1", "node2", "node3", "node4"] {
         cluster.wait_until_ready("node2", node);

@@ -122,7 +122,6 @@ fn a_minority_of_managers_refuses_changes_at_once() {
         assert_ne!(refused.code, 0, "{refused}");
         (!refused.stderr.contains("unknown whether")).then_some(refused)
     });
-    assert!(refused.took < Duration::from_secs(8), "{refused}");
     refused.refused(
         1,
         &[

@@ -42,7 +42,7 @@ impl<'a> Terminal<'a> {
     #[track_caller]
     fn shows(&self, texts: &[&str]) -> String {
         let mut screen = String::new();
-        let found = tests::wait::within(std::time::Duration::from_secs(40), || {
+        let found = tests::wait::until(|| {
             screen = self
                 .cluster
                 .host()

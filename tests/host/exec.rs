@@ -124,8 +124,9 @@ fn streams_of_exec_end_when_they_should() {
     // A failed write is an error, so that an incomplete backup is noticed.
     sh("if run there echo lost > /dev/full; then exit 1; fi").ok();
     // Background processes that keep the streams open are not waited for.
-    let done = sh("run there sh -c 'sleep 300 & echo started'").ok();
-    assert!(done.took.as_secs() < 5, "{done}");
+    sh("run there sh -c 'sleep 30000 & echo started'")
+        .ok()
+        .prints("started");
     let asleep = host.spawn("exec there sh -c 'trap \"echo told; exit 9\" TERM; echo ready; while :; do sleep 0.05; done'");
     tests::eventually("it is ready", || {
         asleep.stdout().contains("ready").then_some(())

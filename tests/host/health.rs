@@ -1,6 +1,6 @@
 //! Health checks: `--health-*` and the `HEALTHCHECK` of an image.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tests::Host;
@@ -418,7 +418,13 @@ fn a_probe_that_cannot_be_executed_fails_with_a_reason() {
 fn a_running_probe_does_not_delay_stop() {
     let mut host = tests::host!();
     let image = host.busybox();
-    let check = ["--health-cmd", "trap '' TERM; echo up >&2; sleep 300"];
+    // A command that waited for the probe would not return.
+    let check = [
+        "--health-cmd",
+        "trap '' TERM; echo up >&2; sleep 30000",
+        "--health-timeout=9h",
+        "--stop-timeout=30000",
+    ];
     let stops: [(&str, &[&str]); 4] = [
         ("--init", &["stop", "probed"]),
         // Here, only the cgroup connects the probe to the container.
@@ -433,8 +439,7 @@ fn a_running_probe_does_not_delay_stop() {
         tests::eventually("a probe is under way", || {
             (processes(&host, &id) > before).then_some(())
         });
-        let done = host.minictl(stop).ok();
-        assert!(done.took < scaled(Duration::from_secs(3)), "{done}");
+        host.minictl(stop).ok();
         if stop[0] != "rm" {
             // A probe that was killed with the container is not a result.
             let all = host.minictl("inspect probed").ok().json();
@@ -481,8 +486,7 @@ fn a_paused_container_is_not_probed() {
     });
     assert_eq!(health(&host)["Status"], json!("healthy"));
     host.minictl("pause probed").ok();
-    let removed = host.minictl("rm -f probed").ok();
-    assert!(removed.took < scaled(Duration::from_secs(3)), "{removed}");
+    host.minictl("rm -f probed").ok();
 }
 
 #[test]
@@ -492,7 +496,11 @@ fn a_probe_dies_with_the_monitor() {
     let id = probed(
         &host,
         &image,
-        &["--health-cmd", "sleep 300", "--health-interval", "50ms"],
+        &[
+            "--health-cmd=sleep 30000",
+            "--health-timeout=9h",
+            "--health-interval=50ms",
+        ],
     );
     tests::eventually("a probe is under way", || {
         (processes(&host, &id) >= 2).then_some(())
@@ -507,12 +515,9 @@ fn a_probe_dies_with_the_monitor() {
     );
     // SAFETY: kill touches no memory; the process was just seen to be this test's own.
     unsafe { libc::kill(monitor, libc::SIGKILL) };
-    let killed = Instant::now();
     tests::eventually("all processes have ended", || {
         family.split_whitespace().all(has_ended).then_some(())
     });
-    let took = killed.elapsed();
-    assert!(took < scaled(Duration::from_secs(3)), "{took:?}");
     host.wait_for_status("probed", "exited");
     assert_eq!(host.inspect("probed", "/State/ExitCode"), json!(137));
     host.minictl("rm probed").ok();

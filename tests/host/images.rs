@@ -134,11 +134,8 @@ fn real_images_run() {
         });
         assert_eq!(body.body, format!("hits {hits}\n"));
     }
-    let stopped = host.minictl("stop web db").ok();
-    assert!(
-        stopped.took.as_secs() < 8,
-        "both stop when asked: {stopped}"
-    );
+    host.minictl("stop web db").ok();
+    assert_eq!(host.inspect("db", "/State/ExitCode"), serde_json::json!(0));
     assert_eq!(host.inspect("web", "/State/ExitCode"), serde_json::json!(0));
     host.minictl("rm -v web db").ok();
     host.minictl("network rm own").ok();

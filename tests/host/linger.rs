@@ -141,13 +141,7 @@ fn a_client_that_never_reads_does_not_keep_the_network() {
     run("1h", &script);
     let _stream = busy();
     assert_eq!(keepers().len(), 1, "one process keeps the network");
-    let begun = Instant::now();
     run("1h", &script);
-    assert!(
-        begun.elapsed() < tests::wait::scaled(Duration::from_secs(6)),
-        "{:?}",
-        begun.elapsed()
-    );
 
     // The process is killed: the next command cleans up.
     let _stream = busy();

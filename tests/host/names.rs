@@ -1,7 +1,6 @@
 //! Name resolution on user-made networks.
 
 use std::net::{IpAddr, UdpSocket};
-use std::time::Duration;
 
 use tests::namespaces::Namespaces;
 use tests::peer::Peer;
@@ -31,7 +30,7 @@ fn containers_find_each_other_by_name() {
     host.minictl("exec two ping -c1 -w3 one").ok();
     let unknown = host.minictl("exec one nslookup -type=a nobody");
     assert!(
-        unknown.code != 0 && unknown.took < Duration::from_secs(4),
+        unknown.code != 0 && unknown.stdout.contains("server can't find"),
         "{unknown}"
     );
     host.minictl("rm -f two").ok();

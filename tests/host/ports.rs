@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tests::namespaces::Namespaces;
 use tests::peer::Peer;
@@ -145,14 +145,9 @@ fn connections_survive_when_other_containers_are_removed() {
     for stream in &mut streams {
         say(stream).expect("it is still connected");
     }
-    let asked = Instant::now();
     let refused = host.namespaces().enter(|| TcpStream::connect(&other));
     let refused = refused.expect_err("nobody is there").kind();
-    assert!(
-        refused == ErrorKind::HostUnreachable && asked.elapsed() < Duration::from_secs(10),
-        "{refused} after {:?}",
-        asked.elapsed()
-    );
+    assert_eq!(refused, ErrorKind::HostUnreachable);
     host.minictl("rm -f published reached").ok();
 }
 

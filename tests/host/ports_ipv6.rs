@@ -25,7 +25,7 @@ fn connect(namespaces: &Namespaces, address: &str) -> TcpStream {
     let stream = namespaces
         .enter(|| TcpStream::connect(address))
         .expect(address);
-    let limit = tests::wait::scaled(Duration::from_secs(10));
+    let limit = tests::wait::timeout();
     stream.set_read_timeout(Some(limit)).expect("a limit");
     stream
 }

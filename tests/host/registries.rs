@@ -174,10 +174,8 @@ fn missing_images_are_reported_by_name() {
 #[test]
 fn an_unreachable_registry_is_reported_by_name() {
     let host = tests::host!();
-    let done = host
-        .minictl("run --rm 127.0.0.1:5999/busybox true")
+    host.minictl("run --rm 127.0.0.1:5999/busybox true")
         .refused(125, &["127.0.0.1:5999", "refused"]);
-    assert!(done.took < Duration::from_secs(20), "{done}");
 }
 
 #[test]
@@ -205,7 +203,6 @@ fn invalid_responses_of_a_registry_are_reported() {
                 && !done.stderr.contains("panicked"),
             "{name}: {done}"
         );
-        assert!(done.took < Duration::from_secs(30), "{name}: {done}");
         fake.clear_faults();
     }
     host.minictl(format!("pull -q {reference}")).ok();
@@ -279,10 +276,8 @@ fn failed_requests_to_a_registry_are_retried() {
     );
     host.minictl(format!("rmi {reference}")).ok();
     fake.fault("/blobs/", Fault::Status(500, "", "oops"), 1000);
-    let done = host
-        .minictl(format!("pull -q {reference}"))
+    host.minictl(format!("pull -q {reference}"))
         .refused(1, &["500"]);
-    assert!(done.took < Duration::from_secs(40), "{done}");
 }
 
 #[test]

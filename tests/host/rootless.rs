@@ -400,10 +400,8 @@ fn a_delegated_cgroup_is_used() {
     let accounts = Accounts::create(&host);
     let ann = accounts.user("ann");
     let mut hierarchies = tests::leaks::hierarchies().into_iter();
-    let Some(unified) = hierarchies.find(|root| root.join("cgroup.controllers").exists()) else {
-        println!("skipped: this machine has no cgroup v2");
-        return;
-    };
+    let unified = hierarchies.find(|root| root.join("cgroup.controllers").exists());
+    let unified = unified.expect("this test needs cgroup v2, alone or beside v1");
     // What systemd does for user@.service.
     let parent = format!("{}/ann", host.cgroup_parent());
     let delegated = format!("{}{parent}", unified.display());

@@ -346,7 +346,7 @@ fn a_start_that_waits_for_a_file_server_blocks_no_other_command() {
         .namespaces()
         .enter(|| UdpSocket::bind("192.0.2.2:53").expect("a port of the peer"));
     silent
-        .set_read_timeout(Some(tests::command::TIMEOUT))
+        .set_read_timeout(Some(tests::wait::timeout()))
         .expect("a limit of time");
     host.minictl("volume create -o type=nfs -o device=:/x -o o=addr=nas.example.test far")
         .ok();

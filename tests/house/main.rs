@@ -108,7 +108,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "mini",
         &["api", "docker-api", "identity", "ingress", "minid", "model"],
     ),
-    ("tests", &[]),
+    ("testkit", &[]),
+    ("tests", &["testkit"]),
     ("load", &[]),
     ("simulation", &["consensus", "wal"]),
     ("world", &["model", "orchestrator", "store"]),
@@ -205,8 +206,9 @@ fn crates_depend_only_downwards() {
         };
         for dependency in package["dependencies"].as_array().expect("dependencies") {
             let used = name(dependency);
+            let is_for_all = used == "sys" || (used == "testkit" && dependency["kind"] == "dev");
             assert!(
-                !rooms.contains(used) || used == "sys" || allowed.contains(&used),
+                !rooms.contains(used) || is_for_all || allowed.contains(&used),
                 "{} may not use {used}: see \"Crates\" in ARCHITECTURE.md",
                 name(package)
             );

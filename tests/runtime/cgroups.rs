@@ -138,7 +138,7 @@ fn systemd_creates_the_scope_if_asked() {
             refused.code != 0 && refused.stderr.contains("Without --systemd-cgroup"),
             "{refused}"
         );
-        println!("skipped: the rest of this test needs systemd");
+        // The rest runs in a virtual machine.
         return;
     }
     let shown = |property: &str| {

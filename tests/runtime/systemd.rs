@@ -22,7 +22,7 @@ fn notifications_are_forwarded() {
     let host = tests::host!();
     let path = host.path("manager.sock");
     let manager = UnixDatagram::bind(&path).expect("a socket");
-    let timeout = tests::wait::scaled(tests::command::TIMEOUT);
+    let timeout = tests::wait::timeout();
     manager.set_read_timeout(Some(timeout)).expect("a timeout");
     let next = || {
         let mut message = [0; 256];

@@ -9,14 +9,15 @@ use serde_json::{Value, json};
 use tests::Host;
 use tests::bundle::Bundle;
 
-/// Creates a host. If the machine does not use only cgroup v2, it prints a message and returns from the test.
+/// Creates a host. Where the machine has cgroup v1, `tests/run` leaves these tests to a virtual one.
 macro_rules! unified_host {
     () => {{
         let host = tests::host!();
-        if !Path::new("/sys/fs/cgroup/cgroup.controllers").exists() {
-            println!("skipped: this test needs cgroup v2 alone, and this machine has v1");
-            return;
-        }
+        let is_unified = Path::new("/sys/fs/cgroup/cgroup.controllers").exists();
+        assert!(
+            is_unified,
+            "this test needs cgroup v2 alone: run `make test-vm`"
+        );
         host
     }};
 }

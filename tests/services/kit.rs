@@ -128,7 +128,7 @@ pub(crate) fn spread(cluster: &Cluster, service: &str) -> String {
 #[track_caller]
 pub(crate) fn wait_for_spread(cluster: &Cluster, service: &str, expected: &str) {
     let mut seen = String::new();
-    let reached = tests::wait::within(std::time::Duration::from_secs(30), || {
+    let reached = tests::wait::until(|| {
         seen = spread(cluster, service);
         (seen == expected).then_some(())
     });

@@ -3,7 +3,6 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
-use std::time::Duration;
 
 use serde_json::Value;
 
@@ -14,8 +13,8 @@ use crate::leaks::hierarchies;
 use crate::registry::Registry;
 use crate::wait;
 
-/// How long a cluster may take to recover from what a test did, while other tests run on the same machine.
-const SETTLE: Duration = Duration::from_secs(30);
+/// Raft's timers in tests. With the defaults, a busy machine has elections all the time.
+const SLOW_TIMERS: [&str; 4] = ["--heartbeat", "150ms", "--election", "750ms"];
 
 /// A running lab. Dropping it removes the lab, and fails if anything is left behind.
 #[derive(Debug)]
@@ -29,6 +28,12 @@ pub struct Cluster {
 impl Cluster {
     /// Starts a cluster and waits until all nodes are ready. `node1` and the next ones are managers, the last ones workers. `None` without root.
     pub fn start(managers: usize, workers: usize) -> Option<Cluster> {
+        let timers: &[&str] = if managers > 1 { &SLOW_TIMERS } else { &[] };
+        Cluster::up(managers, workers, timers)
+    }
+
+    /// Like [`Cluster::start`], with the timers that users have, where elections are the subject.
+    pub fn start_with_default_timers(managers: usize, workers: usize) -> Option<Cluster> {
         Cluster::up(managers, workers, &[])
     }
 
@@ -238,7 +243,7 @@ impl Cluster {
     /// Calls `probe` until it returns a value. Panics with the daemons' logs if it never does.
     #[track_caller]
     pub fn eventually<T>(&self, what: &str, probe: impl FnMut() -> Option<T>) -> T {
-        match wait::within(SETTLE, probe) {
+        match wait::until(probe) {
             Some(found) => found,
             None => panic!("timed out: {what}\n{}", self.diagnostics()),
         }
@@ -308,7 +313,7 @@ impl Drop for Cluster {
         }
         down.ok();
         let mut left = Vec::new();
-        wait::within(Duration::from_secs(5), || {
+        wait::until(|| {
             left = self.leftovers();
             left.is_empty().then_some(())
         });

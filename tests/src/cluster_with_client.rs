@@ -30,17 +30,23 @@ impl Deref for ClusterWithClient {
 impl ClusterWithClient {
     /// Starts a cluster with one more worker, the client, which is drained. `None` without root.
     pub fn start(managers: usize, workers: usize) -> Option<ClusterWithClient> {
-        let mut cluster = Cluster::start(managers, workers + 1)?;
-        let mut nodes: Vec<String> = (1..=managers + workers + 1)
-            .map(|number| format!("node{number}"))
-            .collect();
+        let cluster = Cluster::start(managers, workers + 1)?;
+        Some(ClusterWithClient::on_last_node(
+            cluster,
+            managers + workers + 1,
+        ))
+    }
+
+    /// Makes the last of the `count` nodes of a cluster its client.
+    pub fn on_last_node(mut cluster: Cluster, count: usize) -> ClusterWithClient {
+        let mut nodes: Vec<String> = (1..=count).map(|number| format!("node{number}")).collect();
         let names: Vec<&str> = nodes.iter().map(String::as_str).collect();
         cluster.registry(&names);
         let client = nodes.pop().expect("there is one more");
         let cluster = ClusterWithClient { cluster, client };
         let drained = format!("node update --availability drain {}", cluster.client);
         cluster.on("node1", drained.as_str()).ok();
-        Some(cluster)
+        cluster
     }
 
     /// The address of a node.

@@ -10,9 +10,6 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// How long a program may run; multiplied on slow machines, see [`scaled`](crate::wait::scaled).
-pub const TIMEOUT: Duration = Duration::from_secs(60);
-
 /// The output and exit code of a program that has ended.
 #[derive(Debug, Clone)]
 pub struct Output {
@@ -202,7 +199,7 @@ impl Running {
     /// Waits until it ends and its output is closed.
     #[track_caller]
     pub fn wait(self) -> Output {
-        self.wait_for(crate::wait::scaled(TIMEOUT))
+        self.wait_for(crate::wait::timeout())
     }
 
     /// Waits until it ends and its output is closed, for at most `timeout`.
@@ -219,7 +216,7 @@ impl Running {
             );
         };
         self.ended = true;
-        let closed = crate::wait::within(Duration::from_secs(5), || {
+        let closed = crate::wait::until(|| {
             (self.stdout.is_closed() && self.stderr.is_closed()).then_some(())
         });
         let done = self.describe(status);

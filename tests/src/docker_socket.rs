@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::args::Args;
 use crate::cluster::{Cluster, program};
-use crate::command::{Output, Running, TIMEOUT, run};
+use crate::command::{Output, Running, run};
 use crate::host::{Host, binary};
 use crate::{images, leaks, wait};
 
@@ -27,7 +27,7 @@ pub struct DockerSocket<'a> {
 impl Drop for DockerSocket<'_> {
     fn drop(&mut self) {
         // Files that remain are reported by the host's check for leaks.
-        wait::within(TIMEOUT, || {
+        wait::until(|| {
             let is_idle = leaks::temporary_files(&self.host.resources()).is_empty();
             (is_idle || self.server.has_ended() || std::thread::panicking()).then_some(())
         });
@@ -172,7 +172,7 @@ impl Reply {
     /// Reads the head of a response.
     #[track_caller]
     pub fn read(stream: UnixStream) -> Reply {
-        let timeout = Some(wait::scaled(TIMEOUT));
+        let timeout = Some(wait::timeout());
         stream.set_read_timeout(timeout).expect("set a timeout");
         let mut stream = BufReader::new(stream);
         let lines = (&mut stream).lines().map(|line| line.expect("a head"));

@@ -38,8 +38,7 @@ pub struct Host {
 impl Host {
     /// Creates a host. Returns `None` and prints a message if the test does not run as root.
     pub fn start() -> Option<Host> {
-        if !nix::unistd::geteuid().is_root() {
-            println!("skipped: this test needs root (namespaces and cgroups of its own)");
+        if !testkit::is_root() {
             return None;
         }
         SWEPT.call_once(sweep::sweep);
@@ -177,9 +176,7 @@ impl Host {
             running.write(typed);
         }
         // `script` ends when its input is closed, so the input stays open until the program has ended.
-        wait::within(Duration::from_secs(20), || {
-            running.has_ended().then_some(())
-        });
+        wait::until(|| running.has_ended().then_some(()));
         running.wait()
     }
 

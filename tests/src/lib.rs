@@ -36,12 +36,11 @@ pub mod peer;
 pub mod random;
 pub mod registry;
 pub mod sweep;
-pub mod wait;
 
 pub use cluster::Cluster;
 pub use command::{Output, Running};
 pub use host::Host;
-pub use wait::eventually;
+pub use testkit::wait::{self, eventually};
 
 /// Creates a [`Host`]. Without root, it returns from the test.
 #[macro_export]

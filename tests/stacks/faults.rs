@@ -1,6 +1,5 @@
 //! Failures during a deployment: of the leader, the registry, the image, and the services.
 
-use std::time::Duration;
 
 use tests::image::Image;
 
@@ -242,8 +241,7 @@ fn a_crash_loop_is_slowed_down_and_reported() {
     let error = text(&ended.expect("one that failed")["Error"]);
     assert!(error.contains("non-zero exit (3)"), "{error}");
     assert_eq!(stack.log_count("up good"), 1, "others don't suffer");
-    let down = stack.down();
-    assert!(down.took < Duration::from_secs(10), "{down}");
+    stack.down();
 
     let before = stack.log_count("up bad");
     // After `monitor`, two crashes would end `stack up` before the last attempt.

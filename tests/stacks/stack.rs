@@ -7,7 +7,6 @@ use std::fs;
 use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
 use serde_json::Value;
 use tests::{Cluster, Output, Running};
@@ -235,8 +234,7 @@ impl TestStack {
     /// Waits until `is` returns true. Panics with the tasks and the log if it never does.
     #[track_caller]
     pub(crate) fn wait_until(&self, what: &str, mut is: impl FnMut() -> bool) {
-        let limit = Duration::from_secs(30);
-        if tests::wait::within(limit, || is().then_some(())).is_some() {
+        if tests::wait::until(|| is().then_some(())).is_some() {
             return;
         }
         let tasks = self.on("node1", ["stack", "ps", "--no-trunc", STACK]);

@@ -20,8 +20,7 @@ struct Fixture {
 
 /// An engine with one image, `app`; `None` (and why, printed) without root.
 fn fixture() -> Option<Fixture> {
-    if !nix::unistd::geteuid().is_root() {
-        println!("skipped: overlayfs needs root");
+    if !testkit::is_root() {
         return None;
     }
     let dir = tempfile::tempdir().unwrap();

@@ -195,8 +195,7 @@ mod tests {
 
     #[test]
     fn what_the_kernel_refuses_keeps_nothing_else_from_being_written() {
-        const NAME: &str = "what_the_kernel_refuses_keeps_nothing_else_from_being_written";
-        in_own_netns(NAME, || {
+        in_own_netns(|| {
             let wanted = |fabric| DesiredTables {
                 ip: table::of(fabric, &BTreeSet::new()),
                 ip6: None,

@@ -290,10 +290,7 @@ mod tests {
         };
         let (_held, mapping) = bound(&mapping, Reuse::No, Ipv6Clients::Refused).unwrap();
         let port = mapping.host_port;
-        let Ok(client) = UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)) else {
-            println!("skipped: no IPv6 here");
-            return;
-        };
+        let client = UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).expect("IPv6 on the loopback");
         client
             .set_read_timeout(Some(Duration::from_secs(5)))
             .unwrap();

@@ -170,8 +170,7 @@ mod tests {
 
     #[test]
     fn hosts_talk_until_they_are_cut_off_and_again_afterwards() {
-        if !nix::unistd::geteuid().is_root() {
-            println!("skipped: needs root for network namespaces");
+        if !testkit::is_root() {
             return;
         }
         let hosts = [Netns::create().unwrap(), Netns::create().unwrap()];

@@ -273,14 +273,15 @@ impl Bench {
     }
 
     async fn until(&self, what: &str, is: impl Fn(&Bench) -> bool) {
-        for _ in 0..1000 {
-            if is(self) {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
+        let mut wait = testkit::Wait::start();
+        while !is(self) {
+            assert!(
+                wait.pause_async().await,
+                "never: {what}; told {:?}, done {:?}",
+                self.manager.told,
+                self.fake.done()
+            );
         }
-        let told = self.manager.told.lock().unwrap();
-        panic!("never: {what}; told {told:?}, done {:?}", self.fake.done());
     }
 
     /// Waits until a task is reported in this state.

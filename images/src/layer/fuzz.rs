@@ -111,8 +111,7 @@ fn list_tree(directory: &Path, own: &Path) -> Vec<(PathBuf, [i64; 7])> {
 mod tests {
     #[test]
     fn seeds_are_layers() {
-        if !nix::unistd::Uid::effective().is_root() {
-            eprintln!("skipped: owners, devices and trusted attributes need root");
+        if !testkit::is_root() {
             return;
         }
         let directory = tempfile::tempdir().expect("a directory");

@@ -189,13 +189,10 @@ async fn start(wire: &Wire, id: u64, host: &Host, every: u64) -> (Node, Arc<Mute
 }
 
 async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    for _ in 0..1000 {
-        if holds() {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(10)).await;
+    let mut wait = testkit::Wait::start();
+    while !holds() {
+        assert!(wait.pause_async().await, "timed out: {what}");
     }
-    panic!("not within ten seconds: {what}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

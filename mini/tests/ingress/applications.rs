@@ -73,7 +73,10 @@ async fn sees_no_forged_headers(interpreter: &str, options: &[&str], application
         .kill_on_drop(true)
         .spawn();
     let Ok(mut server) = started else {
-        println!("skipped: this test needs {interpreter}");
+        assert!(
+            !testkit::is_root(),
+            "{interpreter} is missing: `make test` installs it"
+        );
         return;
     };
     let mut log = BufReader::new(server.stderr.take().expect("its standard error"));

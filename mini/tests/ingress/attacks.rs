@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use hyper::client::conn::http2::handshake;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use testkit::wait;
 use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::ports::free_port;
-use crate::rig::{App, Browser, Ingress, PATIENCE, Wire, connect};
+use crate::rig::{App, Browser, Ingress, Wire, connect};
 
 /// How many uploads of one address are forwarded at once.
 const SLOW_UPLOADS: usize = 128;
@@ -199,13 +200,15 @@ async fn nobody_keeps_others_out() {
     for _ in 0..2 {
         let asked = other.send(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await;
         asked.expect("sent");
-        let head = timeout(PATIENCE, other.head()).await.expect("an answer");
+        let head = timeout(wait::timeout(), other.head())
+            .await
+            .expect("an answer");
         let head = head.expect("a head");
         assert!(head.starts_with("HTTP/1.1 200"), "{head}");
         assert_eq!(other.body(&head).await.expect("a body"), b"a");
         // The first one wants more, and gets none.
         let mut more = connect(port).await.expect("a connection");
-        assert!(more.closed(PATIENCE).await);
+        assert!(more.closed(wait::timeout()).await);
     }
 }
 
@@ -233,7 +236,7 @@ async fn a_client_with_too_many_slow_uploads_loses_one() {
         });
     }
     let mut expected = "HTTP/1.1 408";
-    while let Some(head) = timeout(PATIENCE, uploads.join_next())
+    while let Some(head) = timeout(wait::timeout(), uploads.join_next())
         .await
         .expect(expected)
     {
@@ -281,7 +284,7 @@ async fn http2_streams_count_as_connections() {
         let request = http::Request::get("http://a/never").body(String::new());
         responses.spawn(sender.send_request(request.expect("a request")));
     }
-    let Ok(Some(Ok(Ok(first)))) = timeout(PATIENCE, responses.join_next()).await else {
+    let Ok(Some(Ok(Ok(first)))) = timeout(wait::timeout(), responses.join_next()).await else {
         panic!("one request should be refused");
     };
     assert_eq!(first.status(), 429);

@@ -4,7 +4,7 @@ use ingress::{Certificate, Client, Config, Route};
 use model::HttpRules;
 
 use crate::ports::free_port;
-use crate::rig::{App, Browser, Ingress, PATIENCE, config, connect, listener, route};
+use crate::rig::{App, Browser, Ingress, config, connect, listener, route};
 
 #[tokio::test]
 async fn what_cant_be_served_is_told_and_the_rest_is_served() {
@@ -60,10 +60,9 @@ async fn what_cant_be_served_is_told_and_the_rest_is_served() {
 
     // A port that becomes free is bound automatically.
     drop(taken);
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let mut wait = testkit::Wait::start();
     while Browser::new(taken_port).get("/").await.is_err() {
-        assert!(tokio::time::Instant::now() < deadline);
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        assert!(wait.pause_async().await);
     }
     let stats = ingress.client.stats().await.expect("stats");
     assert_eq!(stats.version, 7);
@@ -150,14 +149,13 @@ async fn nonsense_on_the_control_socket_ends_that_conversation_alone() {
 async fn a_control_socket_that_was_removed_comes_back() {
     let ingress = Ingress::start().await;
     std::fs::remove_file(&ingress.socket).expect("removed");
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let mut wait = testkit::Wait::start();
     loop {
         if let Ok(mut client) = Client::connect(&ingress.socket).await {
             assert_eq!(client.pid().await.expect("alive"), ingress.pid());
             break;
         }
-        assert!(tokio::time::Instant::now() < deadline);
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        assert!(wait.pause_async().await);
     }
 }
 
@@ -195,13 +193,9 @@ async fn it_is_started_in_the_background_once() {
 
     client.stop().await.expect("stopped");
     for pid in [first, second] {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let mut wait = testkit::Wait::start();
         while alive(pid) {
-            assert!(
-                tokio::time::Instant::now() < deadline,
-                "{pid} is still there"
-            );
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+            assert!(wait.pause_async().await, "{pid} is still there");
         }
     }
     assert!(!socket.exists());

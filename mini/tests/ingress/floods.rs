@@ -5,11 +5,12 @@
 use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit, setrlimit};
+use testkit::wait;
 use tokio::net::TcpSocket;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::ports::free_port;
-use crate::rig::{App, Ingress, PATIENCE, Wire, connect};
+use crate::rig::{App, Ingress, Wire, connect};
 
 /// The most memory that a flood may take, in KiB.
 const MOST_KIB: u64 = 30 << 10;
@@ -94,7 +95,9 @@ async fn get_from_another_address(port: u16) {
     let mut wire = Wire::new(stream.expect("a connection"));
     let sent = wire.send(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await;
     sent.expect("sent");
-    let head = timeout(PATIENCE, wire.head()).await.expect("an answer");
+    let head = timeout(wait::timeout(), wire.head())
+        .await
+        .expect("an answer");
     let head = head.expect("a head");
     assert!(head.starts_with("HTTP/1.1 200"), "{head}");
 }

@@ -235,13 +235,12 @@ async fn http2_without_tls() {
                 .status()
         }));
     }
-    let started = Instant::now();
     for one in all {
         assert_eq!(one.await.expect("joined"), 200);
     }
     assert!(
-        started.elapsed() < Duration::from_secs(3),
-        "at once, not in turn"
+        app.open() > 1,
+        "in turn, they would have shared one connection"
     );
     assert_eq!(app.requests(), 21);
 }

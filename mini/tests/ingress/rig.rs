@@ -10,13 +10,11 @@ use std::time::Duration;
 
 use ingress::{Backend, Client, Config, Listener, Route};
 use model::HttpRules;
+use testkit::wait;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
-
-/// Nothing here takes longer.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 
 /// An ingress that runs.
 pub(crate) struct Ingress {
@@ -110,7 +108,7 @@ async fn spawn_until(socket: &Path, arguments: &[&str], before: Option<u32>) -> 
         .stdin(Stdio::null())
         .spawn()
         .expect("mini-ingress starts");
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let mut wait = testkit::Wait::start();
     loop {
         if let Ok(mut client) = Client::connect(socket).await
             && let Ok(pid) = client.pid().await
@@ -122,11 +120,7 @@ async fn spawn_until(socket: &Path, arguments: &[&str], before: Option<u32>) -> 
             child.try_wait().expect("a child").is_none(),
             "mini-ingress ended"
         );
-        assert!(
-            tokio::time::Instant::now() < deadline,
-            "mini-ingress doesn't answer"
-        );
-        sleep(Duration::from_millis(5)).await;
+        assert!(wait.pause_async().await, "mini-ingress doesn't answer");
     }
 }
 
@@ -448,7 +442,7 @@ impl Browser {
                 body: String::from_utf8_lossy(&body).into_owned(),
             })
         };
-        timeout(PATIENCE, asked)
+        timeout(wait::timeout(), asked)
             .await
             .unwrap_or_else(|_| Err("too late".to_owned()))
     }

@@ -324,9 +324,7 @@ mod tests {
     fn the_kernel_accepts_the_program() {
         match load(&build(&devices::rules(&[]).unwrap())) {
             Ok(_) => {}
-            Err(error) if error.raw_os_error() == Some(libc::EPERM) => {
-                eprintln!("skipped: loading needs root")
-            }
+            Err(error) if error.raw_os_error() == Some(libc::EPERM) && !testkit::is_root() => {}
             Err(error) if error.raw_os_error() == Some(libc::EINVAL) && !has_cgroup_programs() => {
                 eprintln!("skipped: this kernel has no cgroup programs")
             }

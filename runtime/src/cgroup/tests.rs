@@ -346,10 +346,9 @@ fn a_container_is_created_limited_and_removed() {
             unsafe { libc::pause() };
         }
     });
-    let started = std::time::Instant::now();
-    while groups.pids().unwrap() != [child] {
-        assert!(started.elapsed().as_secs() < 5);
-    }
+    testkit::wait::eventually("the child is in the group", || {
+        (groups.pids().unwrap() == [child]).then_some(())
+    });
     let stats = groups.stats().unwrap();
     assert_eq!(
         (stats.pids.current, stats.pids.limit, stats.memory.limit),
@@ -453,8 +452,8 @@ fn devices_are_guarded() {
 
 #[test]
 fn errors_name_file_and_value() {
-    if !nix::unistd::geteuid().is_root() {
-        return eprintln!("skipped: cgroups need root");
+    if !testkit::is_root() {
+        return;
     }
     let path = format!("/mini-test-limits-{}/refused", std::process::id());
     let resources: LinuxResources =

@@ -18,7 +18,6 @@ use network::netlink::Route;
 use network::nft::Nft;
 use network::nft::wire::Family;
 use network::{Attachment, EndpointSpec, Netns, Networks, Options, PortMapping, Protocol};
-use nix::unistd::geteuid;
 
 use crate::PrivateKey;
 pub(crate) use kit::in_own_netns;

@@ -9,6 +9,7 @@ use ipnet::Ipv4Net;
 use network::transport::VXLAN_LINK;
 use network::{Driver, ErrorKind, Network, NetworkSpec, OverlaySpec, Plug, Switch, overlay_bridge};
 use rustix::net::sockopt::{Ipv4PathMtuDiscovery, set_ip_mtu_discover};
+use testkit::wait;
 
 use super::*;
 use crate::links::Links;
@@ -34,9 +35,8 @@ const BACK: (&str, &str) = ("back", "10.21.0.0/16");
 const MTU: u32 = 1400;
 
 impl Hosts {
-    fn new(test: &str, count: u32) -> Option<Hosts> {
-        if !geteuid().is_root() {
-            println!("{test} skipped: needs root for network namespaces");
+    fn new(count: u32) -> Option<Hosts> {
+        if !testkit::is_root() {
             return None;
         }
         let mut switch = Switch::create(Netns::create().unwrap()).unwrap();
@@ -179,14 +179,13 @@ impl Hosts {
             assert_eq!(leases.map_or(0, Iterator::count), 0, "leases are left");
         }
         for number in 1..=self.all.len() as u32 {
-            let deadline = Instant::now() + Duration::from_secs(3);
+            let mut wait = testkit::Wait::start();
             loop {
                 let left = self.output(number, "ip -o link | grep -e mini -e ': mv'");
                 if left.is_empty() {
                     break;
                 }
-                assert!(Instant::now() < deadline, "links are left: {left}");
-                std::thread::sleep(Duration::from_millis(5));
+                assert!(wait.pause(), "links are left: {left}");
             }
             let rules = self.output(number, "ip rule; ip route show table all");
             assert!(
@@ -263,7 +262,7 @@ fn fits(from: &OwnedFd, to: &str, size: usize) -> std::io::Result<usize> {
     inside(from, || {
         let socket = UdpSocket::bind("0.0.0.0:0")?;
         set_ip_mtu_discover(&socket, Ipv4PathMtuDiscovery::DO)?;
-        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.set_read_timeout(Some(wait::timeout()))?;
         socket.connect(to)?;
         socket.send(&vec![0; size])?;
         socket.recv(&mut [0; 100])

@@ -4,8 +4,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::thread;
-use std::time::{Duration, Instant};
 
 use lab::{Cluster, ClusterResult, Lab, Labs, Spec, Tokens};
 
@@ -21,8 +19,7 @@ pub(crate) struct TestLabs {
 impl TestLabs {
     /// `None` without root.
     pub(crate) fn new() -> Option<TestLabs> {
-        if !nix::unistd::geteuid().is_root() {
-            println!("skipped: a lab needs root");
+        if !testkit::is_root() {
             return None;
         }
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
@@ -98,10 +95,9 @@ impl TestLabs {
 
     #[track_caller]
     pub(crate) fn assert_clean(&self) {
-        let deadline = Instant::now() + Duration::from_secs(5);
+        let mut wait = testkit::Wait::start();
         while !self.traces().is_empty() {
-            assert!(Instant::now() < deadline, "{:#?}", self.traces());
-            thread::sleep(Duration::from_millis(5));
+            assert!(wait.pause(), "{:#?}", self.traces());
         }
         let files: Vec<PathBuf> = fs::read_dir(self.root.path())
             .unwrap()

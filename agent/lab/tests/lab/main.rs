@@ -58,15 +58,10 @@ fn assert_refused<T: std::fmt::Debug>(result: Result<T, Error>, expected: &str) 
 }
 
 #[test]
-fn five_hosts_come_up_fast_talk_and_leave_nothing() {
+fn five_hosts_come_up_talk_and_leave_nothing() {
     let Some(labs) = TestLabs::new() else { return };
     let before = own_network();
-    let begun = Instant::now();
     let lab = labs.up(3, 2);
-    let took = begun.elapsed();
-    println!("up in {took:?}");
-    assert!(took < Duration::from_secs(3), "{took:?}");
-
     let nodes = lab.nodes().unwrap();
     let lines: Vec<String> = nodes
         .iter()

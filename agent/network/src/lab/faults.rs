@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use testkit::wait;
+
 use super::*;
 use crate::NetworkSpec;
 
 #[test]
 fn a_netns_that_dies_takes_its_link_along() {
-    let Some(host) = Host::new("a_netns_that_dies_takes_its_link_along") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let (netns, attachment) = host.connect("one", "bridge", &[port("", 8080, 80, Protocol::Tcp)]);
@@ -36,7 +38,7 @@ fn a_netns_that_dies_takes_its_link_along() {
         Default::default()
     );
     let _server = Server::tcp(&_again, "one", 80);
-    assert!(ask_tcp(&host.netns, "127.0.0.1:8080", PATIENCE).is_some());
+    assert!(ask_tcp(&host.netns, "127.0.0.1:8080", wait::timeout()).is_some());
     drop(keeper);
     host.on(|networks| networks.heal(&|_| false)).unwrap();
     host.assert_clean();
@@ -69,7 +71,7 @@ fn churn_process() {
 
 #[test]
 fn killed_anywhere_it_is_healed() {
-    let Some(host) = Host::new("killed_anywhere_it_is_healed") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let make = NetworkSpec {
@@ -132,7 +134,7 @@ fn killed_anywhere_it_is_healed() {
 
 #[test]
 fn run_root_is_lost() {
-    let Some(host) = Host::new("run_root_is_lost") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let _one = host.connect("one", "bridge", &[]);
@@ -148,7 +150,7 @@ fn run_root_is_lost() {
 
 #[test]
 fn fifty_at_once() {
-    let Some(host) = Host::new("fifty_at_once") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let started = Instant::now();
@@ -177,7 +179,7 @@ fn fifty_at_once() {
         .collect();
     assert_eq!(addresses.len(), 50);
     let server = Server::tcp(&connected[49].0, "last", 80);
-    assert!(ask_tcp(&host.outside, "192.0.2.10:9049", PATIENCE).is_some());
+    assert!(ask_tcp(&host.outside, "192.0.2.10:9049", wait::timeout()).is_some());
 
     drop(server);
 

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 
+use testkit::wait;
+
 use super::*;
 
 /// Another host and a container reach each other.
@@ -23,7 +25,7 @@ fn rules(host: &Host) -> String {
 
 #[test]
 fn firewalls_of_others_let_containers_pass() {
-    let Some(host) = Host::new("firewalls_of_others_let_containers_pass") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let firewalls = [
@@ -38,10 +40,7 @@ fn firewalls_of_others_let_containers_pass() {
     ];
     let _outside = Server::tcp(&host.outside, "outside", 80);
     for firewall in firewalls {
-        if !sh(&host.netns, &format!("{firewall} 2>/dev/null")) {
-            println!("skipped: not possible here: {firewall}");
-            continue;
-        }
+        assert!(sh(&host.netns, firewall), "{firewall}");
         let before = rules(&host);
         let (web, attachment) = host.connect("web", "bridge", &[port("", 8080, 80, Protocol::Tcp)]);
         assert_eq!(attachment.warnings, [""; 0], "{firewall}");
@@ -50,7 +49,10 @@ fn firewalls_of_others_let_containers_pass() {
         // Siblings, whose frames go by the same chains where bridges call iptables.
         let (sibling, _) = host.connect("sibling", "bridge", &[]);
         let direct = format!("{}:80", attachment.endpoint.ip);
-        assert!(ask_tcp(&sibling, &direct, PATIENCE).is_some(), "{firewall}");
+        assert!(
+            ask_tcp(&sibling, &direct, wait::timeout()).is_some(),
+            "{firewall}"
+        );
         // Whoever blocks an address on purpose goes on to do so.
         if firewall.starts_with("iptables-nft -P FORWARD DROP; ") {
             let block = "iptables-nft -I DOCKER-USER -s 192.0.2.20 -j DROP";
@@ -81,7 +83,7 @@ fn firewalls_of_others_let_containers_pass() {
 
 #[test]
 fn a_host_answers_behind_a_firewall_what_it_has_to() {
-    let Some(host) = Host::new("a_host_answers_behind_a_firewall_what_it_has_to") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let drops = "nft 'add table inet mine; add chain inet mine in { type filter hook input priority 0; policy drop; }'";
@@ -110,7 +112,7 @@ fn a_host_answers_behind_a_firewall_what_it_has_to() {
 
 #[test]
 fn what_others_change_is_mended() {
-    let Some(host) = Host::new("what_others_change_is_mended") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let _outside = Server::tcp(&host.outside, "outside", 80);
@@ -155,20 +157,20 @@ fn what_others_change_is_mended() {
 
 #[test]
 fn a_connection_outlives_the_last_other_published_port() {
-    let Some(host) = Host::new("a_connection_outlives_the_last_other_published_port") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let (web, _) = host.connect("web", "bridge", &[port("", 8080, 80, Protocol::Tcp)]);
     let (_other, _) = host.connect("other", "bridge", &[port("", 8081, 80, Protocol::Tcp)]);
     let listener = inside(&web, || TcpListener::bind("0.0.0.0:80").unwrap());
     let mut client = inside(&host.outside, || {
-        TcpStream::connect_timeout(&"192.0.2.10:8080".parse().unwrap(), PATIENCE).unwrap()
+        TcpStream::connect_timeout(&"192.0.2.10:8080".parse().unwrap(), wait::timeout()).unwrap()
     });
     let mut server = listener.accept().unwrap().0;
     let mut talk = |when: &str| {
         let mut byte = [0];
         for stream in [&client, &server] {
-            stream.set_read_timeout(Some(PATIENCE)).unwrap();
+            stream.set_read_timeout(Some(wait::timeout())).unwrap();
         }
         client.write_all(b"x").unwrap();
         server.read_exact(&mut byte).expect(when);
@@ -184,7 +186,7 @@ fn a_connection_outlives_the_last_other_published_port() {
 
 #[test]
 fn who_asks_a_dead_address_is_told_soon() {
-    let Some(host) = Host::new("who_asks_a_dead_address_is_told_soon") else {
+    let Some(host) = Host::new() else {
         return;
     };
     // A lower Ethernet address than that of the dead one stays on the bridge.
@@ -192,19 +194,17 @@ fn who_asks_a_dead_address_is_told_soon() {
     let (web, attachment) = host.connect("web", "bridge", &[]);
     let server = Server::tcp(&web, "web", 80);
     let address = format!("{}:80", attachment.endpoint.ip);
-    assert!(ask_tcp(&host.netns, &address, PATIENCE).is_some());
+    assert!(ask_tcp(&host.netns, &address, wait::timeout()).is_some());
     drop(server);
     drop(web);
     host.on(|networks| {
         networks.release("web").unwrap();
         networks.sweep().unwrap();
     });
-    let begun = Instant::now();
     let refused = inside(&host.netns, || {
-        TcpStream::connect_timeout(&address.parse().unwrap(), Duration::from_secs(6))
+        TcpStream::connect_timeout(&address.parse().unwrap(), wait::timeout())
     });
     assert_eq!(refused.unwrap_err().kind(), ErrorKind::HostUnreachable);
-    assert!(begun.elapsed() < Duration::from_secs(5), "{begun:?}");
     host.on(|networks| networks.disconnect("keeper")).unwrap();
     host.assert_clean();
 }

@@ -11,14 +11,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use nix::unistd::geteuid;
-
 use super::{EndpointSpec, Netns, Networks, Options, PortMapping, Protocol};
 
 /// Runs `work` in a thread with its own network namespace; without root it says so and returns.
-pub(crate) fn in_own_netns(test: &str, work: impl FnOnce() + Send) {
-    if !geteuid().is_root() {
-        println!("{test} skipped: needs root for a network namespace of its own");
+pub(crate) fn in_own_netns(work: impl FnOnce() + Send) {
+    if !testkit::is_root() {
         return;
     }
     let netns = Netns::create().unwrap();
@@ -132,7 +129,6 @@ impl Drop for Server {
     }
 }
 
-pub(super) const PATIENCE: Duration = Duration::from_millis(1000);
 /// For what must not be answered.
 pub(super) const IMPATIENCE: Duration = Duration::from_millis(300);
 

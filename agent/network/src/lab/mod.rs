@@ -13,8 +13,6 @@ use std::os::fd::OwnedFd;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use nix::unistd::geteuid;
-
 use crate::netlink::Route;
 use crate::nft::Nft;
 use crate::{Attachment, EndpointSpec, Netns, Networks, Options, PortMapping, Protocol};
@@ -35,9 +33,8 @@ const OUTSIDE: &str = "192.0.2.20";
 
 impl Host {
     /// `None` without root.
-    fn new(test: &str) -> Option<Host> {
-        if !geteuid().is_root() {
-            println!("{test} skipped: needs root for network namespaces");
+    fn new() -> Option<Host> {
+        if !testkit::is_root() {
             return None;
         }
         let (netns, outside) = (Netns::create().unwrap(), Netns::create().unwrap());
@@ -106,7 +103,7 @@ impl Host {
     fn assert_clean(&self) {
         self.on(|networks| {
             // A link dies a little after its namespace.
-            let deadline = Instant::now() + Duration::from_secs(3);
+            let mut wait = testkit::Wait::start();
             loop {
                 let mut links: Vec<String> = Route::open()
                     .unwrap()
@@ -121,8 +118,7 @@ impl Host {
                 if links.is_empty() {
                     break;
                 }
-                assert!(Instant::now() < deadline, "links are left: {links:?}");
-                std::thread::sleep(Duration::from_millis(5));
+                assert!(wait.pause(), "links are left: {links:?}");
             }
             assert!(!Nft::open().unwrap().exists().unwrap(), "the table is left");
             assert_eq!(networks.endpoints().unwrap(), []);

@@ -8,6 +8,7 @@ use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, RecordType};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use testkit::wait;
 
 use super::*;
 use crate::NetworkSpec;
@@ -24,8 +25,8 @@ fn resolver_process() {
     }
 }
 
-fn named_host(test: &str) -> Option<Host> {
-    let mut host = Host::new(test)?;
+fn named_host() -> Option<Host> {
+    let mut host = Host::new()?;
     let root = host.roots.path().join("run");
     let program = std::env::current_exe().unwrap();
     let words = [
@@ -55,8 +56,8 @@ fn ask(
     let server = SocketAddr::from((gateway, 53));
     let answer = inside(netns, || {
         if tcp {
-            let mut stream = TcpStream::connect_timeout(&server, PATIENCE).ok()?;
-            stream.set_read_timeout(Some(PATIENCE)).unwrap();
+            let mut stream = TcpStream::connect_timeout(&server, wait::timeout()).ok()?;
+            stream.set_read_timeout(Some(wait::timeout())).unwrap();
             stream
                 .write_all(&[&(bytes.len() as u16).to_be_bytes(), bytes.as_slice()].concat())
                 .ok()?;
@@ -67,7 +68,7 @@ fn ask(
             Some(answer)
         } else {
             let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
-            socket.set_read_timeout(Some(3 * PATIENCE)).unwrap();
+            socket.set_read_timeout(Some(3 * wait::timeout())).unwrap();
             socket.connect(server).ok()?;
             socket.send(&bytes).ok()?;
             let mut answer = vec![0; 4096];
@@ -95,16 +96,15 @@ fn resolver_pid(host: &Host) -> Option<Pid> {
 }
 
 fn wait_for_end(host: &Host) {
-    let deadline = Instant::now() + Duration::from_secs(3);
+    let mut wait = testkit::Wait::start();
     while resolver_pid(host).is_some() {
-        assert!(Instant::now() < deadline, "the resolver should have ended");
-        std::thread::sleep(Duration::from_millis(5));
+        assert!(wait.pause(), "the resolver should have ended");
     }
 }
 
 #[test]
 fn names_on_a_user_made_network() {
-    let Some(host) = named_host("names_on_a_user_made_network") else {
+    let Some(host) = named_host() else {
         return;
     };
     let make = |name: &str, internal| {
@@ -256,7 +256,7 @@ fn name_server(netns: &OwnedFd, address: IpAddr, last: u8) -> [Server; 2] {
 
 #[test]
 fn own_name_servers_are_asked_from_the_endpoints_own_network() {
-    let Some(host) = named_host("own_name_servers_are_asked_from_the_endpoints_own_network") else {
+    let Some(host) = named_host() else {
         return;
     };
     let vault = NetworkSpec {
@@ -305,7 +305,7 @@ fn own_name_servers_are_asked_from_the_endpoints_own_network() {
 
 #[test]
 fn shared_names_are_heard_of_while_it_runs() {
-    let Some(host) = named_host("shared_names_are_heard_of_while_it_runs") else {
+    let Some(host) = named_host() else {
         return;
     };
     let spec = NetworkSpec {
@@ -334,14 +334,13 @@ fn shared_names_are_heard_of_while_it_runs() {
         }
     };
     let check = |name: &str, expected: ResponseCode, data: &str| {
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = testkit::Wait::start();
         loop {
             let answer = ask(&web, wide.gateway, name, RecordType::A, false);
             if answer == Some((expected, data.to_owned())) {
                 return;
             }
-            assert!(Instant::now() < deadline, "{name}: {answer:?}, not {data}");
-            std::thread::sleep(Duration::from_millis(5));
+            assert!(wait.pause(), "{name}: {answer:?}, not {data}");
         }
     };
     check("web.", ResponseCode::NoError, &own.to_string());
@@ -370,7 +369,7 @@ fn shared_names_are_heard_of_while_it_runs() {
 
 #[test]
 fn fifty_with_names_at_once() {
-    let Some(host) = named_host("fifty_with_names_at_once") else {
+    let Some(host) = named_host() else {
         return;
     };
     let spec = NetworkSpec {
@@ -413,7 +412,7 @@ fn fifty_with_names_at_once() {
 
 #[test]
 fn a_resolver_that_does_not_come_is_told() {
-    let Some(mut host) = Host::new("a_resolver_that_does_not_come_is_told") else {
+    let Some(mut host) = Host::new() else {
         return;
     };
     host.networks = open_networks(host.roots.path(), vec!["/bin/false".into()]);

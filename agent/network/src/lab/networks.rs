@@ -1,11 +1,13 @@
 //! Endpoints on hosts made of namespaces: what reaches what, and that nothing stays behind.
 
+use testkit::wait;
+
 use super::*;
 use crate::{Error, ErrorKind, Holder, NetworkSpec};
 
 #[test]
 fn published_ports_are_reached_from_everywhere() {
-    let Some(host) = Host::new("published_ports_are_reached_from_everywhere") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let ports = [
@@ -29,7 +31,7 @@ fn published_ports_are_reached_from_everywhere() {
 
     let check = |from: &OwnedFd, to: &str, expected: &str| {
         assert_eq!(
-            ask_tcp(from, to, PATIENCE).as_deref(),
+            ask_tcp(from, to, wait::timeout()).as_deref(),
             Some(expected),
             "tcp {to}"
         );
@@ -63,7 +65,7 @@ fn published_ports_are_reached_from_everywhere() {
         (&web, "192.0.2.10:8053", "web 10.88.0.1"),
     ] {
         assert_eq!(
-            ask_udp(from, to, PATIENCE).as_deref(),
+            ask_udp(from, to, wait::timeout()).as_deref(),
             Some(expected),
             "udp {to}"
         );
@@ -78,7 +80,7 @@ fn published_ports_are_reached_from_everywhere() {
 
 #[test]
 fn the_way_out_and_the_walls() {
-    let Some(host) = Host::new("the_way_out_and_the_walls") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let make = |name: &str, internal| {
@@ -108,19 +110,19 @@ fn the_way_out_and_the_walls() {
     let to = |attachment: &Attachment| format!("{}:80", attachment.endpoint.ip);
     // Out, with the host's address.
     assert_eq!(
-        ask_tcp(&one, "192.0.2.20:80", PATIENCE).as_deref(),
+        ask_tcp(&one, "192.0.2.20:80", wait::timeout()).as_deref(),
         Some("outside 192.0.2.10")
     );
     assert_eq!(
-        ask_tcp(&two, "192.0.2.20:80", PATIENCE).as_deref(),
+        ask_tcp(&two, "192.0.2.20:80", wait::timeout()).as_deref(),
         Some("outside 192.0.2.10")
     );
     // Within a network, also an internal one; and the host itself.
     assert_eq!(
-        ask_tcp(&four, &to(&a3), PATIENCE),
+        ask_tcp(&four, &to(&a3), wait::timeout()),
         Some(format!("three {}", a4.endpoint.ip))
     );
-    assert!(ask_tcp(&host.netns, &to(&a3), PATIENCE).is_some());
+    assert!(ask_tcp(&host.netns, &to(&a3), wait::timeout()).is_some());
     // Never between networks, out of an internal one, or in from a neighbour who knows the way.
     assert_eq!(ask_tcp(&one, &to(&a2), IMPATIENCE), None);
     assert_eq!(ask_tcp(&two, &to(&a1), IMPATIENCE), None);
@@ -141,7 +143,7 @@ fn the_way_out_and_the_walls() {
     // 127.0.0.1 of the host stays the host's, whatever an endpoint does to its own routes.
     let _local = Server::tcp(&host.netns, "local", 7000);
     assert_eq!(
-        ask_tcp(&host.netns, "127.0.0.1:7000", PATIENCE).as_deref(),
+        ask_tcp(&host.netns, "127.0.0.1:7000", wait::timeout()).as_deref(),
         Some("local 127.0.0.1")
     );
     assert!(sh(
@@ -164,7 +166,7 @@ fn the_way_out_and_the_walls() {
 
 #[test]
 fn reserved_ports() {
-    let Some(host) = Host::new("reserved_ports") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let wanted = [
@@ -178,14 +180,14 @@ fn reserved_ports() {
     let (netns, _) = host.connect("web", "bridge", &chosen);
     let _server = Server::tcp(&netns, "web", 80);
     assert!(
-        ask_tcp(&host.netns, "127.0.0.1:8080", PATIENCE).is_some(),
+        ask_tcp(&host.netns, "127.0.0.1:8080", wait::timeout()).is_some(),
         "the reservation is not in the way"
     );
     assert!(inside(&host.netns, || TcpListener::bind("0.0.0.0:8080")).is_err());
     let _names = Server::udp(&netns, "web", 53);
     let udp = format!("127.0.0.1:{}", chosen[2].host_port);
     assert_eq!(
-        ask_udp(&host.netns, &udp, PATIENCE).as_deref(),
+        ask_udp(&host.netns, &udp, wait::timeout()).as_deref(),
         Some("web 10.88.0.1")
     );
 
@@ -207,12 +209,11 @@ fn reserved_ports() {
             .spawn()
     });
     if let Ok(mut child) = child {
-        let deadline = Instant::now() + Duration::from_secs(5);
+        let mut wait = testkit::Wait::start();
         while ask_tcp(&host.netns, "127.0.0.1:8090", Duration::from_millis(50)).is_none()
             && inside(&host.netns, || TcpListener::bind("0.0.0.0:8090")).is_ok()
-            && Instant::now() < deadline
         {
-            std::thread::sleep(Duration::from_millis(20));
+            assert!(wait.pause(), "python3 does not listen");
         }
         let error = taken(port("", 8090, 80, Protocol::Tcp));
         let pid = child.id();
@@ -244,7 +245,7 @@ fn reserved_ports() {
     let _next = Server::tcp(&next, "next", 80);
     host.on(|networks| networks.disconnect("web")).unwrap();
     assert_eq!(
-        ask_tcp(&host.netns, "127.0.0.1:8080", PATIENCE).as_deref(),
+        ask_tcp(&host.netns, "127.0.0.1:8080", wait::timeout()).as_deref(),
         Some("next 10.88.0.1")
     );
     host.on(|networks| networks.disconnect("next")).unwrap();
@@ -253,7 +254,7 @@ fn reserved_ports() {
 
 #[test]
 fn one_id_on_two_networks() {
-    let Some(host) = Host::new("one_id_on_two_networks") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let options = [("mtu".to_owned(), "1300".to_owned())].into();
@@ -281,13 +282,13 @@ fn one_id_on_two_networks() {
     let _server = Server::tcp(&netns, "web", 80);
     let (sibling, _) = host.connect("sibling", "red", &[]);
     let direct = format!("{}:80", second.endpoint.ip);
-    assert!(ask_tcp(&sibling, &direct, PATIENCE).is_some());
+    assert!(ask_tcp(&sibling, &direct, wait::timeout()).is_some());
     host.on(|networks| networks.leave("web", "red", &netns))
         .unwrap();
     assert!(inner.link("eth1").unwrap().is_none());
     assert_eq!(ask_tcp(&sibling, &direct, IMPATIENCE), None);
     assert!(
-        ask_tcp(&host.netns, "127.0.0.1:8080", PATIENCE).is_some(),
+        ask_tcp(&host.netns, "127.0.0.1:8080", wait::timeout()).is_some(),
         "the other network is untouched"
     );
     for id in ["web", "sibling"] {
@@ -298,7 +299,7 @@ fn one_id_on_two_networks() {
 
 #[test]
 fn udp_clients_follow_the_port() {
-    let Some(host) = Host::new("udp_clients_follow_the_port") else {
+    let Some(host) = Host::new() else {
         return;
     };
     // A client that keeps its port keeps its "connection" alive, before and after the port changes hands.
@@ -330,7 +331,7 @@ fn udp_clients_follow_the_port() {
 
 #[test]
 fn networks_are_made_and_refused() {
-    let Some(host) = Host::new("networks_are_made_and_refused") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let create = |name: &str, subnet: &str, gateway: &str| {
@@ -443,7 +444,7 @@ fn networks_are_made_and_refused() {
 
 #[test]
 fn a_bridge_of_ours_that_comes_and_goes_is_never_taken_for_a_range_of_the_host() {
-    let Some(host) = Host::new("a_bridge_of_ours_that_comes_and_goes") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let ranges = || host.on(|networks| networks.ranges_of_host()).unwrap();
@@ -464,7 +465,7 @@ fn a_bridge_of_ours_that_comes_and_goes_is_never_taken_for_a_range_of_the_host()
 
 #[test]
 fn a_route_that_came_later_is_told() {
-    let Some(host) = Host::new("a_route_that_came_later_is_told") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let red = NetworkSpec {
@@ -493,7 +494,7 @@ fn a_route_that_came_later_is_told() {
 
 #[test]
 fn published_ports_go_over_to_another_network() {
-    let Some(host) = Host::new("published_ports_go_over_to_another_network") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let red = NetworkSpec {
@@ -533,7 +534,7 @@ fn published_ports_go_over_to_another_network() {
 
 #[test]
 fn a_damaged_definition_cuts_nobody_off() {
-    let Some(host) = Host::new("a_damaged_definition_cuts_nobody_off") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let create = |name: &str| {
@@ -550,7 +551,7 @@ fn a_damaged_definition_cuts_nobody_off() {
     // Bridges that nobody needs go with the last endpoint of another network.
     let (_other, _) = host.connect("other", "bridge", &[]);
     host.on(|networks| networks.disconnect("other")).unwrap();
-    assert!(ask_tcp(&host.outside, "192.0.2.10:8080", PATIENCE).is_some());
+    assert!(ask_tcp(&host.outside, "192.0.2.10:8080", wait::timeout()).is_some());
     assert_ne!(create("blue").subnet, red.subnet);
     let used = host.on(|networks| networks.remove("red")).unwrap_err();
     assert!(matches!(used, Error::InUse { .. }), "{used}");

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn what_it_costs() {
-    let Some(host) = Host::new("what_it_costs") else {
+    let Some(host) = Host::new() else {
         return;
     };
     let mut rows: Vec<(&str, Vec<Duration>)> = Vec::new();

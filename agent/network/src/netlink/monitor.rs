@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn changes_are_noticed_whoever_makes_them() {
-        in_own_netns("changes_are_noticed_whoever_makes_them", || {
+        in_own_netns(|| {
             let (tables, links) = (Monitor::tables().unwrap(), Monitor::links().unwrap());
             let addresses = Monitor::addresses().unwrap();
             let check = |program: &str, words: &str, changed: (bool, bool)| {

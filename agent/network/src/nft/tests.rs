@@ -192,7 +192,7 @@ fn comparable(text: &str) -> Vec<String> {
 
 #[test]
 fn the_kernel_reads_the_table_as_we_do() {
-    lab::in_own_netns("the_kernel_reads_the_table_as_we_do", || {
+    lab::in_own_netns(|| {
         let mut nft = Nft::open().unwrap();
         assert!(!nft.exists().unwrap());
         nft.replace(&whole()).unwrap();
@@ -222,7 +222,7 @@ fn the_kernel_reads_the_table_as_we_do() {
 
 #[test]
 fn elements_come_and_go() {
-    lab::in_own_netns("elements_come_and_go", || {
+    lab::in_own_netns(|| {
         let mut nft = Nft::open().unwrap();
         nft.replace(&Ruleset::of(&[], &[])).unwrap();
         let elements = Ruleset::ports_of(&endpoint(
@@ -265,16 +265,9 @@ fn elements_come_and_go() {
 
 #[test]
 fn a_foreign_policy_is_seen() {
-    lab::in_own_netns("a_foreign_policy_is_seen", || {
+    lab::in_own_netns(|| {
         let rules = "table ip filter { chain FORWARD { type filter hook forward priority 0; policy drop; }; }";
-        if !Command::new("nft")
-            .arg(rules)
-            .status()
-            .is_ok_and(|status| status.success())
-        {
-            println!("skipped: no nft here");
-            return;
-        }
+        assert!(Command::new("nft").arg(rules).status().unwrap().success());
         let chains = Nft::open().unwrap().base_chains().unwrap();
         assert_eq!(chains.len(), 1);
         assert_eq!(
@@ -318,7 +311,7 @@ fn endpoints_of_a_group_share_their_ports() {
     assert!(!text.contains("10.88.0.2"), "{text}");
     let alone = Ruleset::of(&[], &endpoints[..2]).to_string();
     assert!(!alone.contains("shared"), "{alone}");
-    lab::in_own_netns("endpoints_of_a_group_share_their_ports", || {
+    lab::in_own_netns(|| {
         let mut nft = Nft::open().unwrap();
         nft.replace(&table).unwrap();
         assert!(nft.holds(&table).unwrap());

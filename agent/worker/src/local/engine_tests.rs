@@ -22,17 +22,9 @@ const AUTH: &str = "dTpw";
 const PARENT: &str = "mini-test-worker";
 
 fn runtime() -> Option<PathBuf> {
-    let built = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/debug/minirun");
-    match (nix::unistd::geteuid().is_root(), built.is_file()) {
-        (true, true) => Some(built),
-        (false, _) => skipped("containers need root"),
-        (_, false) => skipped("the runtime is not built"),
-    }
-}
-
-fn skipped(why: &str) -> Option<PathBuf> {
-    println!("skipped: {why}");
-    None
+    let built = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/debug");
+    let directory = std::env::var_os("MINI_BIN_DIR").map_or(built, PathBuf::from);
+    testkit::is_root().then(|| directory.join("minirun"))
 }
 
 fn digest(bytes: &[u8]) -> String {

@@ -269,8 +269,7 @@ mod tests {
 
     #[test]
     fn files_are_in_memory_as_long_as_a_task_needs_them() {
-        if !nix::unistd::geteuid().is_root() {
-            println!("skipped: to mount needs root");
+        if !testkit::is_root() {
             return;
         }
         let outer = tempfile::tempdir().unwrap();

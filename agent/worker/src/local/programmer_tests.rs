@@ -18,8 +18,7 @@ const NETWORK: &str = "front0network0id";
 const PORT: u16 = 30_080;
 
 fn on_a_host(test: impl FnOnce(NetworkProgrammer, Arc<Engine>, &std::path::Path) + Send) {
-    if !nix::unistd::geteuid().is_root() {
-        println!("skipped: a network namespace needs root");
+    if !testkit::is_root() {
         return;
     }
     let dir = tempfile::tempdir().unwrap();

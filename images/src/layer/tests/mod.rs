@@ -15,6 +15,8 @@ use std::path::Path;
 use sys::attributes as xattr;
 use tar::{EntryType, Header};
 
+use testkit::is_root;
+
 use super::*;
 use crate::store::Store;
 
@@ -161,14 +163,6 @@ fn archive(entries: &[E]) -> Vec<u8> {
     entries.iter().for_each(|entry| entry.write(&mut archive));
     archive.resize(archive.len() + 1024, 0);
     archive
-}
-
-fn is_root() -> bool {
-    let root = nix::unistd::Uid::effective().is_root();
-    if !root {
-        eprintln!("skipped: owners, devices and trusted attributes need root");
-    }
-    root
 }
 
 /// Unpacks layers on top of each other; the tree of the topmost, and whether it hides all below.

@@ -13,8 +13,7 @@ use crate::{ChangeKind, GcOptions, Layer, LayerDraft, LayerOptions, VerifyOption
 
 /// A store with a base image, and the layers of that image; `None` without root.
 fn with_base() -> Option<(TestStore, Vec<Layer>)> {
-    if !nix::unistd::Uid::effective().is_root() {
-        eprintln!("skipped: mounting needs root");
+    if !testkit::is_root() {
         return None;
     }
     let test = TestStore::new();

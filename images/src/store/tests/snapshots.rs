@@ -70,8 +70,7 @@ fn layers_below_an_opaque_root_are_not_mounted() {
 
 #[test]
 fn a_detached_mount_shows_the_merged_tree() {
-    if !nix::unistd::Uid::effective().is_root() {
-        eprintln!("skipped: mounting needs root");
+    if !testkit::is_root() {
         return;
     }
     let test = TestStore::new();

@@ -17,10 +17,11 @@ use model::{
 };
 use server::{Listening, Manager, ManagerSetup, Tls, timings};
 use store::{Change, View};
+use testkit::wait;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Response, Status};
 
-use crate::place::{PATIENCE, channel, cluster, description, node};
+use crate::place::{channel, cluster, description, node};
 use crate::roaming::{Roaming, Shared, lock};
 use crate::services::spec;
 
@@ -108,13 +109,12 @@ impl Group {
 
     /// The one that leads; waits for one.
     async fn led(&self) -> &'static str {
-        let end = tokio::time::Instant::now() + PATIENCE;
+        let mut wait = testkit::Wait::start();
         loop {
             if let Some(leader) = self.leader() {
                 return leader;
             }
-            assert!(tokio::time::Instant::now() < end, "nobody leads");
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            assert!(wait.pause_async().await, "nobody leads");
         }
     }
 
@@ -133,10 +133,9 @@ impl Group {
     }
 
     async fn until(&self, what: &str, seen: impl Fn(&View) -> bool) {
-        let end = tokio::time::Instant::now() + PATIENCE;
+        let mut wait = testkit::Wait::start();
         while !seen(&self.view()) {
-            assert!(tokio::time::Instant::now() < end, "not in time: {what}");
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            assert!(wait.pause_async().await, "not in time: {what}");
         }
     }
 
@@ -153,7 +152,7 @@ async fn answered<T: Clone, A>(
     ask: impl AsyncFn(Request<T>) -> Result<Response<A>, Status>,
 ) -> A {
     let id: MetadataValue<_> = new_id().parse().expect("a word");
-    let end = tokio::time::Instant::now() + PATIENCE;
+    let mut wait = testkit::Wait::start();
     loop {
         let mut request = Request::new(asked.clone());
         let metadata = request.metadata_mut();
@@ -161,12 +160,16 @@ async fn answered<T: Clone, A>(
         match ask(request).await {
             Ok(answer) => return answer.into_inner(),
             Err(status) => {
-                let (code, now) = (status.code(), tokio::time::Instant::now());
-                let unsettled = matches!(code, Code::Unavailable | Code::Aborted | Code::Unknown);
-                assert!(unsettled && now < end, "not answered: {status}");
+                let unsettled = matches!(
+                    status.code(),
+                    Code::Unavailable | Code::Aborted | Code::Unknown
+                );
+                assert!(
+                    unsettled && wait.pause_async().await,
+                    "not answered: {status}"
+                );
             }
         }
-        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
@@ -336,7 +339,7 @@ async fn a_leader_that_stops_leaves_nobody_waiting() {
     }
     leader.stop().await;
     for report in reports {
-        let answer = tokio::time::timeout(PATIENCE, report).await;
+        let answer = tokio::time::timeout(wait::timeout(), report).await;
         let answer = answer.expect("nobody answers").expect("it ends in order");
         assert!(answer.is_err(), "nothing was written: {answer:?}");
     }
@@ -348,6 +351,6 @@ async fn a_leader_that_stops_leaves_nobody_waiting() {
             .is_ok_and(|message| message.is_some())
         {}
     };
-    let ended = tokio::time::timeout(PATIENCE, ending).await;
+    let ended = tokio::time::timeout(wait::timeout(), ending).await;
     assert!(ended.is_ok(), "the streams of its nodes go on");
 }

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use api::v1::assignment::Object;
 use api::v1::assignment_key::Kind;
@@ -21,11 +20,9 @@ use model::{
 };
 use server::{Listening, Manager, ManagerSetup, Tls, timings};
 use store::Change;
+use testkit::wait;
 use tokio::sync::mpsc;
 use tonic::transport::Channel;
-
-/// How long anything may take.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A manager, and what makes nodes of its cluster.
 pub(crate) struct Place {
@@ -99,12 +96,12 @@ impl Place {
                 version.changed().await.expect("a manager");
             }
         };
-        match tokio::time::timeout(PATIENCE, waiting).await {
+        match tokio::time::timeout(wait::timeout(), waiting).await {
             Ok(found) => found,
             Err(_) => {
                 let view = self.manager.replica().view();
                 let tasks: Vec<_> = view.tasks().iter().collect();
-                panic!("{what}: not within {PATIENCE:?}; tasks: {tasks:#?}")
+                panic!("{what}: timed out; tasks: {tasks:#?}")
             }
         }
     }
@@ -294,7 +291,7 @@ impl Hollow {
 
     /// The next errand.
     pub(crate) async fn errand(&mut self) -> Errand {
-        let next = tokio::time::timeout(PATIENCE, self.errands.recv()).await;
+        let next = tokio::time::timeout(wait::timeout(), self.errands.recv()).await;
         next.expect("an errand in time").expect("an errand")
     }
 
@@ -312,13 +309,10 @@ impl Hollow {
 
     /// Waits until it has been told something.
     pub(crate) async fn until(&self, what: &str, seen: impl Fn(&Told) -> bool) {
-        for _ in 0..1000 {
-            if seen(&self.told()) {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
+        let mut wait = testkit::Wait::start();
+        while !seen(&self.told()) {
+            assert!(wait.pause_async().await, "{what}: the node was not told so");
         }
-        panic!("{what}: the node was not told so");
     }
 }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
 use api::v1::control_client::ControlClient;
 use api::v1::host_client::HostClient;
@@ -14,9 +13,6 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use crate::ports::free_port;
-
-/// How long anything may take.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(crate) struct Daemons {
     directory: tempfile::TempDir,
@@ -92,14 +88,9 @@ impl Daemons {
             .spawn()
             .expect("minid starts");
         self.running.insert(name.to_owned(), child);
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = testkit::Wait::start();
         while std::os::unix::net::UnixStream::connect(self.socket(name)).is_err() {
-            assert!(
-                Instant::now() < deadline,
-                "{name} does not answer: {}",
-                self.log(name)
-            );
-            std::thread::sleep(Duration::from_millis(10));
+            assert!(wait.pause(), "{name} does not answer: {}", self.log(name));
         }
     }
 
@@ -214,7 +205,7 @@ impl Daemons {
 
     /// The name of the daemon that leads.
     pub(crate) async fn leader(&self, name: &str) -> String {
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = testkit::Wait::start();
         loop {
             if let Ok(reply) = self.control(name).list_nodes(ListNodesRequest {}).await
                 && let Some(view) = reply
@@ -226,11 +217,10 @@ impl Daemons {
                 return view.node.expect("a node").description.hostname;
             }
             assert!(
-                Instant::now() < deadline,
+                wait.pause_async().await,
                 "{name} knows nobody who leads:\n{}",
                 self.logs()
             );
-            tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
 
@@ -319,12 +309,13 @@ impl Daemons {
 
     /// Waits for a condition; prints all logs on a timeout.
     pub(crate) async fn until(&self, what: &str, holds: impl AsyncFn(&Daemons) -> bool) {
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = testkit::Wait::start();
         while !holds(self).await {
-            if Instant::now() > deadline {
-                panic!("not within {PATIENCE:?}: {what}\n{}", self.logs());
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            assert!(
+                wait.pause_async().await,
+                "timed out: {what}\n{}",
+                self.logs()
+            );
         }
     }
 }

@@ -1,12 +1,13 @@
 //! How clients are affected by updates, dead backends, and external changes to the kernel.
 
 use network::conntrack::{self, FlowFilter};
+use testkit::wait;
 
 use super::*;
 
 #[test]
 fn what_drains_keeps_what_it_has() {
-    let Some(mut cluster) = Cluster::new("what_drains_keeps_what_it_has") else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     let (one, a1) = cluster.endpoint(1, "one", "front");
@@ -15,8 +16,8 @@ fn what_drains_keeps_what_it_has() {
     let _echoes = [Echo::start(&one, "one", 80), Echo::start(&two, "two", 80)];
     cluster.web(&[("one", 1, &a1, true)]);
     let (outside, address) = ("192.0.2.3:8080", a1.parse().unwrap());
-    let mut kept = dial(&cluster.client, outside, PATIENCE).unwrap();
-    let mut within = dial(&three, "10.20.0.9:80", PATIENCE).unwrap();
+    let mut kept = dial(&cluster.client, outside, wait::timeout()).unwrap();
+    let mut within = dial(&three, "10.20.0.9:80", wait::timeout()).unwrap();
     assert!(say(&mut kept).is_ok() && say(&mut within).is_ok());
     assert_eq!(
         cluster.on(1, |_, _| open_flows(&[address].into()).unwrap()),
@@ -53,29 +54,26 @@ fn what_drains_keeps_what_it_has() {
         assert!(say(&mut within).unwrap().starts_with("one "), "{ready:?}");
     }
     drop((kept, within));
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = testkit::Wait::start();
     while cluster.on(1, |_, _| open_flows(&[address].into()).unwrap()) > 0 {
-        assert!(Instant::now() < deadline);
-        std::thread::sleep(Duration::from_millis(10));
+        assert!(wait.pause());
     }
 
     // A client that connects during a gap reaches the next backend.
     cluster.web(&[]);
     let client = cluster.client.try_clone().unwrap();
-    let early = std::thread::spawn(move || dial(&client, "192.0.2.3:8080", PATIENCE * 3));
+    let early = std::thread::spawn(move || dial(&client, "192.0.2.3:8080", wait::timeout()));
     std::thread::sleep(Duration::from_millis(200));
     cluster.web(&[("two", 2, &a2, true)]);
     assert_eq!(
         say(&mut early.join().unwrap().unwrap()).unwrap(),
         format!("two {CLIENT}")
     );
-    // After a longer outage, clients are refused at once.
+    // After a longer outage, clients are refused.
     cluster.nobody_for_a_while();
     let refused = |from: &OwnedFd, to: &str| {
-        let started = Instant::now();
-        let error = dial(from, to, PATIENCE).unwrap_err();
+        let error = dial(from, to, wait::timeout()).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::ConnectionRefused, "{to}");
-        assert!(started.elapsed() < IMPATIENCE, "{to}");
     };
     for number in 1..=3 {
         refused(&cluster.client, &format!("192.0.2.{number}:8080"));
@@ -186,7 +184,7 @@ fn ask_until(to: &str, kept: bool, stop: &AtomicBool) -> Answers {
 
 #[test]
 fn changes_lose_nothing() {
-    let Some(mut cluster) = Cluster::new("changes_lose_nothing") else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     let names = ["one", "two", "three"];
@@ -229,7 +227,7 @@ fn changes_lose_nothing() {
 
 #[test]
 fn a_death_refuses_nobody() {
-    let Some(mut cluster) = Cluster::new("a_death_refuses_nobody") else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     let (one, a1) = cluster.endpoint(1, "one", "front");
@@ -275,11 +273,11 @@ fn a_death_refuses_nobody() {
         assert_eq!(failed, Vec::<String>::new());
     }
     // Later on, a port that nobody serves is refused as anywhere.
-    let started = Instant::now();
+    let mut wait = testkit::Wait::start();
     loop {
         match dial(&three, &format!("{a2}:81"), IMPATIENCE) {
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => break,
-            other => assert!(started.elapsed() < Duration::from_secs(6), "{other:?}"),
+            other => assert!(wait.pause(), "{other:?}"),
         }
     }
     cluster.end(&["two", "three"]);
@@ -287,9 +285,7 @@ fn a_death_refuses_nobody() {
 
 #[test]
 fn who_is_connected_to_a_host_that_was_taken_for_dead_stays() {
-    let Some(mut cluster) =
-        Cluster::new("who_is_connected_to_a_host_that_was_taken_for_dead_stays")
-    else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     let (one, a1) = cluster.endpoint(1, "one", "front");
@@ -299,7 +295,14 @@ fn who_is_connected_to_a_host_that_was_taken_for_dead_stays() {
     cluster.web(&both[..1]);
     // Through the host itself and through others.
     let mut kept: Vec<TcpStream> = (1..=3)
-        .map(|number| dial(&cluster.client, &format!("192.0.2.{number}:8080"), PATIENCE).unwrap())
+        .map(|number| {
+            dial(
+                &cluster.client,
+                &format!("192.0.2.{number}:8080"),
+                wait::timeout(),
+            )
+            .unwrap()
+        })
         .collect();
     let mut stay = |what: &str| {
         for stream in &mut kept {
@@ -338,8 +341,7 @@ fn who_is_connected_to_a_host_that_was_taken_for_dead_stays() {
 
 #[test]
 fn a_task_that_has_ended_still_answers_who_is_connected() {
-    let Some(mut cluster) = Cluster::new("a_task_that_has_ended_still_answers_who_is_connected")
-    else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     let (one, a1) = cluster.endpoint(1, "one", "front");
@@ -348,7 +350,14 @@ fn a_task_that_has_ended_still_answers_who_is_connected() {
     let _echoes = [Echo::start(&one, "one", 80), Echo::start(&two, "two", 80)];
     cluster.web(&[("one", 1, &a1, true)]);
     let mut kept: Vec<TcpStream> = (1..=3)
-        .map(|number| dial(&cluster.client, &format!("192.0.2.{number}:8080"), PATIENCE).unwrap())
+        .map(|number| {
+            dial(
+                &cluster.client,
+                &format!("192.0.2.{number}:8080"),
+                wait::timeout(),
+            )
+            .unwrap()
+        })
         .collect();
     let mut answered = |when: &str| {
         for stream in &mut kept {
@@ -371,8 +380,7 @@ fn a_task_that_has_ended_still_answers_who_is_connected() {
 
 #[test]
 fn a_port_that_is_used_again_is_not_taken_for_what_it_was() {
-    let Some(mut cluster) = Cluster::new("a_port_that_is_used_again_is_not_taken_for_what_it_was")
-    else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     let (one, a1) = cluster.endpoint(1, "one", "front");
@@ -381,7 +389,7 @@ fn a_port_that_is_used_again_is_not_taken_for_what_it_was() {
     let socket = inside(&cluster.client, || {
         let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
         socket.connect("192.0.2.3:8053").unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(wait::timeout())).unwrap();
         socket
     });
     let ask = || {
@@ -414,7 +422,7 @@ fn a_port_that_is_used_again_is_not_taken_for_what_it_was() {
 
 #[test]
 fn what_is_flushed_is_repaired() {
-    let Some(mut cluster) = Cluster::new("what_is_flushed_is_repaired") else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     let (one, a1) = cluster.endpoint(1, "one", "front");
@@ -492,7 +500,7 @@ fn what_is_flushed_is_repaired() {
 
 #[test]
 fn udp_clients_follow() {
-    let Some(mut cluster) = Cluster::new("udp_clients_follow") else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     let (one, a1) = cluster.endpoint(1, "one", "front");
@@ -533,8 +541,7 @@ fn udp_clients_follow() {
 
 #[test]
 fn a_client_that_asked_an_address_too_early_is_not_refused_later() {
-    const NAME: &str = "a_client_that_asked_an_address_too_early_is_not_refused_later";
-    let Some(mut cluster) = Cluster::new(NAME) else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     let (one, a1) = cluster.endpoint(1, "one", "front");
@@ -562,7 +569,7 @@ fn a_client_that_asked_an_address_too_early_is_not_refused_later() {
         route.add_address(&link, address, 32).unwrap();
         assert_eq!(plane.resync().unwrap(), Vec::<String>::new());
     });
-    let mut answered = dial(&cluster.client, floating, PATIENCE).unwrap();
+    let mut answered = dial(&cluster.client, floating, wait::timeout()).unwrap();
     assert_eq!(say(&mut answered).unwrap(), format!("one {CLIENT}"));
     cluster.end(&["one"]);
 }

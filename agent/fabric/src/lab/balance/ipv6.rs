@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use testkit::wait;
+
 use super::*;
 
 impl Cluster {
@@ -37,7 +39,8 @@ const OUTSIDE: &str = "2001:db8::100";
 
 /// The backend that answered, and the client address it saw.
 fn ask(from: &OwnedFd, to: &str) -> (String, IpAddr) {
-    let mut stream = dial(from, to, PATIENCE).unwrap_or_else(|error| panic!("{to}: {error}"));
+    let mut stream =
+        dial(from, to, wait::timeout()).unwrap_or_else(|error| panic!("{to}: {error}"));
     let answer = say(&mut stream).unwrap();
     let (name, peer) = answer.split_once(' ').unwrap();
     (name.to_owned(), peer.parse().unwrap())
@@ -45,7 +48,7 @@ fn ask(from: &OwnedFd, to: &str) -> (String, IpAddr) {
 
 #[test]
 fn ipv6_is_reached_as_ipv4_is() {
-    let Some(mut cluster) = Cluster::new("ipv6_is_reached_as_ipv4_is") else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     cluster.with_ipv6();
@@ -151,7 +154,7 @@ fn ipv6_is_reached_as_ipv4_is() {
 
 #[test]
 fn what_drains_and_what_dies_has_ipv6_too() {
-    let Some(mut cluster) = Cluster::new("what_drains_and_what_dies_has_ipv6_too") else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     cluster.with_ipv6();
@@ -160,7 +163,7 @@ fn what_drains_and_what_dies_has_ipv6_too() {
     let (three, _) = cluster.endpoint(3, "three", "front");
     let _echoes = [echo(&one, "one"), echo(&two, "two")];
     cluster.web(&[("one", 1, &a1, true)]);
-    let mut kept = dial(&three, VIP, PATIENCE).unwrap();
+    let mut kept = dial(&three, VIP, wait::timeout()).unwrap();
     assert!(say(&mut kept).unwrap().starts_with("one "));
     let address = cluster.ipv6(1, "one").parse().unwrap();
     assert_eq!(
@@ -182,10 +185,10 @@ fn what_drains_and_what_dies_has_ipv6_too() {
     assert_eq!(ask_names(cluster.host(1), VIP), ["two"]);
     cluster.nobody_for_a_while();
     for from in [&three, cluster.host(1)] {
-        let error = dial(from, VIP, PATIENCE).unwrap_err();
+        let error = dial(from, VIP, wait::timeout()).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
     }
-    let error = dial(&cluster.client, "[2001:db8::2]:8080", PATIENCE).unwrap_err();
+    let error = dial(&cluster.client, "[2001:db8::2]:8080", wait::timeout()).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
     drop(kept);
     // Without networks that have IPv6 nothing of it is left.
@@ -200,7 +203,7 @@ fn what_drains_and_what_dies_has_ipv6_too() {
 
 #[test]
 fn a_host_without_ipv6_says_so_and_has_ipv4() {
-    let Some(mut cluster) = Cluster::new("a_host_without_ipv6_says_so_and_has_ipv4") else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     assert!(sh(
@@ -218,13 +221,13 @@ fn a_host_without_ipv6_says_so_and_has_ipv4() {
     let endpoints = cluster.on(1, |_, networks| networks.endpoints_of("one").unwrap());
     assert_eq!(endpoints[0].ipv6, None);
     let _server = Server::tcp(&one, "one", 80);
-    assert!(ask_tcp(&two, &format!("{a1}:80"), PATIENCE).is_some());
+    assert!(ask_tcp(&two, &format!("{a1}:80"), wait::timeout()).is_some());
     cluster.end(&["one", "two"]);
 }
 
 #[test]
 fn a_large_answer_gets_through_by_ipv6() {
-    let Some(mut cluster) = Cluster::new("a_large_answer_gets_through_by_ipv6") else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     cluster.with_ipv6();

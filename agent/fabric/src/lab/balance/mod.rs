@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 
 use network::{OverlaySpec, Plug, Switch, overlay_bridge};
+use testkit::wait;
 
 use super::*;
 use crate::table::{self, samples};
@@ -32,9 +33,8 @@ const CLIENT: &str = "192.0.2.100";
 
 impl Cluster {
     /// `None` without root. Networks are `front` and `back`, which lead out, and `vault`.
-    fn new(test: &str) -> Option<Cluster> {
-        if !geteuid().is_root() {
-            println!("{test} skipped: needs root for network namespaces");
+    fn new() -> Option<Cluster> {
+        if !testkit::is_root() {
             return None;
         }
         let mut switch = Switch::create(Netns::create().unwrap()).unwrap();
@@ -298,7 +298,7 @@ fn dial(netns: &OwnedFd, to: &str, patience: Duration) -> io::Result<TcpStream> 
 }
 
 fn ask_names(from: &OwnedFd, to: &str) -> Vec<String> {
-    let answers = (0..ASKED).map(|_| say(&mut dial(from, to, PATIENCE).unwrap()).unwrap());
+    let answers = (0..ASKED).map(|_| say(&mut dial(from, to, wait::timeout()).unwrap()).unwrap());
     let names = answers.map(|answer| answer.split(' ').next().unwrap().to_owned());
     names.collect::<BTreeSet<_>>().into_iter().collect()
 }

@@ -7,13 +7,16 @@ use nix::sys::socket::{
     AddressFamily, SockFlag, SockProtocol, SockType, SockaddrIn, bind, connect, setsockopt, socket,
     sockopt,
 };
+use testkit::wait;
 
 use super::*;
 
 /// The distinct answers to many requests.
 fn ask_often(from: &OwnedFd, to: &str) -> Vec<String> {
     let mut answers: Vec<String> = (0..ASKED)
-        .map(|_| ask_tcp(from, to, PATIENCE).unwrap_or_else(|| panic!("no answer from {to}")))
+        .map(|_| {
+            ask_tcp(from, to, wait::timeout()).unwrap_or_else(|| panic!("no answer from {to}"))
+        })
         .collect();
     answers.sort();
     answers.dedup();
@@ -36,7 +39,7 @@ fn pings(from: &OwnedFd, to: &str) -> bool {
             SockProtocol::Icmp,
         );
         let socket = UdpSocket::from(socket.unwrap());
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(wait::timeout())).unwrap();
         socket.connect((to, 0)).unwrap();
         // Type, code, checksum (which the kernel writes), identity, sequence.
         socket.send(&[8, 0, 0, 0, 0, 0, 0, 1]).unwrap();
@@ -46,7 +49,7 @@ fn pings(from: &OwnedFd, to: &str) -> bool {
 
 #[test]
 fn every_host_answers_and_keeps_the_client() {
-    let Some(mut cluster) = Cluster::new("every_host_answers_and_keeps_the_client") else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     let (one, a1) = cluster.endpoint(1, "one", "front");
@@ -80,7 +83,7 @@ fn every_host_answers_and_keeps_the_client() {
         assert_eq!(ask_often(host, "10.20.0.9:80").len(), 2, "{number}");
         let udp = format!("{address}:8053");
         let answers: BTreeSet<_> = (0..ASKED)
-            .map(|_| ask_udp(&cluster.client, &udp, PATIENCE).unwrap())
+            .map(|_| ask_udp(&cluster.client, &udp, wait::timeout()).unwrap())
             .collect();
         assert_eq!(
             answers.into_iter().collect::<Vec<_>>(),
@@ -88,7 +91,7 @@ fn every_host_answers_and_keeps_the_client() {
             "{number}"
         );
         assert!(
-            ask_udp(host, "127.0.0.1:8053", PATIENCE).is_some(),
+            ask_udp(host, "127.0.0.1:8053", wait::timeout()).is_some(),
             "{number}"
         );
     }
@@ -105,7 +108,7 @@ fn every_host_answers_and_keeps_the_client() {
         ask_often(&three, "192.0.2.1:8080"),
         both(["192.0.2.3", "192.0.2.3"])
     );
-    assert!(ask_udp(&three, "10.20.0.9:53", PATIENCE).is_some());
+    assert!(ask_udp(&three, "10.20.0.9:53", wait::timeout()).is_some());
     assert!(pings(&three, "10.20.0.9"));
     assert!(pings(&one, "10.20.0.9"));
 
@@ -127,10 +130,13 @@ fn every_host_answers_and_keeps_the_client() {
         (&three, "192.0.2.1:9090", "192.0.2.3"),
         (cluster.host(1), "192.0.2.1:9090", "192.0.2.1"),
     ] {
-        assert_eq!(ask_tcp(from, to, PATIENCE), Some(format!("own {peer}")));
+        assert_eq!(
+            ask_tcp(from, to, wait::timeout()),
+            Some(format!("own {peer}"))
+        );
     }
-    assert!(ask_tcp(cluster.host(1), "127.0.0.1:9090", PATIENCE).is_some());
-    assert!(ask_tcp(&local, "192.0.2.1:9090", PATIENCE).is_some());
+    assert!(ask_tcp(cluster.host(1), "127.0.0.1:9090", wait::timeout()).is_some());
+    assert!(ask_tcp(&local, "192.0.2.1:9090", wait::timeout()).is_some());
     cluster.end(&["one", "two", "three", "other", "local", "own"]);
 }
 
@@ -149,14 +155,14 @@ fn connect_from(netns: &OwnedFd, port: u16, to: &str) -> io::Result<TcpStream> {
         let to: std::net::SocketAddrV4 = to.parse().unwrap();
         connect(socket.as_raw_fd(), &SockaddrIn::from(to))?;
         let stream = TcpStream::from(socket);
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(wait::timeout()))?;
         Ok(stream)
     })
 }
 
 #[test]
 fn hosts_hand_over_the_same_port_of_a_client() {
-    let Some(mut cluster) = Cluster::new("hosts_hand_over_the_same_port_of_a_client") else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     let (one, a1) = cluster.endpoint(1, "one", "front");
@@ -196,7 +202,7 @@ fn hosts_hand_over_the_same_port_of_a_client() {
 
 #[test]
 fn networks_are_apart() {
-    let Some(mut cluster) = Cluster::new("networks_are_apart") else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     let (one, a1) = cluster.endpoint(1, "one", "front");
@@ -220,7 +226,7 @@ fn networks_are_apart() {
     let to = |address: &str| format!("{address}:80");
     let reach = |from: &OwnedFd, address: &str, expected: &str| {
         assert_eq!(
-            ask_tcp(from, &to(address), PATIENCE).as_deref(),
+            ask_tcp(from, &to(address), wait::timeout()).as_deref(),
             Some(expected),
             "{address}"
         );
@@ -267,7 +273,7 @@ fn networks_are_apart() {
         apart(&cluster.client, address);
     }
     assert_eq!(
-        ask_tcp(&cluster.client, "192.0.2.2:8080", PATIENCE),
+        ask_tcp(&cluster.client, "192.0.2.2:8080", wait::timeout()),
         Some(format!("one {CLIENT}"))
     );
     // A spoofed source.
@@ -309,14 +315,14 @@ fn handed_over(hosts: [u32; 2], addresses: [&str; 2], port: u16, text: &str) -> 
 
 #[test]
 fn nobody_but_hosts_speaks_as_one() {
-    let Some(mut cluster) = Cluster::new("nobody_but_hosts_speaks_as_one") else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     let (one, address) = cluster.endpoint(1, "one", "front");
     let (near, _) = cluster.endpoint(1, "near", "back");
     let (far, _) = cluster.endpoint(2, "far", "back");
     let socket = inside(&one, || UdpSocket::bind("0.0.0.0:53").unwrap());
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(wait::timeout())).unwrap();
     let receive = || {
         let mut buffer = [0; 64];
         let length = socket.recv(&mut buffer).unwrap();
@@ -355,7 +361,7 @@ fn nobody_but_hosts_speaks_as_one() {
 
 #[test]
 fn vxlan_of_others_passes() {
-    let Some(cluster) = Cluster::new("vxlan_of_others_passes") else {
+    let Some(cluster) = Cluster::new() else {
         return;
     };
     // VXLAN like Docker Swarm's, to a host outside the cluster.
@@ -371,7 +377,7 @@ fn vxlan_of_others_passes() {
     }
     let server = Server::tcp(cluster.host(1), "swarm", 80);
     assert_eq!(
-        ask_tcp(&cluster.client, "10.99.0.1:80", PATIENCE),
+        ask_tcp(&cluster.client, "10.99.0.1:80", wait::timeout()),
         Some("swarm 10.99.0.2".to_owned())
     );
     drop(server);
@@ -382,7 +388,7 @@ fn vxlan_of_others_passes() {
 #[test]
 fn simultaneous_refusals_are_all_hidden() {
     const PORTS: u16 = 600;
-    let Some(mut cluster) = Cluster::new("simultaneous_refusals_are_all_hidden") else {
+    let Some(mut cluster) = Cluster::new() else {
         return;
     };
     let (_closed, address) = cluster.endpoint(1, "closed", "front");

@@ -1,11 +1,12 @@
 //! Additions, removals, external deletions and refusals, and the cost of programming.
 
+use testkit::wait;
+
 use super::*;
 
 #[test]
 fn programming_is_repeated_and_what_was_deleted_comes_back() {
-    let Some(mut hosts) = Hosts::new("programming_is_repeated_and_what_was_deleted_comes_back", 3)
-    else {
+    let Some(mut hosts) = Hosts::new(3) else {
         return;
     };
     let (one, _) = hosts.endpoint(1, "one");
@@ -71,10 +72,7 @@ fn programming_is_repeated_and_what_was_deleted_comes_back() {
             lines
         };
         // A bridge takes a moment to see that its ports are up.
-        let deadline = Instant::now() + Duration::from_secs(3);
-        while stable(&hosts.state(1)) != stable(&before) && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        testkit::wait::until(|| (stable(&hosts.state(1)) == stable(&before)).then_some(()));
         assert_eq!(stable(&hosts.state(1)), stable(&before), "after {broken}");
     }
     hosts.end(&["one", "two"]);
@@ -82,7 +80,7 @@ fn programming_is_repeated_and_what_was_deleted_comes_back() {
 
 #[test]
 fn peers_and_slices_come_and_go() {
-    let Some(mut hosts) = Hosts::new("peers_and_slices_come_and_go", 3) else {
+    let Some(mut hosts) = Hosts::new(3) else {
         return;
     };
     let whole = hosts.fabric.clone();
@@ -144,7 +142,7 @@ fn peers_and_slices_come_and_go() {
     assert_eq!(more.endpoint.gateway.to_string(), "10.20.1.33");
     let _server = Server::tcp(&netns, "more", 80);
     let expected = Some("more 10.20.2.2".to_owned());
-    assert_eq!(ask_tcp(&two, "10.20.1.34:80", PATIENCE), expected);
+    assert_eq!(ask_tcp(&two, "10.20.1.34:80", wait::timeout()), expected);
     let (ranges, healed) = inside(&hosts.all[0].netns, || {
         let networks = &hosts.all[0].networks;
         let ranges = networks.get("front").unwrap().ranges();
@@ -160,13 +158,13 @@ fn peers_and_slices_come_and_go() {
     let front = hosts.fabric.networks.get_mut("front").unwrap();
     front.slices.remove(&small("10.20.1.32/28"));
     hosts.program(1);
-    assert!(ask_tcp(&hosts.all[0].netns, "10.20.1.34:80", PATIENCE).is_some());
+    assert!(ask_tcp(&hosts.all[0].netns, "10.20.1.34:80", wait::timeout()).is_some());
     hosts.end(&["one", "two", "more"]);
 }
 
 #[test]
 fn who_may_join_and_what_is_refused() {
-    let Some(mut hosts) = Hosts::new("who_may_join_and_what_is_refused", 2) else {
+    let Some(mut hosts) = Hosts::new(2) else {
         return;
     };
     let front = hosts.put(1, &|_| {}).unwrap();
@@ -329,7 +327,7 @@ fn who_may_join_and_what_is_refused() {
 
 #[test]
 fn what_programming_costs() {
-    let Some(mut hosts) = Hosts::new("what_programming_costs", 1) else {
+    let Some(mut hosts) = Hosts::new(1) else {
         return;
     };
     for peers in [10, 100, 200] {

@@ -1,10 +1,12 @@
 //! Reachability and packet sizes.
 
+use testkit::wait;
+
 use super::*;
 
 #[test]
 fn endpoints_of_several_hosts_reach_each_other() {
-    let Some(mut hosts) = Hosts::new("endpoints_of_several_hosts_reach_each_other", 3) else {
+    let Some(mut hosts) = Hosts::new(3) else {
         return;
     };
     let (one, at_one) = hosts.endpoint(1, "one");
@@ -30,7 +32,10 @@ fn endpoints_of_several_hosts_reach_each_other() {
     for (from, source) in &ends {
         for (_, target) in &ends {
             let expected = Some(format!("{target} {source}"));
-            assert_eq!(ask_tcp(from, &format!("{target}:80"), PATIENCE), expected);
+            assert_eq!(
+                ask_tcp(from, &format!("{target}:80"), wait::timeout()),
+                expected
+            );
         }
     }
     // The largest packet passes whole; a larger one is refused where it is sent, not lost on the way.
@@ -45,7 +50,7 @@ fn endpoints_of_several_hosts_reach_each_other() {
     for (number, target, source) in [(1, "10.20.1.2", "10.20.1.1"), (1, "10.20.2.2", "192.0.2.1")] {
         let expected = Some(format!("{target} {source}"));
         assert_eq!(
-            ask_tcp(host(number), &format!("{target}:80"), PATIENCE),
+            ask_tcp(host(number), &format!("{target}:80"), wait::timeout()),
             expected
         );
     }
@@ -57,7 +62,7 @@ fn endpoints_of_several_hosts_reach_each_other() {
 
 #[test]
 fn a_large_answer_gets_through_from_link_to_link() {
-    let Some(mut hosts) = Hosts::new("a_large_answer_gets_through_from_link_to_link", 2) else {
+    let Some(mut hosts) = Hosts::new(2) else {
         return;
     };
     let (one, _) = hosts.endpoint(1, "one");
@@ -84,7 +89,7 @@ fn a_large_answer_gets_through_from_link_to_link() {
 
 #[test]
 fn further_networks_and_internal_ones() {
-    let Some(mut hosts) = Hosts::new("further_networks_and_internal_ones", 2) else {
+    let Some(mut hosts) = Hosts::new(2) else {
         return;
     };
     let put = |hosts: &mut Hosts, number: u32, internal: bool| {
@@ -135,7 +140,7 @@ fn further_networks_and_internal_ones() {
         Server::tcp(&both, "both", 80),
         Server::tcp(&other, "other", 80),
     ];
-    let ask = |from: &OwnedFd, to: &str| ask_tcp(from, to, PATIENCE);
+    let ask = |from: &OwnedFd, to: &str| ask_tcp(from, to, wait::timeout());
     assert_eq!(
         ask(&shut, "10.21.1.2:80"),
         Some("both 10.21.2.2".to_owned())
@@ -160,7 +165,7 @@ fn further_networks_and_internal_ones() {
 
 #[test]
 fn marked_packets_go_back_by_the_host_that_is_meant() {
-    let Some(mut hosts) = Hosts::new("marked_packets_go_back_by_the_host_that_is_meant", 3) else {
+    let Some(mut hosts) = Hosts::new(3) else {
         return;
     };
     let (two, _) = hosts.endpoint(2, "two");
@@ -187,23 +192,14 @@ fn marked_packets_go_back_by_the_host_that_is_meant() {
            chain post {{ type filter hook postrouting priority 150; oifname {VXLAN_LINK} meta mark set 0; }}; }}",
         overlay_bridge("front")
     );
-    if !sh(
-        &hosts.host(2).netns,
-        &format!("command -v nft >/dev/null && nft '{rules}'"),
-    ) {
-        println!("skipped: no nft here");
-        return;
-    }
+    assert!(sh(&hosts.host(2).netns, &format!("nft '{rules}'")));
     assert_eq!(ask(&hosts), Some("two 198.51.100.1".to_owned()));
     hosts.end(&["two"]);
 }
 
 #[test]
 fn a_host_is_answered_by_its_own_endpoints_through_another_host() {
-    let Some(mut hosts) = Hosts::new(
-        "a_host_is_answered_by_its_own_endpoints_through_another_host",
-        2,
-    ) else {
+    let Some(mut hosts) = Hosts::new(2) else {
         return;
     };
     let (two, attachment) = hosts.endpoint(2, "two");
@@ -239,12 +235,12 @@ fn a_host_is_answered_by_its_own_endpoints_through_another_host() {
     }
     let host = |number: usize| &hosts.all[number - 1].netns;
     for (from, to) in [(1, 1), (1, 2), (2, 2), (2, 1)] {
-        let answer = ask_tcp(host(from), &format!("192.0.2.{to}:8080"), PATIENCE);
+        let answer = ask_tcp(host(from), &format!("192.0.2.{to}:8080"), wait::timeout());
         println!("host {from} by host {to}: {answer:?}");
     }
-    let answer = ask_tcp(host(2), "192.0.2.1:8080", PATIENCE);
+    let answer = ask_tcp(host(2), "192.0.2.1:8080", wait::timeout());
     assert!(answer.is_some(), "by the other host");
-    let answer = ask_tcp(&two, "192.0.2.1:8080", PATIENCE);
+    let answer = ask_tcp(&two, "192.0.2.1:8080", wait::timeout());
     assert!(
         answer.is_some(),
         "from the endpoint itself, by the other host"

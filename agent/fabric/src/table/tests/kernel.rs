@@ -17,7 +17,7 @@ use crate::table::samples::*;
 
 #[test]
 fn the_kernel_makes_the_whole_of_a_difference() {
-    lab::in_own_netns("the_kernel_makes_the_whole_of_a_difference", || {
+    lab::in_own_netns(|| {
         let mut nft = Nft::open().unwrap();
         let mut known = table_of(&three_hosts());
         nft.replace(&known).unwrap();
@@ -63,7 +63,7 @@ fn comparable(text: &str) -> Vec<String> {
 
 #[test]
 fn the_kernel_reads_the_table_as_we_do() {
-    lab::in_own_netns("the_kernel_reads_the_table_as_we_do", || {
+    lab::in_own_netns(|| {
         for fabric in [three_hosts(), encrypted()] {
             read_by_the_kernel(&table_of(&fabric));
             let ipv6 = table::of_ipv6(&with_ipv6(fabric), &BTreeSet::new());
@@ -102,7 +102,7 @@ fn read_by_the_kernel(whole: &Table) {
 
 #[test]
 fn what_somebody_else_does_is_seen() {
-    lab::in_own_netns("what_somebody_else_does_is_seen", || {
+    lab::in_own_netns(|| {
         let whole = table_of(&three_hosts());
         let mut nft = Nft::open().unwrap();
         let mut check = |command: &str, held: bool| {
@@ -143,7 +143,7 @@ fn what_somebody_else_does_is_seen() {
 /// Not asserted: printed with `--nocapture`.
 #[test]
 fn what_a_large_cluster_costs() {
-    lab::in_own_netns("what_a_large_cluster_costs", || {
+    lab::in_own_netns(|| {
         let fabric = large(500, 10);
         let started = Instant::now();
         let whole = table_of(&fabric);

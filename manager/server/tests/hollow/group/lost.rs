@@ -2,10 +2,11 @@
 
 use api::v1::SessionRequest;
 use api::v1::dispatcher_client::DispatcherClient;
+use testkit::wait;
 use tonic::Code;
 
 use super::Group;
-use crate::place::{PATIENCE, channel, description};
+use crate::place::{channel, description};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn its_session_ends_in_order_and_the_next_begins_without_another_question() {
@@ -30,7 +31,7 @@ async fn its_session_ends_in_order_and_the_next_begins_without_another_question(
             }
         }
     };
-    let end = tokio::time::timeout(PATIENCE, ending).await;
+    let end = tokio::time::timeout(wait::timeout(), ending).await;
     let end = end.expect("it ends");
     assert_eq!(end.code(), Code::Unavailable, "{end:?}");
     let cause = std::error::Error::source(&end);
