@@ -1,6 +1,5 @@
 //! Failures during a deployment: of the leader, the registry, the image, and the services.
 
-
 use tests::image::Image;
 
 use crate::stack::{stack, text};

@@ -10,6 +10,7 @@ use model::{
     Autoscaled, Availability, Cluster, ClusterSpec, Network, Node, NodeState, Platform, Replicated,
     Resources, Service, ServiceMode, ServiceSpec, StackSpec, Task, TaskState,
 };
+use orchestrator::planner::{MIN_PAUSE_MS, Planner};
 use orchestrator::status::{self, ServiceStatus};
 use orchestrator::{Acks, autoscale, check, service, stack};
 use store::{Change, Event, EventKind, EventObject, State, Transaction, View};
@@ -415,10 +416,12 @@ impl World {
         if self.state.services().len() > FEW && !self.commits.is_multiple_of(64) {
             return;
         }
-        let waits = self
-            .leader
-            .as_ref()
-            .is_some_and(|it| it.planner.waits_for_nodes());
+        let planner = self.leader.as_ref().map(|leader| &leader.planner);
+        let due_ms = planner.and_then(Planner::next_due);
+        if due_ms.is_some_and(|due_ms| due_ms < self.now_ms + MIN_PAUSE_MS) {
+            return;
+        }
+        let waits = planner.is_some_and(Planner::waits_for_nodes);
         let (commits, at_ms) = self.looked;
         if commits == self.commits && self.now_ms - at_ms < LOOK_MS && !waits {
             return;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use model::{Cluster, Network, Node, Rollout, Service, Task, TaskState};
+use model::{Cluster, Network, Node, Service, Task, TaskState};
 use prost::Message;
 use store::{Event, EventKind, EventObject, View};
 
@@ -83,9 +83,8 @@ impl Dirty {
             }
             EventObject::ClusterImage(_) => {
                 // A rollout may be waiting for nodes to have it.
-                let is_moving = |rollout: &Rollout| rollout.state().moves();
                 let services = view.services().iter();
-                let moving = services.filter(|service| service.rollout.iter().any(is_moving));
+                let moving = services.filter(|service| is_rolling_out(service));
                 self.services
                     .extend(moving.map(|service| service.id.clone()));
             }
@@ -124,15 +123,22 @@ impl Dirty {
         }
     }
 
-    /// Changes that the plan itself made are handled when it is committed. Reports of nodes matter from the task's start on.
+    /// Changes that the plan itself made are handled when it is committed. Reports of nodes
+    /// matter from the task's start on, and earlier for the message of a rollout.
     fn note_task(&mut self, view: &View, task: &Task, what: EventKind) {
-        let is_reported = task.status.state() >= TaskState::Starting;
+        let service = view.services().get(&task.service_id);
+        let is_reported = task.status.state() >= TaskState::Starting
+            || service.is_some_and(|it| is_rolling_out(it));
         self.allocation |= allocator::may_need_addresses(view, task, what == EventKind::Removed);
         if what == EventKind::Created || (what == EventKind::Updated && !is_reported) {
             return;
         }
         self.services.insert(task.service_id.clone());
-        let Some(service) = view.services().get(&task.service_id) else {
+        if what == EventKind::Removed || task.status.state().is_final() {
+            // Its node may now have room for a task that should move.
+            self.services.extend(self.rebalanced.iter().cloned());
+        }
+        let Some(service) = service else {
             return;
         };
         let Some(dependents) = self.dependents.get(&service.spec.name) else {
@@ -228,6 +234,10 @@ impl Dirty {
             }
         }
     }
+}
+
+fn is_rolling_out(service: &Service) -> bool {
+    service.rollout.iter().any(|it| it.state().moves())
 }
 
 /// Whether a service may be waiting for this dependency.

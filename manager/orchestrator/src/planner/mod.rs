@@ -23,7 +23,7 @@ use timers::Timers;
 /// After this number of changes, the rest waits for the next round, so that commits can begin.
 const MAX_CHANGES: usize = 10_000;
 /// The minimum delay before something is planned again, in milliseconds.
-const MIN_PAUSE_MS: i64 = 10;
+pub const MIN_PAUSE_MS: i64 = 10;
 /// The maximum delay before a refused plan is made again, in milliseconds.
 const MAX_BACKOFF_MS: i64 = 1000;
 
@@ -127,7 +127,7 @@ impl Planner {
         now_ms: i64,
     ) -> Round {
         self.process_events(view, new_events);
-        self.process_acks(acks.of_all(view));
+        self.process_acks(view, acks.of_all(view));
         for key in self.timers.take(now_ms) {
             self.mark_dirty(key);
         }
@@ -183,11 +183,13 @@ impl Planner {
         }
     }
 
-    fn process_acks(&mut self, programmed: u64) {
+    fn process_acks(&mut self, view: &View, programmed: u64) {
         let dirty = &mut self.dirty.services;
         self.unacknowledged.retain(|id, version| {
             let waits = *version > programmed;
-            if !waits {
+            // A service that names the slow nodes has to notice each one that catches up.
+            let service = view.services().get(id);
+            if !waits || service.is_some_and(|it| !it.holdup.is_empty()) {
                 dirty.insert(id.clone());
             }
             waits
