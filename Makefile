@@ -89,7 +89,7 @@ pictures: SCRIPT := pictures.js
 soak-dashboard: SCRIPT := soak.js
 pictures soak-dashboard: dev
 	@tests/setup/packages 'the demo' $(DEMO_PACKAGES)
-	@echo 'node tests/dashboard/$(SCRIPT) </dev/null || kill -TERM $$PPID' | $(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
+	@echo 'node tests/e2e/dashboard/$(SCRIPT) </dev/null || kill -TERM $$PPID' | $(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
 	    MINUTES=$(or $(MINUTES),1440) PATH="$$PATH" NODE_PATH="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/browser)" tests/demo/run shell
 
 lint: build-packages
@@ -129,7 +129,7 @@ test-vm lab-test:
 
 test-callers: dev
 	@tests/setup/packages 'the tests with other engines' $(TEST_PACKAGES)
-	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' tests/callers/run $(CALLERS)
+	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' tests/compat/callers/run $(CALLERS)
 
 lab-files: deb
 	@tests/setup/packages 'the images of the demo' $(TEST_PACKAGES)
@@ -144,9 +144,9 @@ lab-files: deb
 clients: dev
 	@command -v npm >/dev/null || tests/setup/packages 'the clients' nodejs npm
 	@tests/setup/packages 'the clients' $(TEST_PACKAGES) python3-venv tmux
-	$(CARGO) build --manifest-path tests/clients/files/bollard/Cargo.toml --target-dir $(TARGET_DIR)/clients
+	$(CARGO) build --manifest-path tests/compat/clients/files/bollard/Cargo.toml --target-dir $(TARGET_DIR)/clients
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' ENGINE='$(ENGINE)' RANDOM_SECONDS='$(SECONDS)' \
-	    BOLLARD=$(abspath $(TARGET_DIR))/clients/debug/bollard-job tests/clients/run $(JOBS)
+	    BOLLARD=$(abspath $(TARGET_DIR))/clients/debug/bollard-job tests/compat/clients/run $(JOBS)
 
 # The measuring program is not a release build, which would abort on a panic before it stops Docker and removes its disk.
 bench: build

@@ -16,7 +16,7 @@ fn run_script(host: &Host, script: &str, lab: &str, image: &str) {
     assert!(setup.status.success(), "{setup:?}");
     let mut command = host.command("node");
     command
-        .arg(repository().join("tests/dashboard").join(script))
+        .arg(repository().join("tests/e2e/dashboard").join(script))
         .env("NODE_PATH", String::from_utf8_lossy(&setup.stdout).trim())
         // Node.js may be installed anywhere.
         .env(
@@ -74,7 +74,10 @@ fn the_page_shows_a_host_without_a_cluster() {
 
 #[test]
 fn the_page_is_served_over_tls() {
-    let files = repository().join("tests/networks").display().to_string();
+    let files = repository()
+        .join("tests/e2e/networks")
+        .display()
+        .to_string();
     let options =
         format!("--ui 127.0.0.1:8000 --ui-cert {files}/certificate.pem --ui-key {files}/key.pem");
     let Some(cluster) = Cluster::start_with_options(1, 1, "node1", &options) else {

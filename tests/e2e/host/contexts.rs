@@ -113,8 +113,8 @@ fn our_own_processes_stay_on_this_host() {
     here("rm -f job");
     here("network rm n");
     let units = [
-        include_str!("../../packaging/mini-containers.service"),
-        include_str!("../../packaging/mini-containers.user.service"),
+        include_str!("../../../packaging/mini-containers.service"),
+        include_str!("../../../packaging/mini-containers.user.service"),
     ];
     for line in units.concat().lines() {
         if let Some((_, arguments)) = line.split_once("@BINDIR@/minictl ") {

@@ -1,5 +1,5 @@
 //! The dashboard of a small and of a large cluster of hollow nodes. One `minid` leads and serves the page. What happens in Chromium and
-//! in a terminal is measured by `tests/dashboard/bench.js`.
+//! in a terminal is measured by `tests/e2e/dashboard/bench.js`.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -235,7 +235,7 @@ struct Script(Child, Lines<BufReader<ChildStdout>>);
 impl Script {
     fn start(run_root: &Path) -> Script {
         let mut node = Command::new("node");
-        node.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../dashboard/bench.js"));
+        node.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../e2e/dashboard/bench.js"));
         node.env("MINI_RUN_ROOT", run_root).env("TMPDIR", run_root);
         let mut node = node
             .stdin(Stdio::piped())

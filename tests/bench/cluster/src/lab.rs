@@ -175,7 +175,7 @@ fn binaries() -> PathBuf {
 
 /// A line of shell that serves the demo's images at 127.0.0.1:5000.
 pub(crate) fn registry_line() -> String {
-    let images = Path::new(env!("CARGO_MANIFEST_DIR")).join("../images");
+    let images = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../images");
     let printed = Command::new(images.join("build")).arg("--print").output();
     let printed = printed.expect("tests/images/build runs").stdout;
     let cache = String::from_utf8(printed).expect("a path");

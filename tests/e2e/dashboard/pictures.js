@@ -4,7 +4,7 @@ process.env.LAB = "pictures";
 const { execute, eventually, minictl, on, shows, start, withPage, writeFile } = require("./kit.js");
 const { execSync } = require("node:child_process");
 
-const [blog, pictures] = ["../demo/blog.yaml", "../../docs/pictures"].map((path) => require("node:path").join(__dirname, path));
+const [blog, pictures] = ["../../demo/blog.yaml", "../../../docs/pictures"].map((path) => require("node:path").join(__dirname, path));
 const REGIONS = { node1: "asburn", node2: "singapore", node3: "falkenstein" };
 // Only requests through the HTTP proxy are counted. The pause gives nodes time to report them.
 const override = writeFile("pictures.yaml", `
