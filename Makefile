@@ -32,14 +32,16 @@ SUDO := $(if $(ROOT),,sudo)
 # The profile that `make deb` packages: release, or debug, which builds much faster.
 PROFILE        ?= release
 
-.PHONY: help build dev deb demo shell pictures test test-vm test-callers lab-test lab-files lab-tools clients bench bench-cluster bench-network chaos differential soak soak-dashboard fuzz lint images install uninstall clean build-packages
+.PHONY: help build dev deb demo shell pictures test test-all stress test-vm test-callers lab-test lab-files lab-tools clients bench bench-cluster bench-network chaos differential soak soak-dashboard fuzz lint images install uninstall clean build-packages
 
 help:
 	@echo 'make build      the programs, optimised: $(RELEASE_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
 	@echo 'make demo       runs two containers, a cluster that loses its leader, and a blog that is updated under load; leaves nothing behind'
 	@echo "make shell      opens a shell on the demo's host, to try things out; leaves nothing behind"
-	@echo 'make test       runs lint, unit tests and end-to-end tests (most of these need root, and are skipped without)'
-	@echo "make test-vm    tests a cluster of three virtual machines with Debian 12's kernel and systemd (part of make test)"
+	@echo 'make test       runs what CI checks: lint, unit tests, simulations, and the main end-to-end tests (these need root)'
+	@echo 'make test-all   the same with all end-to-end tests, and three virtual machines in place of one'
+	@echo 'make stress     repeats tests on a busy machine (TESTS=NAME TIMES=20)'
+	@echo "make test-vm    tests a cluster of three virtual machines with Debian 12's kernel and systemd (part of make test-all)"
 	@echo 'make lab-test   the same, with power cuts, reboots, pulled cables, and the tests of single hosts on that kernel'
 	@echo 'make test-callers  runs podman, buildah, Docker and containerd with minirun and with runc, and compares (CALLERS=podman)'
 	@echo 'make lab-files  builds what the machines of vagrant/ need: the package and the images of the demo'
@@ -98,19 +100,26 @@ lint: build-packages
 	@tests/setup/typos
 
 # The images of containers and machines are built while the compiler runs, because that is half waiting.
-test: build-packages
+test: TIER := gate
+test: VM_EXTENT := one
+test-all: TIER := all
+test-all: VM_EXTENT := short
+test test-all: build-packages
 ifeq ($(ROOT),)
-	@echo 'not root: the tests that need it are skipped (to run them too: sudo -E make test)'
+	@echo 'not root: the tests that need it are skipped (to run them too: sudo -E make $@)'
 	@$(MAKE) --no-print-directory lint dev
 else
 	@tests/setup/packages 'the tests' $(VM_PACKAGES) python3 php-cli ruby ruby-webrick
 	@{ tests/images/build && tests/setup/browser && vagrant/image/build; } >/dev/null & images=$$!; \
 	    $(MAKE) --no-print-directory lint dev; status=$$?; wait $$images && exit $$status
 endif
-	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run
+	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run $(TIER)
 ifneq ($(ROOT),)
-	@$(MAKE) --no-print-directory test-vm
+	@$(MAKE) --no-print-directory test-vm VM_EXTENT=$(VM_EXTENT)
 endif
+
+stress: dev
+	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run stress '$(TESTS)'
 
 # On Debian 12's own kernel and systemd, cgroup v2 only: three virtual machines, provisioned as in vagrant/README.md.
 VM_PACKAGES := $(TEST_PACKAGES) e2fsprogs
@@ -204,8 +213,7 @@ chaos: lab-tools
 
 # Each seed in SCRIPTS gives one script. SHRINK=no prints failing scripts whole, which saves minutes.
 differential: dev
-	@tests/setup/packages 'the comparison with Docker' $(TEST_PACKAGES) runc iptables
-	$(CARGO) build --package tests --bin differential
+	@tests/setup/packages 'the comparison with Docker' $(TEST_PACKAGES)
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
 	    MINI_DOCKER="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/docker)" \
