@@ -54,6 +54,9 @@ Example: minictl context use production")]
     #[command(visible_alias = "remove")]
     #[command(after_help = "Example: minictl context rm production")]
     Rm {
+        /// Remove even the current context; commands then act on this host
+        #[arg(short, long)]
+        force: bool,
         /// Names of the contexts
         #[arg(required = true)]
         names: Vec<String>,
@@ -103,13 +106,18 @@ pub(crate) fn perform(command: ContextCommand) -> Outcome {
                 serde_json::to_string_pretty(contexts.get(&name)?).map_err(std::io::Error::from)?;
             print(&format!("{text}\n"))?;
         }
-        ContextCommand::Rm { names } => {
+        ContextCommand::Rm { force, names } => {
             return for_each(&names, |name| {
                 contexts.get(name)?;
-                contexts.contexts.remove(name);
                 if contexts.current.as_deref() == Some(name) {
+                    if !force {
+                        return Err(Failure::new(format!(
+                            "{name} is the current context, so later commands would act on this host; run `minictl context use default` first, or add --force"
+                        )));
+                    }
                     contexts.current = None;
                 }
+                contexts.contexts.remove(name);
                 contexts.save()?;
                 print(&format!("{name}\n"))
             });

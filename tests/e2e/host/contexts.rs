@@ -78,6 +78,7 @@ fn a_refusal_says_which_setting_names_the_host() {
         minictl(&host, harmless, "volume ls -q").ok().prints("data");
     }
     host.minictl("context use prod").ok();
+    host.minictl("context rm prod").refused(1, &["--force"]);
     refused("", "", &["current context prod", "context use default"]);
     host.minictl("run x").refused(125, &["current context"]);
     host.minictl("events -f type=container")
@@ -191,6 +192,7 @@ fn line_for(host: &Host, verb: &str) -> String {
         "secret create" | "lab partition" => "x",
         "cluster join" => "--token x",
         "cluster update" => "--autolock=true",
+        "service move" => "x --without-data",
         "node update" => "--role worker",
         _ => "",
     });
