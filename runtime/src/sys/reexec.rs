@@ -70,6 +70,8 @@ fn is_protected(program: &OwnedFd) -> bool {
     }
     let read_only =
         fstatvfs(program).is_ok_and(|status| status.flags().contains(FsFlags::ST_RDONLY));
+    // A daemon keeps using its clone after an upgrade has replaced the file.
+    let name = name.strip_suffix(b" (deleted)").unwrap_or(&name);
     read_only && (name == b"/" || name.starts_with(b"(unreachable)"))
 }
 
