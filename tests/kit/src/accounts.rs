@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+use testkit::wait;
+
 use crate::args::Args;
 use crate::command::{Output, Running, run};
 use crate::host::{Host, binary};
 use crate::leaks::{self, HostResources};
-use crate::wait;
 
 /// Name, ID, and the first of 65536 subordinate IDs.
 const USERS: [(&str, u32, Option<u32>); 3] = [

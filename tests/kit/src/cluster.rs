@@ -5,13 +5,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use serde_json::Value;
+use testkit::wait;
 
 use crate::args::Args;
 use crate::command::{Output, Running};
 use crate::host::{Host, binary};
 use crate::leaks::hierarchies;
 use crate::registry::Registry;
-use crate::wait;
 
 /// Raft's timers in tests. With the defaults, a busy machine has elections all the time.
 const SLOW_TIMERS: [&str; 4] = ["--heartbeat", "150ms", "--election", "750ms"];

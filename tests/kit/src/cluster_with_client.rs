@@ -159,7 +159,7 @@ impl Load {
         let started = |load: &Running| load.stderr().matches("phase started: ").count();
         let before = started(&self.0);
         self.0.write(&format!("{name}\n"));
-        crate::wait::eventually(&format!("the phase {name} has a request"), || {
+        testkit::wait::eventually(&format!("the phase {name} has a request"), || {
             (started(&self.0) > before).then_some(())
         });
     }

@@ -199,7 +199,7 @@ impl Running {
     /// Waits until it ends and its output is closed.
     #[track_caller]
     pub fn wait(self) -> Output {
-        self.wait_for(crate::wait::timeout())
+        self.wait_for(testkit::wait::timeout())
     }
 
     /// Waits until it ends and its output is closed, for at most `timeout`.
@@ -216,7 +216,7 @@ impl Running {
             );
         };
         self.ended = true;
-        let closed = crate::wait::until(|| {
+        let closed = testkit::wait::until(|| {
             (self.stdout.is_closed() && self.stderr.is_closed()).then_some(())
         });
         let done = self.describe(status);

@@ -57,7 +57,7 @@ impl Docker {
             .stderr(log);
         let daemon = command.spawn().expect("dockerd starts");
         let docker = Docker { daemon, directory };
-        let up = crate::wait::within(std::time::Duration::from_secs(60), || {
+        let up = testkit::wait::within(std::time::Duration::from_secs(60), || {
             (run(docker.client(host, &["version"])).code == 0).then_some(())
         });
         if up.is_none() {

@@ -8,12 +8,13 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 use serde_json::Value;
+use testkit::wait;
 
 use crate::args::Args;
 use crate::cluster::{Cluster, program};
 use crate::command::{Output, Running, run};
 use crate::host::{Host, binary};
-use crate::{images, leaks, wait};
+use crate::{images, leaks};
 
 /// A running `mini-docker-api`. When this is dropped, it gets time to clean up after clients that have left, and is then killed.
 #[derive(Debug)]

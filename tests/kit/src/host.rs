@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use tempfile::TempDir;
+use testkit::wait;
 
 use crate::args::Args;
 use crate::command::{Output, Running, run};
@@ -16,7 +17,7 @@ use crate::image::Image;
 use crate::leaks::{HostResources, Leaks};
 use crate::namespaces::Namespaces;
 use crate::registry::Registry;
-use crate::{images, sweep, wait};
+use crate::{images, sweep};
 
 static HOSTS: AtomicU32 = AtomicU32::new(0);
 static SWEPT: Once = Once::new();

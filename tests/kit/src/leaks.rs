@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use testkit::wait;
+
 use crate::namespaces::Namespaces;
-use crate::wait;
 
 /// Where the resources of a host are.
 #[derive(Debug)]

@@ -6,9 +6,11 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use testkit::wait;
+
 use crate::image::{Blob, Image, digest};
+use crate::images;
 use crate::namespaces::Namespaces;
-use crate::{images, wait};
 
 /// The user name for registries that require a password.
 pub const USER: &str = "reader";
