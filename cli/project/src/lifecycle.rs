@@ -36,6 +36,10 @@ impl Runner<'_> {
         verb: Verb,
         selection: &'s Selection,
     ) -> Result<(Scope<'s>, Vec<Container>)> {
+        // A container whose record is damaged may belong to this project, and may still run.
+        if let Some(damaged) = self.engine.damaged_containers()?.pop() {
+            return Err(damaged.into());
+        }
         let mut containers = self.containers()?;
         let scope = Scope::new(verb, selection, &members(&containers))?;
         containers.retain(|one| scope.has_container(&Member::of(one)));

@@ -276,3 +276,18 @@ fn up_changes_nothing_if_an_external_volume_is_missing() {
     shop.run("volume ls -q").ok().prints("");
     shop.run("down --remove-orphans").ok();
 }
+
+#[test]
+fn a_container_with_a_damaged_record_is_not_passed_over() {
+    let shop = Shop::new(tests::host!());
+    shop.write(DATABASE);
+    shop.run("up -d").ok();
+    let damage = "cd $MINI_DATA_ROOT/containers/*/; echo >container.json";
+    shop.host.sh(damage).ok();
+    for verb in VERBS {
+        shop.run(&format!("compose {verb}"))
+            .refused(1, &["is damaged"]);
+    }
+    shop.run("rm -f shop-db-1").ok();
+    shop.run("down -v").ok();
+}
