@@ -21,7 +21,7 @@ use crate::stop;
 use crate::volume;
 
 /// How long a start that is under way is waited for.
-const START_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) fn remove(engine: &Engine, name: &str, force: bool, volumes: bool) -> Result<()> {
     let layout = &engine.layout;

@@ -34,6 +34,7 @@ use crate::request::{RunSpec, Stdio};
 use crate::restart;
 use crate::rootfs;
 use crate::run;
+use crate::stop;
 use crate::userns;
 use crate::volume::MountedVolumes;
 use crate::volume::mounted::{self, PreparedVolumes};
@@ -59,6 +60,7 @@ pub(crate) fn start(engine: &Engine, name: &str, stdio: Stdio) -> Result<Started
         return Err(Error::container(name));
     };
     let record = records::read(layout, &id)?.ok_or_else(|| Error::container(name))?;
+    stop::wait_while_starting(engine, &record)?;
     if lock::is_held(&layout.monitor_lock(&id))? && !layout.exit(&id).exists() {
         drop((lock, volumes));
         let attach = match stdio {

@@ -42,6 +42,11 @@ pub(crate) fn stop_by(
     by: StoppedBy,
 ) -> Result<()> {
     let was_restarting = restart::prevent(&engine.layout, record, by)?;
+    if run::status(&engine.runtime, &record.id).is_none()
+        && let Some(_lock) = Lock::wait(&engine.layout.container(&record.id))?
+    {
+        wait_while_starting(engine, record)?;
+    }
     let process = process(engine, record)?;
     match &process {
         Some(process) => terminate(engine, record, process, timeout)?,
@@ -49,6 +54,28 @@ pub(crate) fn stop_by(
     }
     if was_restarting || process.is_some() {
         engine.record_event(Event::container("stop", record));
+    }
+    Ok(())
+}
+
+/// Waits for a monitor that is still starting the container, although its client was killed. The
+/// caller holds the container's lock.
+pub(crate) fn wait_while_starting(engine: &Engine, record: &Record) -> Result<()> {
+    let (layout, id) = (&engine.layout, &record.id);
+    let deadline = Instant::now() + remove::START_TIMEOUT;
+    while lock::is_held(&layout.monitor_lock(id))?
+        && !layout.exit(id).exists()
+        && run::status(&engine.runtime, id).is_none()
+        && !run::has_stopped(&engine.runtime, id)
+    {
+        if Instant::now() >= deadline {
+            return Err(Error::State {
+                operation: "wait for",
+                object: format!("container {}", record.name),
+                why: "an earlier start has not finished; try again later".to_owned(),
+            });
+        }
+        std::thread::sleep(Duration::from_millis(2));
     }
     Ok(())
 }

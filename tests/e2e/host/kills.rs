@@ -329,3 +329,35 @@ pub(crate) fn kill_parent(pid: i64) {
     // SAFETY: kill has no memory effects; the process was just seen to be this container's monitor.
     unsafe { libc::kill(parent, libc::SIGKILL) };
 }
+
+#[test]
+fn stop_and_start_wait_for_a_start_whose_client_was_killed() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    // This runtime creates a container when the file `held` has been removed.
+    let held = host.path("held");
+    let script = format!(
+        "#!/bin/sh
+        case \"$*\" in *' create '*) touch {0}; while [ -e {0} ]; do sleep 0.05; done ;; esac
+        exec runc \"$@\"",
+        held.display()
+    );
+    let runtime = host.write_file("slow", script).display().to_string();
+    host.sh(&format!("chmod +x {runtime}")).ok();
+    let create = format!("create --name slow --runtime {runtime} {image} sleep 1000");
+    host.minictl(create).ok();
+    for (verb, status) in [("stop -t 0", "exited"), ("start", "running")] {
+        let killed = host.spawn("start slow");
+        tests::eventually("the start has begun", || held.exists().then_some(()));
+        killed.kill9();
+        let command = host.spawn(format!("{verb} slow"));
+        tests::eventually("the command waits, with a lock", || {
+            let locks = std::fs::read_to_string("/proc/locks").ok()?;
+            locks.find(&format!(" {} ", command.pid()))
+        });
+        std::fs::remove_file(&held).expect("let the runtime go on");
+        command.wait().ok();
+        assert_eq!(host.inspect("slow", "/State/Status"), status);
+    }
+    host.minictl("rm -f slow").ok();
+}
