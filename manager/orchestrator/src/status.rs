@@ -164,7 +164,10 @@ fn data_waits(
     }
     let waits = |slot: &[&Task]| {
         let current = SlotTasks::of(slot);
-        let task = current.newest?;
+        // A rollout is about to replace a task of another revision that has no node.
+        let is_superseded =
+            |it: &Task| moves(service) && it.revision != service.revision && it.node_id.is_empty();
+        let task = current.newest.filter(|task| !is_superseded(task))?;
         let works = |older: &Task| older.revision == task.revision && runs(view, older);
         let wait = data::wait_of(view, task).filter(|_| !current.older.is_some_and(works))?;
         Some(format!(

@@ -85,9 +85,10 @@ pub(super) fn require_existing(
     for (source, problem) in external.chain(existing) {
         required.insert(values.expand(source)?, problem);
     }
+    let (_, node) = values.node;
     let missing = |what: String, problem: &str, create: String| {
         Failure::Invalid(format!(
-            "{what} {problem} on this node, and the task does not start without its data: restore it, or run `{create}` there to start empty"
+            "{what} {problem} on {node}, and the task does not start without its data: restore it, or run `{create}` there to start empty"
         ))
     };
     for mount in mounts {

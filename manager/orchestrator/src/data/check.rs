@@ -1,16 +1,18 @@
 //! What a person is told about the data of a service before it is created or updated.
 
-use model::{DataAccess, MountSpec, Service, ServiceSpec};
+use model::{DataAccess, MountSpec, Node, NodeState, Service, ServiceSpec, UpdateOrder};
 use store::View;
 
+use super::location::suits;
 use super::storage::holders;
 use super::{
-    Locator, Source, expand, has_placeholder, mounts, slot_count, slots_with_data, with_spec,
+    Locator, Source, expand, has_placeholder, is_mounted, is_path, mounts, slot_count,
+    slots_with_data, user_of, with_spec,
 };
 use crate::service::slots::node_name;
 
-/// Refuses an external volume that no node has, and warns about slots that will start empty, wait
-/// for their data or not share it.
+/// Refuses a service that would start without data that exists, or may exist. Warns about slots
+/// that will start empty, leave data behind, wait for it or not share it.
 pub(crate) fn check(
     view: &View,
     spec: &ServiceSpec,
@@ -18,6 +20,8 @@ pub(crate) fn check(
 ) -> Result<(), String> {
     let service = with_spec(view, spec);
     missing_sources(view, &service, warnings)?;
+    doubtful_start(view, &service)?;
+    left_behind(view, &service, warnings);
     if !spec.is_global() && !mounts(view, &service, &spec.task, 1).is_empty() {
         let locator = Locator::new(view);
         waiting_slots(view, &locator, &service, warnings);
@@ -54,6 +58,66 @@ fn missing_sources(
     Ok(())
 }
 
+/// Refuses the two cases in which no claim can make a task wait: the constraints of a global service
+/// exclude all nodes with its data, or a node that may have a new path can't be asked.
+fn doubtful_start(view: &View, service: &Service) -> Result<(), String> {
+    let task = &service.spec.task;
+    let known = view.services().named(&service.spec.name);
+    let before = known.map_or_else(Vec::new, |it| mounts(view, it, &it.spec.task, 1));
+    let is_placed_anew =
+        known.is_none_or(|it| it.spec.task.placement.constraints != task.placement.constraints);
+    let nodes = || view.nodes().iter();
+    let is_silent = |node: &Node| {
+        let name = &node.description.hostname;
+        (node.status.state() == NodeState::Down || node.status.unreachable)
+            && !nodes().any(|it| it.status.gets_traffic() && it.description.hostname == *name)
+    };
+    let owned = mounts(view, service, task, 1).into_iter();
+    for mount in owned.filter(|it| it.access == DataAccess::Owner) {
+        let (source, is_new) = (&mount.source, !before.contains(&mount));
+        let with_data: Vec<_> = nodes().filter(|node| node.has_data(source)).collect();
+        if service.spec.is_global() {
+            if let Some(holder) = with_data.first().filter(|_| is_new || is_placed_anew)
+                && !with_data.iter().any(|node| suits(task, node))
+            {
+                return Err(format!(
+                    "{} is on {}, which the constraints exclude; change them, or make the service stateless to start without that data",
+                    Source(source),
+                    node_name(view, &holder.id)
+                ));
+            }
+        } else if is_new
+            && is_path(source)
+            && with_data.is_empty()
+            && view.claims_to(source).next().is_none()
+            && let Some(silent) = nodes().find(|node| is_silent(node) && suits(task, node))
+        {
+            return Err(format!(
+                "{} doesn't answer, and may have the data in {source}; bring that node back, remove it, or exclude it with a constraint",
+                node_name(view, &silent.id)
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn left_behind(view: &View, service: &Service, warnings: &mut Vec<String>) {
+    for claim in view.claims_of(&service.spec.name) {
+        if claim.access() == DataAccess::Owner
+            && user_of(view, claim).is_some()
+            && !is_mounted(view, service, claim)
+        {
+            warnings.push(format!(
+                "{}.{} no longer keeps {}, which stays on {}",
+                claim.service_name,
+                claim.slot,
+                Source(&claim.source),
+                claim.node_name
+            ));
+        }
+    }
+}
+
 fn waiting_slots(view: &View, locator: &Locator, service: &Service, warnings: &mut Vec<String>) {
     let spec = &service.spec;
     let mut slots = slots_with_data(view, service);
@@ -79,6 +143,12 @@ fn separate_copies(view: &View, locator: &Locator, service: &Service, warnings: 
             || holders.iter().any(|it| it.has_remote_volume(source))
         {
             continue;
+        }
+        if spec.update_config().order() == UpdateOrder::StartFirst {
+            warnings.push(format!(
+                "in a start-first update, the old and the new task both write to {}",
+                Source(source)
+            ));
         }
         if spec.task.placement.rebalance {
             warnings.push(format!(

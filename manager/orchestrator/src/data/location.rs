@@ -1,5 +1,6 @@
 //! Decides on which nodes a slot may run because of its data, and explains why it waits.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -290,7 +291,7 @@ fn overlaps(service: &Service, path: &str, written: &str) -> bool {
 }
 
 /// The nodes with the current copies of some data, by the best evidence that there is: slots that
-/// use it, then the lowest slot that has used it, then jobs, then what nodes report.
+/// use it, then the newest claim of the lowest slot, then jobs, then what nodes report.
 fn copies(view: &View, service_name: &str, source: &str, claims: &[&DataClaim]) -> Need {
     let with = |access: DataAccess| {
         claims
@@ -298,14 +299,12 @@ fn copies(view: &View, service_name: &str, source: &str, claims: &[&DataClaim]) 
             .copied()
             .filter(move |it| it.access() == access)
     };
-    let lowest = with(DataAccess::Owner).map(|claim| claim.slot).min();
+    let last_used = with(DataAccess::Owner).min_by_key(|it| (it.slot, Reverse(it.meta.version)));
     let ranks: [Vec<&DataClaim>; 3] = [
         with(DataAccess::Owner)
             .filter(|claim| is_active(view, claim))
             .collect(),
-        with(DataAccess::Owner)
-            .filter(|claim| Some(claim.slot) == lowest)
-            .collect(),
+        Vec::from_iter(last_used),
         with(DataAccess::Job).collect(),
     ];
     if let Some(best) = ranks.iter().find(|claims| !claims.is_empty()) {
@@ -348,7 +347,7 @@ fn names<'a>(view: &View, nodes: impl Iterator<Item = &'a Node>) -> Nodes {
 }
 
 /// Whether a node satisfies the constraints. Invalid ones are refused when a service is checked.
-fn suits(task: &TaskSpec, node: &Node) -> bool {
+pub(super) fn suits(task: &TaskSpec, node: &Node) -> bool {
     let mut constraints = task.placement.constraints.iter();
     constraints.all(|text| Constraint::parse(text).is_ok_and(|it| it.matches(node)))
 }
@@ -407,7 +406,7 @@ impl Location {
         let advice = match (self.access, blocked.and_then(|need| need.followed.as_ref())) {
             (Some(DataAccess::Owner), _) | (Some(DataAccess::Job), None) => {
                 format!(
-                    "to start it on another node without that data, run {}",
+                    "let that node run it again, or start it elsewhere without that data: {}",
                     command(slot_name)
                 )
             }
@@ -415,7 +414,7 @@ impl Location {
                 "it follows {owner}, which {} starts on another node without that data",
                 command(owner)
             ),
-            (_, None) => "copy that data to a node that can run it, or make the service stateless if it needs none".to_owned(),
+            (_, None) => "it starts when that node can run it again".to_owned(),
         };
         Some(DataWait {
             reason: self.describe(obstacle),

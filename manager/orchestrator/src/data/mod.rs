@@ -21,10 +21,15 @@ mod storage;
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::path::Path;
 use std::sync::Arc;
 
 use model::template::TemplateValues;
-use model::{DataAccess, DataClaim, Node, Service, ServiceMode, ServiceSpec, Task, TaskSpec};
+use model::{
+    DataAccess, DataClaim, Node, Service, ServiceMode, ServiceSpec, Task, TaskSpec,
+    anonymous_volume,
+};
+use spec::mount::normal;
 use store::View;
 
 pub(crate) use check::check;
@@ -64,8 +69,19 @@ fn mounts(view: &View, service: &Service, task: &TaskSpec, slot: u64) -> Vec<Dat
             },
         })
     });
+    let is_replaced = |claim: &DataClaim| {
+        let mut with_source = task
+            .container
+            .mounts
+            .iter()
+            .filter(|it| !it.source.is_empty());
+        with_source.any(|mount| {
+            let target = normal(Path::new(&mount.target)).display().to_string();
+            anonymous_volume(&service.spec.name, slot, &target) == claim.source
+        })
+    };
     let anonymous = claims_of_slot(view, service, slot)
-        .filter(|claim| claim.anonymous && writer == DataAccess::Owner)
+        .filter(|claim| claim.anonymous && writer == DataAccess::Owner && !is_replaced(claim))
         .map(|claim| DataMount {
             source: claim.source.clone(),
             access: writer,
@@ -142,10 +158,21 @@ fn own_claim<'a>(
     view.claims().get(&id).map(Arc::as_ref)
 }
 
-/// Whether the service of a claim exists and wants that slot to run.
+/// The service of a claim, if it exists and still mounts that data.
+fn user_of<'a>(view: &'a View, claim: &DataClaim) -> Option<&'a Service> {
+    let service = view.services().named(&claim.service_name)?;
+    (!service.removing && is_mounted(view, service, claim)).then_some(service)
+}
+
+/// Whether the slot of a claim mounts its data with the specification of this service.
+fn is_mounted(view: &View, service: &Service, claim: &DataClaim) -> bool {
+    let mounts = mounts(view, service, &service.spec.task, claim.slot);
+    mounts.iter().any(|mount| mount.source == claim.source)
+}
+
+/// Whether the slot of a claim should run, with that data.
 fn is_active(view: &View, claim: &DataClaim) -> bool {
-    let service = view.services().named(&claim.service_name);
-    service.is_some_and(|service| !service.removing && claim.slot <= slot_count(service))
+    user_of(view, claim).is_some_and(|service| claim.slot <= slot_count(service))
 }
 
 fn slot_count(service: &Service) -> u64 {
@@ -234,7 +261,7 @@ pub(crate) fn is_stranded(view: &View, service: &Service, task: &Task) -> bool {
 /// The data that slots have left on a node, for people: ``volume `pgdata` of db.1``.
 pub fn on_node(view: &View, node_id: &str) -> Vec<String> {
     view.claims_on(node_id)
-        .filter(|claim| claim.access() != DataAccess::Reader)
+        .filter(|claim| claim.access() != DataAccess::Reader && node_of(view, claim) == node_id)
         .map(|claim| {
             let source = Source(&claim.source);
             format!("{source} of {}.{}", claim.service_name, claim.slot)

@@ -6,7 +6,7 @@ use model::{ClaimState, DataAccess, Node, Service};
 use store::{Change, Transaction, View};
 
 use super::claims::{is_supported, new_claim, put};
-use super::{DataMount, Locator, Source, is_active, mounts, node_of, own_claim, slot_count};
+use super::{DataMount, Locator, Source, mounts, node_of, own_claim, slot_count, user_of};
 use crate::scheduler;
 use crate::service::slots::node_name;
 
@@ -109,10 +109,10 @@ pub fn move_slot(
         }
         let others = view.claims_to(&known.source);
         for other in others.filter(|it| it.node_id == known.node_id && it.id != known.id) {
-            if view.services().named(&other.service_name).is_none() {
-                // Otherwise, a service that gets this name again would return to the old copy.
+            if user_of(view, other).is_none() {
+                // Otherwise, it would return to the old copy when it mounts this again.
                 moved.changes.push(Change::remove(&**other));
-            } else if other.access() == DataAccess::Owner && is_active(view, other) {
+            } else if other.access() == DataAccess::Owner {
                 staying.insert(format!(
                     "{}.{} still uses {source} on {old_node}; move it too if they must share it",
                     other.service_name, other.slot

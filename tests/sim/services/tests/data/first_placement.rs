@@ -1,6 +1,7 @@
 //! Slots that have not run yet.
 
-use world::specs::{job, stack};
+use model::UpdateOrder;
+use world::specs::{global, job, stack, updated};
 
 use super::*;
 
@@ -95,6 +96,33 @@ fn surprises_are_announced() {
     check(&["n2"], db("/srv/pg"), "");
     check(&[], db("/srv/pg"), "created as an empty directory");
     check(&["n1", "n3"], db("pgdata"), "n1 and n3 each have their own");
+    check(
+        &[],
+        updated(db("pgdata"), UpdateOrder::StartFirst, 1),
+        "both write to",
+    );
     let replicas = mounting(replicated("db", "db", 2), "pgdata");
     check(&[], replicas, "replicas on different nodes don't share");
+}
+
+#[test]
+fn a_new_path_is_refused_while_a_node_that_may_have_it_is_down() {
+    let mut world = cluster(1);
+    world.crash_node("n2");
+    world.run_for(LONG_MS);
+    let refusal = world.create(db("/srv/pg")).unwrap_err();
+    assert!(refusal.contains("n2 doesn't answer"), "{refusal}");
+    start(&mut world, where_(db("/srv/pg"), "node.hostname != n2"));
+    assert_eq!(nodes_of(&world, "db"), ["n1"]);
+}
+
+#[test]
+fn a_global_service_is_not_constrained_away_from_its_data() {
+    let mut world = cluster(1);
+    let spec = mounting(global("db", "db"), "pgdata");
+    start(&mut world, where_(spec.clone(), "node.hostname == n2"));
+    let refusal = world
+        .create(where_(spec, "node.hostname == n3"))
+        .unwrap_err();
+    assert!(refusal.contains("is on n2"), "{refusal}");
 }

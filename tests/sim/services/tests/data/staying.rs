@@ -299,3 +299,41 @@ fn a_move_is_refused_if_it_cannot_work_and_names_who_stays_behind() {
         assert!(warnings.contains(words), "{warnings}");
     }
 }
+
+#[test]
+fn a_service_that_no_longer_mounts_a_volume_attracts_no_task_to_its_old_copy() {
+    let mut world = cluster(1);
+    start(&mut world, db("pgdata"));
+    let app = replicated("app", "web", 1);
+    start(&mut world, mounting(app.clone(), "pgdata"));
+    start(&mut world, app.clone());
+    assert_eq!(world.move_slot("db", None, "n3").unwrap().len(), 1);
+    crowd(&mut world, "n3");
+    start(&mut world, mounting(job("backup", "job", 1), "pgdata:ro"));
+    assert_eq!(world.has_run_on("backup.1"), ["n3"]);
+    world.remove("db");
+    start(&mut world, mounting(app, "pgdata"));
+    assert_eq!(nodes_of(&world, "app"), ["n3"]);
+}
+
+#[test]
+fn a_named_volume_in_place_of_an_anonymous_one_frees_the_slot_with_a_warning() {
+    let mut world = cluster(1);
+    start(&mut world, replicated("db", "declares", 1));
+    world.create_data("n2", "restored");
+    let mut spec = db("restored");
+    spec.task.container.mounts[0].target = "/var/lib/db/".to_owned();
+    let warnings = start(&mut world, spec);
+    assert!(warnings.contains("which stays on n1"), "{warnings}");
+    assert_eq!(nodes_of(&world, "db"), ["n2"]);
+}
+
+#[test]
+fn taking_back_a_constraint_ends_the_failure_at_once() {
+    with_each_kind(|world, spec| {
+        start(world, where_(spec.clone(), "node.hostname == n2"));
+        world.create(spec).unwrap();
+        assert!(!world.status("db").failing, "{:#?}", world.status("db"));
+        assert_stayed(world);
+    });
+}
