@@ -334,6 +334,7 @@ fn who_is_connected_to_a_host_that_was_taken_for_dead_stays() {
     assert!(sh(cluster.host(1), "ip link set eth0 down"));
     others_look(&mut cluster);
     for stream in &mut kept {
+        stream.set_read_timeout(Some(IMPATIENCE)).unwrap();
         assert!(say(stream).is_err());
     }
     cluster.end(&["one", "two"]);
