@@ -7,7 +7,7 @@ use crate::context::{Context, Global};
 use crate::failure::Failure;
 use crate::remote::Target;
 
-/// What a verb does if another host is named.
+/// The behaviour of a verb if another host is named.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Reach {
     /// It fails.

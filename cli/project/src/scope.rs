@@ -12,7 +12,7 @@ use model::Dependency;
 use crate::error::Result;
 use crate::{desired, labels};
 
-/// What a command line says about the services that it means.
+/// The services that a command line selects.
 #[derive(Clone, Debug, Default)]
 pub struct Selection {
     /// The compose files; `None` if the project is given by its name alone.
@@ -47,7 +47,7 @@ pub enum RemoveImages {
     All,
 }
 
-/// What the rules need to know of a container of the project.
+/// The facts about a container that the rules need.
 #[derive(Clone, Debug)]
 pub(crate) struct Member<'a> {
     service: &'a str,
@@ -98,7 +98,7 @@ pub(crate) fn graph(files: Option<&Project>, members: &[Member<'_>]) -> Graph {
     }
 }
 
-/// What one command acts on.
+/// The objects that one command acts on.
 pub(crate) struct Scope<'a> {
     verb: Verb,
     selection: &'a Selection,

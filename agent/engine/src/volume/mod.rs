@@ -187,7 +187,7 @@ pub(crate) fn reserve(volumes: &Path, name: &str) -> Result<Option<Lock>> {
 }
 
 /// Removes a volume, if it exists. Returns false if it stays, because it is reserved or `is_used`
-/// says so. Nobody can reserve it between that answer and its removal.
+/// says so. It cannot be reserved between that answer and its removal.
 pub(crate) fn remove(
     volumes: &Path,
     name: &str,
