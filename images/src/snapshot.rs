@@ -178,7 +178,10 @@ impl Snapshot {
     /// # Errors
     /// I/O errors.
     pub fn size(&self) -> StoreResult<u64> {
-        self.open_upper(&[])?.size()
+        let usage = sys::tree::usage(&self.upper);
+        Ok(usage
+            .map_err(StoreError::io("measure", &self.upper))?
+            .content)
     }
 
     pub(crate) fn open_upper(&self, exclude: &[PathBuf]) -> StoreResult<Upper> {

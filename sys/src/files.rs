@@ -149,9 +149,18 @@ pub fn remove(path: &Path) -> io::Result<()> {
     if_there(fs::remove_file(path)).map(drop)
 }
 
-/// Removes a directory and everything in it. It may be missing.
+/// Removes a file, or a directory and everything in it, however deep. It may be missing.
 pub fn remove_tree(path: &Path) -> io::Result<()> {
-    if_there(fs::remove_dir_all(path)).map(drop)
+    let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
+    match if_there(File::open(parent(path)))? {
+        Some(above) => crate::tree::remove_at(above.as_fd(), name.as_encoded_bytes()),
+        None => Ok(()),
+    }
+}
+
+fn parent(path: &Path) -> &Path {
+    let parent = path.parent().filter(|it| !it.as_os_str().is_empty());
+    parent.unwrap_or(Path::new("."))
 }
 
 /// The names in a directory, sorted; none if it is missing. Names that are not UTF-8 are left out.

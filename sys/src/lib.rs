@@ -12,4 +12,5 @@ pub mod parallel;
 pub mod process;
 pub mod program;
 pub mod signals;
+pub mod tree;
 pub mod user_namespace;

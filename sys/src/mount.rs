@@ -1,9 +1,11 @@
-//! Detached mounts (fsopen(2)).
+//! Detached mounts (fsopen(2)), and mount points.
 
-use std::ffi::CStr;
+use std::ffi::{CStr, OsStr};
 use std::io;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 
+use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
+use rustix::io::Errno;
 use rustix::mount::{
     FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsconfig_set_flag,
     fsconfig_set_string, fsmount, fsopen,
@@ -50,5 +52,19 @@ impl MountContext {
             "" => Err(error),
             text => Err(io::Error::new(error.kind(), format!("{error} ({text})"))),
         }
+    }
+}
+
+/// Fails if something is mounted on `name` in `directory`. The kernel protects only the mount points
+/// of the caller's namespace: removing or replacing one of a container would unmount it there
+/// (mount_namespaces(7), "Restrictions on mount namespaces").
+pub fn refuse_mount_point(directory: impl AsFd, name: &OsStr) -> io::Result<()> {
+    let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    match openat2(directory, name, flags, Mode::empty(), ResolveFlags::NO_XDEV) {
+        Err(Errno::XDEV) => Err(io::Error::new(
+            io::ErrorKind::ResourceBusy,
+            "it is a mount point; change the file that is mounted there",
+        )),
+        other => Ok(other.map(drop)?),
     }
 }

@@ -1,7 +1,7 @@
 //! Files of a container: paths are looked up inside its root file system, and links never lead out of it.
 
 use std::ffi::OsString;
-use std::fs::{self, DirBuilder, File};
+use std::fs::{DirBuilder, File};
 use std::io::{self, Read};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::DirBuilderExt;
@@ -98,11 +98,8 @@ pub(crate) fn remove(root: impl AsFd, path: &Path) -> io::Result<()> {
         return Ok(());
     };
     let parent = open(root, parent, OFlag::O_RDONLY | OFlag::O_DIRECTORY)?;
-    let there = beneath(&parent, name);
-    match fs::symlink_metadata(&there)?.is_dir() {
-        true => fs::remove_dir_all(&there),
-        false => fs::remove_file(&there),
-    }
+    sys::mount::refuse_mount_point(&parent, name)?;
+    sys::tree::remove_at(parent.as_fd(), name.as_encoded_bytes())
 }
 
 /// Reads up to `most` bytes of a file below `root`; `None` if it is not a regular file.
@@ -128,6 +125,7 @@ pub(crate) fn read(root: impl AsFd, path: &Path, most: u64) -> io::Result<Option
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
     use std::os::unix::fs::symlink;
 
     #[test]

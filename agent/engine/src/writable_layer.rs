@@ -41,12 +41,9 @@ impl Engine {
         let Some(snapshot) = store.snapshot(&record.id)? else {
             return Ok(None);
         };
-        let writable = match snapshot.size() {
-            Err(_) if !snapshot.upper.exists() => return Ok(None),
-            other => other?,
-        };
+        let writable = snapshot.size()?;
         let image = store.find_by_id(&record.image_id)?;
-        let total = writable + image.map_or(0, |image| image.size);
+        let total = writable.saturating_add(image.map_or(0, |image| image.size));
         Ok(Some(ContainerSize { writable, total }))
     }
 

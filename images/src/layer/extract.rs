@@ -17,6 +17,7 @@ use nix::fcntl::{AtFlags, OFlag, OpenHow, ResolveFlag, openat, openat2, renameat
 use nix::sys::stat::{Mode, SFlag, fstat, fstatat, makedev, mkdirat, mknodat};
 use nix::unistd::{UnlinkatFlags, linkat, symlinkat, unlinkat};
 use sys::files::copy_content;
+use sys::mount::refuse_mount_point;
 
 use super::archive::{Archive, Entry, Kind};
 use super::attributes::{Attributes, IdShift, is_directory, new_file};
@@ -162,6 +163,8 @@ impl<'a> Extractor<'a> {
             (Some(true), _) => conflict("a file can't replace a directory"),
             (None, _) => self.create(entry, &attributes, &parent, name, fill),
             (Some(false), _) => {
+                refuse_mount_point(&*parent, OsStr::from_bytes(name))
+                    .map_err(failed("overwrite", &path))?;
                 let draft = format!(".copy-{}", unique_name()).into_bytes();
                 self.create(entry, &attributes, &parent, &draft, fill)?;
                 let renamed = renameat(&*parent, &draft[..], &*parent, name);

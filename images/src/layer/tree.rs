@@ -15,7 +15,6 @@ use nix::sys::stat::{FileStat, Mode, fstatat, mkdirat};
 use nix::unistd::{UnlinkatFlags, unlinkat};
 
 use super::path;
-use crate::store::removal;
 
 /// How many directories stay open. Archives list the entries of a directory together, so few are needed.
 const CACHED_DIRECTORIES: usize = 40;
@@ -161,7 +160,7 @@ impl Tree {
         }
         self.cache.retain(|known, _| !is_at_or_below(known, path));
         self.implicit.retain(|known| !is_at_or_below(known, path));
-        removal::remove_at(directory, name)?;
+        sys::tree::remove_at(directory, name)?;
         Ok(true)
     }
 }

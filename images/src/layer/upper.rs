@@ -1,4 +1,4 @@
-//! Reads the upper directory of an overlay mount: as a layer's archive, as a list of changes, or for its size.
+//! Reads the upper directory of an overlay mount: as a layer's archive, or as a list of changes.
 //!
 //! Overlayfs records a deleted file as a device 0:0, and a replaced directory with an attribute. A layer has the entries `.wh.NAME` and
 //! `.wh..wh..opq` for them (image-spec, layer.md, "Whiteouts").
@@ -22,7 +22,7 @@ use super::lower::Lower;
 use super::pack::TarWriter;
 use super::path::{self, NameKind};
 use super::walk::{Found, HardLinks, Next, failed, sorted_names, walk};
-use crate::store::{StoreError, StoreResult, removal};
+use crate::store::{StoreError, StoreResult};
 
 /// How a layer is written.
 #[derive(Debug, Clone, Default)]
@@ -160,20 +160,6 @@ impl Upper {
         })?;
         changes.sort();
         Ok(changes)
-    }
-
-    /// Bytes of its regular files. A file with several names counts once.
-    pub(crate) fn size(&self) -> StoreResult<u64> {
-        let mut links = HardLinks::default();
-        let mut size = 0;
-        self.walk(&mut |found| {
-            let is_file = found.stat.st_mode & libc::S_IFMT == libc::S_IFREG;
-            if is_file && links.earlier_path(found).is_none() {
-                size += found.stat.st_size as u64;
-            }
-            Ok(Next::Enter)
-        })?;
-        Ok(size)
     }
 
     fn walk(&self, visit: &mut dyn FnMut(&Found<'_>) -> StoreResult<Next>) -> StoreResult<()> {
@@ -329,7 +315,7 @@ impl<W: Write> LayerWriter<'_, W> {
     fn remove(&self, found: &Found<'_>, whiteout: bool) -> StoreResult<()> {
         let remove = || -> io::Result<()> {
             let before = fstat(found.directory)?;
-            removal::remove_at(found.directory, found.name)?;
+            sys::tree::remove_at(found.directory, found.name)?;
             if whiteout {
                 mknodat(
                     found.directory,

@@ -30,11 +30,11 @@ mod ingest;
 mod leases;
 mod oci_layout;
 mod records;
-pub(crate) mod removal;
+
 mod staging;
 #[cfg(test)]
 mod tests;
-mod usage;
+
 mod writeback;
 
 use std::fs::{self, DirBuilder, File};
@@ -61,7 +61,6 @@ pub(crate) use records::{
 };
 pub use staging::StagingDir;
 pub(crate) use staging::{is_locked, unique_name};
-pub(crate) use usage::disk_size;
 
 use crate::digest::Digest;
 
@@ -247,6 +246,12 @@ pub(crate) fn remove_file(path: &Path) -> StoreResult<()> {
 /// The names in a directory, sorted; empty if it does not exist.
 pub(crate) fn names_in(path: &Path) -> StoreResult<Vec<String>> {
     files::names(path).map_err(StoreError::io("list", path))
+}
+
+/// Bytes that a file or a tree takes on the disk.
+pub(crate) fn disk_size(path: &Path) -> StoreResult<u64> {
+    let usage = sys::tree::usage(path).map_err(StoreError::io("measure", path))?;
+    Ok(usage.disk)
 }
 
 /// Syncs a directory, so that its entries survive a crash.

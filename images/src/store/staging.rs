@@ -7,7 +7,7 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::{Store, StoreError, StoreLock, StoreResult, names_in, removal};
+use super::{Store, StoreError, StoreLock, StoreResult, names_in};
 
 /// A directory below `staging/` to unpack a layer in. It is deleted on drop, unless it was published.
 #[derive(Debug)]
@@ -106,7 +106,7 @@ impl Store {
             .unwrap_or_default();
         let trash = self.root.join("trash");
         let directory = File::open(&trash).map_err(StoreError::io("open", &trash))?;
-        removal::remove_at(directory.as_fd(), name).map_err(StoreError::io("delete", path))
+        sys::tree::remove_at(directory.as_fd(), name).map_err(StoreError::io("delete", path))
     }
 }
 
@@ -123,7 +123,7 @@ impl StagingDir {
     /// Deletes something in the directory.
     pub(crate) fn remove(&self, name: &str) -> StoreResult<()> {
         File::open(&self.path)
-            .and_then(|directory| removal::remove_at(directory.as_fd(), name.as_bytes()))
+            .and_then(|directory| sys::tree::remove_at(directory.as_fd(), name.as_bytes()))
             .map_err(StoreError::io("delete", &self.path.join(name)))
     }
 
@@ -145,7 +145,7 @@ impl Drop for StagingDir {
             return;
         };
         if let Ok(directory) = File::open(above) {
-            let _ = removal::remove_at(directory.as_fd(), name.as_encoded_bytes());
+            let _ = sys::tree::remove_at(directory.as_fd(), name.as_encoded_bytes());
         }
     }
 }

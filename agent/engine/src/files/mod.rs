@@ -17,7 +17,7 @@ use nix::fcntl::OFlag;
 use nix::sys::statvfs::{FsFlags, fstatvfs};
 use sys::files::{beneath, if_there};
 
-use crate::container::{IdRange, Record};
+use crate::container::{IdRange, MountKind, Record};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::volume::mounted::on_own_thread;
@@ -181,6 +181,18 @@ impl ContainerFiles {
         if fstatvfs(&opened).is_ok_and(|mount| mount.flags().contains(FsFlags::ST_RDONLY)) {
             return Err(Error::Refused(format!(
                 "can't copy to {}: it is read-only; copy to a writable volume of the container",
+                side.show(directory)
+            )));
+        }
+        let mounts = self.record.mounts.iter();
+        let innermost = mounts
+            .filter(|mount| directory.starts_with(&mount.target))
+            .max_by_key(|mount| &mount.target);
+        if !self.view.is_running
+            && innermost.is_some_and(|mount| matches!(mount.kind, MountKind::Tmpfs { .. }))
+        {
+            return Err(Error::Refused(format!(
+                "can't copy to {}: it is a tmpfs, which is empty at each start; start the container first",
                 side.show(directory)
             )));
         }

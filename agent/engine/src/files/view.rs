@@ -26,6 +26,7 @@ pub(super) struct View {
     root: OwnedFd,
     /// Of a running container with a user namespace: its mounts show files with these IDs of the host.
     pub(super) id_range: Option<IdRange>,
+    pub(super) is_running: bool,
     /// Keeps the mounts attached to each other, even if the container ends.
     _namespace: File,
     /// Of a stopped container and its volumes: its writable layer must not be mounted twice.
@@ -57,6 +58,7 @@ impl View {
         Ok(View {
             root,
             id_range: None,
+            is_running: false,
             _namespace: namespace,
             _locks: locks,
         })
@@ -74,6 +76,7 @@ impl View {
         (run::status(&engine.runtime, &record.id)?.pid == pid).then_some(View {
             root,
             id_range: record.id_range,
+            is_running: true,
             _namespace: namespace,
             _locks: Vec::new(),
         })

@@ -6,7 +6,7 @@ pub(crate) mod mounted;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
@@ -238,25 +238,10 @@ pub(crate) fn sweep(volumes: &Path) -> Result<u64> {
     Ok(space)
 }
 
-/// Bytes that a directory takes on the disk, as well as it can be read.
+/// Bytes that the content of a directory takes on the disk; 0 if it can't be read.
 pub fn size(path: &Path) -> u64 {
-    use std::os::unix::fs::MetadataExt;
-    let mut total = 0;
-    let mut pending = vec![path.to_owned()];
-    while let Some(directory) = pending.pop() {
-        for entry in fs::read_dir(&directory).into_iter().flatten().flatten() {
-            let Ok(meta) = entry.metadata() else { continue };
-            total += meta.blocks() * 512
-                / meta
-                    .nlink()
-                    .max(1)
-                    .min(if meta.is_dir() { 1 } else { u64::MAX });
-            if meta.is_dir() {
-                pending.push(entry.path());
-            }
-        }
-    }
-    total
+    let own = path.metadata().map_or(0, |own| own.blocks() * 512);
+    sys::tree::usage(path).map_or(0, |usage| usage.disk.saturating_sub(own))
 }
 
 #[cfg(test)]

@@ -1,5 +1,4 @@
-//! Removes directory trees with untrusted content. They may be deeper than the limits for paths and descriptors, and have unreadable or
-//! immutable directories. Symlinks are never followed.
+//! Removes trees, including unreadable and immutable directories. Symlinks are never followed.
 
 use std::ffi::CString;
 use std::io;
@@ -10,13 +9,17 @@ use nix::errno::Errno;
 use nix::fcntl::{OFlag, openat, renameat};
 use nix::sys::stat::{FchmodatFlags, Mode, fchmodat};
 use nix::unistd::{UnlinkatFlags, unlinkat};
-use sys::attributes::clear_flags;
+
+use crate::attributes::clear_flags;
 
 /// How many directories are open at once. Deeper ones are moved up first.
 const DEPTH: usize = 48;
 
 /// Removes `name` in `directory` recursively. It may be missing or disappear, since another process may remove it too.
-pub(crate) fn remove_at(directory: BorrowedFd<'_>, name: &[u8]) -> io::Result<()> {
+///
+/// # Errors
+/// `EBUSY` at a mount point below it, whose content stays; other I/O errors.
+pub fn remove_at(directory: BorrowedFd<'_>, name: &[u8]) -> io::Result<()> {
     match unlinkat(directory, name, UnlinkatFlags::NoRemoveDir) {
         Ok(()) | Err(Errno::ENOENT) => return Ok(()),
         Err(Errno::EISDIR | Errno::EPERM) => {}
@@ -70,6 +73,7 @@ fn remove_content(
         }
         match unlinkat(directory, name, UnlinkatFlags::RemoveDir) {
             Ok(()) | Err(Errno::ENOENT) => continue,
+            Err(Errno::EBUSY) => return Err(Errno::EBUSY.into()),
             Err(_) => {}
         }
         let below = match open(directory, name) {

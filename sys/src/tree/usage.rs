@@ -1,0 +1,147 @@
+//! Measures trees.
+
+use std::collections::HashSet;
+use std::ffi::{CStr, CString};
+use std::io;
+use std::os::fd::{AsFd, OwnedFd};
+use std::path::Path;
+
+use nix::NixPath;
+use nix::dir::Dir;
+use nix::errno::Errno;
+use nix::fcntl::{AT_FDCWD, AtFlags, OFlag, openat};
+use nix::sys::stat::{Mode, fstat, fstatat};
+
+/// Directories up to this depth stay open. Deeper ones are opened again through `..`.
+const OPEN_LEVELS: usize = 48;
+
+/// The size of a tree. A file with several names counts once.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Bytes that its files and directories take on the disk.
+    pub disk: u64,
+    /// The lengths of its regular files, in bytes.
+    pub content: u64,
+}
+
+/// Measures a file or a tree, without following symlinks. Files that are missing, or that are moved
+/// meanwhile, may not be counted.
+pub fn usage(path: &Path) -> io::Result<Usage> {
+    let mut counter = Counter::default();
+    let mut levels = Vec::new();
+    if counter.add(AT_FDCWD, path)? {
+        levels.extend(counter.enter(AT_FDCWD, path)?);
+    }
+    while let Some(mut level) = levels.pop() {
+        let Some(directory) = level.directory.take() else {
+            continue;
+        };
+        if let Some(name) = level.unvisited.pop() {
+            let below = counter.enter(&directory, name.as_c_str())?;
+            let stays_open = below.is_none() || levels.len() < OPEN_LEVELS;
+            level.directory = stays_open.then_some(directory);
+            levels.push(level);
+            levels.extend(below);
+        } else if let Some(above) = levels.last_mut().filter(|above| above.directory.is_none()) {
+            let parent = open(&directory, c"..")?;
+            above.directory = parent.filter(|parent| identity(parent) == Ok(above.identity));
+        }
+    }
+    Ok(counter.usage)
+}
+
+type Identity = (libc::dev_t, libc::ino_t);
+
+/// A directory on the path to the current one.
+struct Level {
+    directory: Option<OwnedFd>,
+    identity: Identity,
+    unvisited: Vec<CString>,
+}
+
+#[derive(Default)]
+struct Counter {
+    usage: Usage,
+    linked: HashSet<Identity>,
+}
+
+impl Counter {
+    /// Counts one entry, and returns whether it is a directory.
+    fn add(&mut self, above: impl AsFd, name: &(impl NixPath + ?Sized)) -> nix::Result<bool> {
+        let stat = match fstatat(above, name, AtFlags::AT_SYMLINK_NOFOLLOW) {
+            Err(Errno::ENOENT) => return Ok(false),
+            other => other?,
+        };
+        let kind = stat.st_mode & libc::S_IFMT;
+        let is_directory = kind == libc::S_IFDIR;
+        if is_directory || stat.st_nlink < 2 || self.linked.insert((stat.st_dev, stat.st_ino)) {
+            self.usage.disk += stat.st_blocks as u64 * 512;
+            if kind == libc::S_IFREG {
+                // Sparse files can be longer than any disk.
+                self.usage.content = self.usage.content.saturating_add(stat.st_size as u64);
+            }
+        }
+        Ok(is_directory)
+    }
+
+    /// Counts the entries of a directory; `None` if it is gone.
+    fn enter(
+        &mut self,
+        above: impl AsFd,
+        name: &(impl NixPath + ?Sized),
+    ) -> io::Result<Option<Level>> {
+        let Some(directory) = open(above, name)? else {
+            return Ok(None);
+        };
+        let mut unvisited = Vec::new();
+        for entry in Dir::from_fd(directory.try_clone()?)? {
+            let entry = entry?;
+            let name: &CStr = entry.file_name();
+            if name != c"." && name != c".." && self.add(&directory, name)? {
+                unvisited.push(name.to_owned());
+            }
+        }
+        Ok(Some(Level {
+            identity: identity(&directory)?,
+            directory: Some(directory),
+            unvisited,
+        }))
+    }
+}
+
+fn open(above: impl AsFd, name: &(impl NixPath + ?Sized)) -> nix::Result<Option<OwnedFd>> {
+    let flags = OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
+    match openat(above, name, flags, Mode::empty()) {
+        Err(Errno::ENOENT | Errno::ENOTDIR | Errno::ELOOP) => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+fn identity(directory: &OwnedFd) -> nix::Result<Identity> {
+    fstat(directory).map(|stat| (stat.st_dev, stat.st_ino))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File};
+
+    use super::*;
+    use crate::files::{beneath, remove_tree};
+
+    #[test]
+    fn every_branch_of_a_deep_tree_is_counted_and_links_count_once() {
+        let top = tempfile::tempdir().unwrap();
+        let mut directory = File::open(top.path()).unwrap();
+        for _ in 0..1500 {
+            let path = |name: &str| beneath(&directory, name);
+            fs::create_dir(path("beside")).unwrap();
+            fs::create_dir(path("down")).unwrap();
+            fs::write(path("beside/file"), "abc").unwrap();
+            fs::hard_link(path("beside/file"), path("link")).unwrap();
+            directory = File::open(path("down")).unwrap();
+        }
+        assert_eq!(usage(top.path()).unwrap().content, 4500);
+        remove_tree(top.path()).unwrap();
+        assert_eq!(usage(top.path()).unwrap(), Usage::default());
+    }
+}
