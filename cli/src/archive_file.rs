@@ -24,7 +24,7 @@ pub(crate) fn write(
     }
     let mut draft = Draft::new(path).map_err(failed)?;
     write(&mut *draft)?;
-    draft.publish(Durable::Content).map_err(failed)
+    draft.publish(Durable::Yes).map_err(failed)
 }
 
 fn write_through(

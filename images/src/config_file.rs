@@ -269,7 +269,7 @@ fn replace(path: &Path, config: &Map<String, Value>) -> io::Result<()> {
         // With sudo, the file still belongs to the user.
         fchown(&*new, Some(old.uid()), Some(old.gid()))?;
     }
-    new.publish(Durable::Name)
+    new.publish(Durable::Yes)
 }
 
 /// The host in a key of the file. Old keys are URLs.

@@ -19,9 +19,7 @@ use crate::options::PullOptions;
 use crate::platform::Platform;
 use crate::reference::Reference;
 use crate::registry::{CONFIG_LIMIT, Client, FetchedManifest, block_on};
-use crate::store::{
-    Store, StoreError, StoreResult, read_json, ref_file_name, remove_file, to_json,
-};
+use crate::store::{Store, StoreError, StoreResult, read_json, ref_file_name, to_json};
 
 /// A list that is being put together.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -302,7 +300,7 @@ impl Store {
             .create(&directory);
         created.map_err(StoreError::io("create", &directory))?;
         let path = self.list_path(&list.name);
-        replace(&path, &to_json(&list.entries)?, Durable::Name)
+        replace(&path, &to_json(&list.entries)?, Durable::Yes)
             .map_err(StoreError::io("write", &path))
     }
 
@@ -317,7 +315,7 @@ impl Store {
                 object: format!("manifest list {name}"),
             });
         }
-        remove_file(&path)
+        sys::files::remove_durably(&path).map_err(StoreError::io("remove", &path))
     }
 
     fn list_path(&self, name: &Reference) -> PathBuf {

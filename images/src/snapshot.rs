@@ -79,6 +79,20 @@ impl Store {
         })
     }
 
+    /// Makes a new snapshot survive a power failure.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn sync_snapshot(&self, container: &str) -> StoreResult<()> {
+        let record = self.active_path(container).join("snapshot.json");
+        // The record, its directory, and the directory of all snapshots.
+        for path in record.ancestors().take(3) {
+            let synced = File::open(path).and_then(|file| file.sync_all());
+            synced.map_err(StoreError::io("sync", path))?;
+        }
+        Ok(())
+    }
+
     /// The snapshot of a container, if there is one.
     ///
     /// # Errors

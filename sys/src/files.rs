@@ -1,24 +1,22 @@
 //! Files that are replaced whole: readers see the old content or the new one.
 
 use std::ffi::OsStr;
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Read, Write};
 use std::ops::{Deref, DerefMut};
 use std::os::fd::{AsFd, AsRawFd};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 
-/// What a power failure may leave of a file that has just been replaced.
+/// Whether a change must survive a power failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Durable {
-    /// Anything: the file is not needed after a reboot.
+    /// The file may be old, empty or missing afterwards.
     No,
-    /// The old content or the new one.
-    Content,
-    /// The new content.
-    Name,
+    /// Its content and its name are on the disk when the call returns.
+    Yes,
 }
 
 /// Replaces the content of a file, or creates it. Only its owner may read it.
@@ -83,9 +81,9 @@ impl Draft {
     }
 
     fn sync_name(&self, durable: Durable) -> io::Result<()> {
-        match self.target.parent() {
-            Some(directory) if durable == Durable::Name => sync_directory(directory),
-            _ => Ok(()),
+        match durable {
+            Durable::Yes => sync_parent(&self.target),
+            Durable::No => Ok(()),
         }
     }
 }
@@ -137,11 +135,31 @@ fn is_at(file: &File, path: &Path) -> io::Result<bool> {
 
 /// Makes the names in a directory durable.
 pub fn sync_directory(path: &Path) -> io::Result<()> {
-    let path = match path.as_os_str().is_empty() {
-        true => Path::new("."),
-        false => path,
-    };
     File::open(path)?.sync_all()
+}
+
+/// Makes the creation, renaming or removal of `path` durable (fsync(2)).
+pub fn sync_parent(path: &Path) -> io::Result<()> {
+    match sync_directory(parent(path)) {
+        // The caller may write to the directory but not read it, or its file system can't sync one.
+        Err(error) if matches!(error.raw_os_error(), Some(libc::EACCES | libc::EINVAL)) => Ok(()),
+        other => other,
+    }
+}
+
+/// Creates a directory and its missing parents durably, with mode 0700.
+pub fn create_private_directory(path: &Path) -> io::Result<()> {
+    let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.is_dir();
+    let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
+    if !missing.is_empty() {
+        DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+    }
+    missing.into_iter().try_for_each(sync_parent)
+}
+
+/// Removes a file, which may be missing, so that a power failure doesn't bring it back.
+pub fn remove_durably(path: &Path) -> io::Result<()> {
+    if_there(fs::remove_file(path))?.map_or(Ok(()), |()| sync_parent(path))
 }
 
 /// Removes a file, which may be missing.
@@ -213,7 +231,7 @@ mod tests {
     fn a_file_is_replaced_or_left_alone() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("file");
-        for durable in [Durable::No, Durable::Content, Durable::Name] {
+        for durable in [Durable::No, Durable::Yes] {
             let content = format!("{durable:?}");
             replace(&path, content.as_bytes(), durable).unwrap();
             assert_eq!(fs::read_to_string(&path).unwrap(), content);
@@ -224,14 +242,11 @@ mod tests {
         );
 
         Draft::new(&path).unwrap().write_all(b"half").unwrap();
-        assert_eq!(fs::read_to_string(&path).unwrap(), "Name");
-        let taken = Draft::new(&path).unwrap().publish_new(Durable::Name);
+        assert_eq!(fs::read_to_string(&path).unwrap(), "Yes");
+        let taken = Draft::new(&path).unwrap().publish_new(Durable::Yes);
         assert_eq!(taken.unwrap_err().kind(), io::ErrorKind::AlreadyExists);
         let new = directory.path().join("new");
-        Draft::new(&new)
-            .unwrap()
-            .publish_new(Durable::Name)
-            .unwrap();
+        Draft::new(&new).unwrap().publish_new(Durable::Yes).unwrap();
         assert_eq!(names(directory.path()).unwrap(), ["file", "new"]);
     }
 

@@ -119,7 +119,7 @@ fn name(tag: impl AsRef<str>) -> Result<Reference> {
 fn copy_files(tree: &Tree, path: &Path) -> Result<()> {
     let directory = fs::create_dir_all(path).and_then(|()| File::open(path));
     let directory = directory.map_err(Error::io("create", path))?;
-    let extractor = Extractor::new(directory.as_fd(), Path::new("/"), Owner::Caller);
+    let extractor = Extractor::new(directory.as_fd(), Path::new("/"), Owner::Caller).durable();
     let all = OsStr::new(".");
     Ok(extractor.copy(tree.root(), all, all).map(drop)?)
 }
@@ -176,6 +176,6 @@ fn write_file(path: Option<&Path>, write: impl FnOnce(&mut dyn Write) -> Result<
     buffered(&mut *draft, path)?;
     draft
         .set_permissions(Permissions::from_mode(0o644))
-        .and_then(|()| draft.publish(Durable::Content))
+        .and_then(|()| draft.publish(Durable::Yes))
         .map_err(Error::io("write", path))
 }

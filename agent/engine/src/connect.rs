@@ -132,7 +132,7 @@ fn with_names(engine: &Engine, mut record: Record) -> Record {
 }
 
 fn write(engine: &Engine, record: &Record) -> Result<()> {
-    json::write(&engine.layout.record(&record.id), record, Durable::Content)
+    json::write(&engine.layout.record(&record.id), record, Durable::Yes)
 }
 
 /// The networks of a container. Fails if it shares the network of the host or of another container.

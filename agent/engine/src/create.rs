@@ -200,15 +200,23 @@ fn make(
             .to_owned(),
         id_range: allocated.as_ref().map(|(range, _lock)| *range),
     };
-    // A temporary container needn't survive a power failure.
-    let durable = if spec.remove || spec.build_step {
-        Durable::No
-    } else {
-        Durable::Content
-    };
-    json::write(&layout.record(id), &record, durable)?;
+    save(engine, &record)?;
     engine.record_event(Event::container("create", &record));
     Ok(record)
+}
+
+/// Writes the first record, after everything that it refers to is on the disk.
+fn save(engine: &Engine, record: &Record) -> Result<()> {
+    let (layout, id) = (&engine.layout, &record.id);
+    if record.spec.is_temporary() {
+        let mark = layout.temporary_mark(id);
+        fs::write(&mark, "").map_err(Error::io("create", &mark))?;
+        return json::write(&layout.record(id), record, Durable::No);
+    }
+    engine.store()?.sync_snapshot(id)?;
+    json::sync_parent(&layout.name(&record.name))?;
+    json::sync_parent(&layout.container(id))?;
+    json::write(&layout.record(id), record, Durable::Yes)
 }
 
 /// The request with ids in place of the names of other containers, which may be renamed, and with the path of its runtime.

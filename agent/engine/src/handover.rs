@@ -46,7 +46,7 @@ impl Container {
 pub(crate) fn complete(engine: &Engine, mut record: Record, predecessor: &str) -> Result<()> {
     let id = &record.id;
     record.spec.replaces = None;
-    json::write(&engine.layout.record(id), &record, Durable::Content)?;
+    json::write(&engine.layout.record(id), &record, Durable::Yes)?;
     if run::status(&engine.runtime, id).is_some()
         && let NetworkPlan::Networks(endpoints) = plan(&record.spec)?
     {

@@ -36,6 +36,9 @@ pub(crate) fn heal(engine: &Engine) -> Result<HealReport> {
     let boot = host::boot_id();
     let mark = engine.layout.boot_mark();
     let fresh = fs::read_to_string(&mark).is_ok_and(|checked| checked == boot);
+    if !fresh {
+        torn(engine, &mut report)?;
+    }
     unfinished(engine, &mut report)?;
     dead(engine, &mut report)?;
     builds(engine, &mut report)?;
@@ -58,6 +61,18 @@ fn restarts(engine: &Engine, report: &mut HealReport) -> Result<()> {
     for id in json::names(&engine.layout.pending_restarts())? {
         if id::is_id(&id)
             && let Err(error) = restart::attend(engine, &id)
+        {
+            note(report, id, Err(error));
+        }
+    }
+    Ok(())
+}
+
+/// Removes temporary containers that a power failure has damaged.
+fn torn(engine: &Engine, report: &mut HealReport) -> Result<()> {
+    for id in records::ids(&engine.layout)? {
+        if let Some(_lock) = Lock::attempt(&engine.layout.container(&id))?
+            && let Err(error) = remove::remove_if_torn(engine, &id)
         {
             note(report, id, Err(error));
         }

@@ -35,6 +35,11 @@ pub(crate) fn write_bytes(path: &Path, bytes: &[u8], durable: Durable) -> Result
     files::replace(path, bytes, durable).map_err(Error::io("write", path))
 }
 
+/// Makes the creation, renaming or removal of `path` survive a power failure.
+pub(crate) fn sync_parent(path: &Path) -> Result<()> {
+    files::sync_parent(path).map_err(Error::io("sync the directory of", path))
+}
+
 /// Removes a file that may be missing.
 pub(crate) fn remove(path: &Path) -> Result<()> {
     files::remove(path).map_err(Error::io("remove", path))

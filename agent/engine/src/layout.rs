@@ -68,6 +68,11 @@ impl Layout {
         self.container(id).join("started")
     }
 
+    /// Exists if the container's files are not synced to the disk.
+    pub(crate) fn temporary_mark(&self, id: &str) -> PathBuf {
+        self.container(id).join("temporary")
+    }
+
     /// Locked while `restart` stops a container that would otherwise be removed when it exits.
     pub(crate) fn keep_lock(&self, id: &str) -> PathBuf {
         self.container(id).join("keep.lock")
@@ -125,7 +130,8 @@ impl Layout {
         self.pending_restarts().join(id)
     }
 
-    /// Exists while a container is being stopped because the host shuts down.
+    /// Exists while a container is being stopped because the host shuts down, or if the disk didn't
+    /// take the mark of a stop.
     pub(crate) fn shutdown_mark(&self, id: &str) -> PathBuf {
         self.run_container(id).join("shutdown")
     }

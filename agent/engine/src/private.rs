@@ -1,16 +1,14 @@
 //! Permissions: only root may open our files. The data root and the run root themselves are not changed, because they may contain other
 //! files (`--data-root /srv`), and the daemon's socket is below the run root. The entries directly below them are closed to others.
 
-use std::fs::{self, DirBuilder, Permissions};
+use std::fs::{self, Permissions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 /// Creates a directory and its parents with mode 0700. Closes an existing one to others.
 pub fn private_directory(path: &Path) -> io::Result<()> {
-    if !path.is_dir() {
-        DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-    }
+    sys::files::create_private_directory(path)?;
     close(path)
 }
 

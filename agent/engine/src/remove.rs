@@ -5,7 +5,8 @@ use std::io;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use sys::files::Durable;
+use images::StoreError;
+use sys::files::{Durable, if_there};
 
 use crate::container::{ExitStatus, MountKind, Record, Status, short};
 use crate::engine::Engine;
@@ -102,10 +103,28 @@ pub(crate) fn locked(engine: &Engine, record: &Record, volumes: bool) -> Result<
 /// finishes it.
 fn begin_removal(engine: &Engine, id: &str) -> Result<()> {
     let (from, to) = (engine.layout.record(id), engine.layout.removed_record(id));
-    match fs::rename(&from, &to) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        other => other.map_err(Error::io("remove", &from)),
+    let renamed = if_there(fs::rename(&from, &to)).map_err(Error::io("remove", &from))?;
+    if renamed.is_some() && !engine.layout.temporary_mark(id).exists() {
+        json::sync_parent(&to)?;
     }
+    Ok(())
+}
+
+/// Removes a temporary container if a power failure has damaged it. The caller holds its lock.
+pub(crate) fn remove_if_torn(engine: &Engine, id: &str) -> Result<()> {
+    let is_torn = engine.layout.temporary_mark(id).exists()
+        && (matches!(
+            records::read(&engine.layout, id),
+            Err(Error::DamagedContainer { .. })
+        ) || matches!(
+            engine.store()?.snapshot(id),
+            Err(StoreError::Malformed { .. })
+        ));
+    if is_torn {
+        begin_removal(engine, id)?;
+        remove_without_record(engine, id, true)?;
+    }
+    Ok(())
 }
 
 /// Cleans up after the last run of a container and records its exit as an event, unless that was done. The caller holds its lock.
@@ -133,14 +152,20 @@ pub(crate) fn tear_down(engine: &Engine, id: &str) -> Result<()> {
     if is_torn_down(engine, id) {
         return Ok(());
     }
+    release(engine, id)?;
+    json::remove_tree(&layout.run_container(id))?;
+    json::remove(&layout.started_mark(id))
+}
+
+/// Ends the processes of a container, and frees its cgroup and its network.
+fn release(engine: &Engine, id: &str) -> Result<()> {
     run::delete(&engine.runtime, id)?;
     let endpoints = engine.networks.endpoints_of(id)?;
     engine.networks.release(id)?;
     for endpoint in &endpoints {
         engine.record_event(Event::endpoint("disconnect", endpoint));
     }
-    json::remove_tree(&layout.run_container(id))?;
-    json::remove(&layout.started_mark(id))
+    Ok(())
 }
 
 /// Whether nothing is left of the last run of a container.
@@ -276,6 +301,13 @@ fn after_exit(engine: &Engine, record: &Record, exit: &ExitStatus) -> Result<()>
     if record.spec.remove && !lock::is_held(&engine.layout.keep_lock(&record.id))? {
         return locked(engine, record, true);
     }
+    if !record.spec.is_temporary() {
+        // A job that has succeeded must not run again after a power failure. The cleanup goes on
+        // even if the disk fails.
+        let path = engine.layout.exit(&record.id);
+        let _ = fs::File::open(&path).and_then(|file| file.sync_all());
+        let _ = json::sync_parent(&path);
+    }
     // Without the directory, the exit was handled already, or the host has booted since: then `start_at_boot` decides.
     if engine.layout.run_container(&record.id).exists() {
         restart::schedule(&engine.layout, record, exit, exit.run_time())?;
@@ -302,14 +334,16 @@ pub(crate) fn mark_dead(engine: &Engine, id: &str, exit_code: i32, why: &str) ->
     let Some(record) = records::read(layout, id)? else {
         return remove_incomplete(engine, id);
     };
-    let exit = match records::exit(layout, id)? {
-        Some(exit) => exit,
-        None => {
-            let exit = unknown_exit(engine, id, exit_code, why);
-            json::write(&layout.exit(id), &exit, Durable::No)?;
-            exit
-        }
-    };
+    let exit =
+        records::exit(layout, id)?.unwrap_or_else(|| unknown_exit(engine, id, exit_code, why));
+    if !layout.exit(id).exists()
+        && let Err(error) = json::write(&layout.exit(id), &exit, Durable::No)
+    {
+        // Its clients, its ports and its address must not wait for the disk.
+        record_exit(engine, id, &exit);
+        release(engine, id)?;
+        return Err(error);
+    }
     after_exit(engine, &record, &exit)
 }
 
@@ -345,8 +379,9 @@ pub(crate) fn rename(engine: &Engine, name: &str, new: &str) -> Result<()> {
         )));
     }
     take_name(engine, new, &record.id)?;
+    json::sync_parent(&layout.name(new))?;
     let old = std::mem::replace(&mut record.name, new.to_owned());
-    if let Err(error) = json::write(&layout.record(&record.id), &record, Durable::Content) {
+    if let Err(error) = json::write(&layout.record(&record.id), &record, Durable::Yes) {
         records::drop_name(layout, new, &record.id)?;
         return Err(error);
     }

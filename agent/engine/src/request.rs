@@ -98,6 +98,11 @@ pub struct DockerOptions {
 }
 
 impl RunSpec {
+    /// Whether the container is removed when it ends. It is then not synced to the disk either.
+    pub(crate) fn is_temporary(&self) -> bool {
+        self.remove || self.build_step
+    }
+
     /// A container of this image, everything else as usual.
     pub fn new(image: impl Into<String>) -> Self {
         RunSpec {

@@ -24,15 +24,17 @@ pub(crate) fn snapshot(
     record: &Record,
     operation: &'static str,
 ) -> Result<Snapshot> {
-    engine
-        .store()?
-        .snapshot(&record.id)?
-        .ok_or_else(|| Error::State {
-            operation,
-            object: format!("container {}", record.name),
-            why: "its writable layer is missing; remove the container and create it again"
-                .to_owned(),
-        })
+    let fault = match engine.store()?.snapshot(&record.id) {
+        Ok(Some(snapshot)) => return Ok(snapshot),
+        Ok(None) => "missing",
+        Err(images::StoreError::Malformed { .. }) => "damaged",
+        Err(error) => return Err(error.into()),
+    };
+    Err(Error::State {
+        operation,
+        object: format!("container {}", record.name),
+        why: format!("its writable layer is {fault}; remove the container and create it again"),
+    })
 }
 
 /// A read-only view of a snapshot that is mounted nowhere.

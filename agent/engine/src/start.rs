@@ -235,9 +235,12 @@ fn run_once(
     let path = layout.monitor_lock(id);
     let lock = File::create(&path).map_err(Error::io("make", &path))?;
     lock.lock().map_err(Error::io("lock", &path))?;
-    json::remove(&layout.exit(id))?;
     let mark = layout.started_mark(id);
     fs::write(&mark, host::boot_id()).map_err(Error::io("write", &mark))?;
+    json::remove(&layout.exit(id))?;
+    if !record.spec.is_temporary() {
+        json::sync_parent(&mark)?;
+    }
 
     check_sources(record)?;
     let mut inherited = volumes.descriptors;

@@ -55,7 +55,10 @@ pub(crate) fn stop_by(
     if was_restarting || process.is_some() {
         engine.record_event(Event::container("stop", record));
     }
-    Ok(())
+    match by {
+        StoppedBy::Person => restart::check_recorded(&engine.layout, record),
+        StoppedBy::Shutdown => Ok(()),
+    }
 }
 
 /// Waits for a monitor that is still starting the container, although its client was killed. The

@@ -33,7 +33,7 @@ pub(crate) fn update(
     if let Some(policy) = policy {
         record.spec.container.resources = changed(&record.spec.container.resources, requested);
         record.spec.restart = policy;
-        json::write(&engine.layout.record(&record.id), &record, Durable::Name)?;
+        json::write(&engine.layout.record(&record.id), &record, Durable::Yes)?;
         if policy == RestartPolicy::No {
             restart::cancel(&engine.layout, &record.id)?;
         }
@@ -64,7 +64,7 @@ pub(crate) fn apply(engine: &Engine, before: &Record, requested: &Resources) -> 
                 .to_owned(),
         });
     }
-    let write = |record: &Record| json::write(&engine.layout.record(id), record, Durable::Content);
+    let write = |record: &Record| json::write(&engine.layout.record(id), record, Durable::Yes);
     if !runs {
         return write(&record);
     }

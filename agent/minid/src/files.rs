@@ -105,7 +105,7 @@ impl Files {
         let path = self.directory.join("state.json");
         serde_json::to_vec_pretty(state)
             .map_err(io::Error::from)
-            .and_then(|bytes| files::replace(&path, &bytes, Durable::Name))
+            .and_then(|bytes| files::replace(&path, &bytes, Durable::Yes))
             .map_err(|error| format!("write {}: {error}", path.display()))
     }
 
@@ -123,6 +123,7 @@ impl Files {
 
 fn remove(directory: &Path) -> Result<(), String> {
     files::remove_tree(directory)
+        .and_then(|()| files::if_there(files::sync_parent(directory)).map(drop))
         .map_err(|error| format!("remove {}: {error}", directory.display()))
 }
 

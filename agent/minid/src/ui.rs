@@ -89,7 +89,7 @@ impl Ui {
         self.key.send_replace(key.clone());
         tracing::info!("the tokens of the dashboard were revoked");
         // Without the file, the next daemon draws another key. Removing it works on a full disk too.
-        let stored = files::replace(&path, &key.0, Durable::Name).or_else(|_| files::remove(&path));
+        let stored = files::replace(&path, &key.0, Durable::Yes).or_else(|_| files::remove(&path));
         stored.map_err(|error| {
             Status::internal(format!(
                 "replace {}: {error}; the old tokens will work again when minid restarts",
@@ -108,7 +108,7 @@ fn load_key(path: &Path) -> io::Result<TokenKey> {
     let stored = path
         .parent()
         .map_or(Ok(()), std::fs::create_dir_all)
-        .and_then(|()| files::replace(path, &key.0, Durable::Name));
+        .and_then(|()| files::replace(path, &key.0, Durable::Yes));
     if let Err(error) = stored {
         // A node must start with a full disk.
         tracing::warn!(%error, "tokens of the dashboard will be invalid after a restart");

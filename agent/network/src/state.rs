@@ -159,10 +159,13 @@ impl State {
 
     /// Writes a new definition; `false` if the name is taken.
     pub(crate) fn define(&self, network: &Network) -> Result<bool> {
-        make_dir(&self.definitions)?;
+        files::create_private_directory(&self.definitions).map_err(Error::system(
+            "create directory",
+            self.definitions.display(),
+        ))?;
         let path = self.definition(&network.name);
         let draft = draft(&path, network).map_err(Error::system("write", path.display()))?;
-        match draft.publish_new(Durable::Name) {
+        match draft.publish_new(Durable::Yes) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
             Err(error) => Err(Error::system("create", path.display())(error)),
             Ok(()) => Ok(true),

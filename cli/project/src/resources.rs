@@ -187,5 +187,5 @@ fn write(directory: &Path, path: &Path, file: &File<'_>) -> io::Result<()> {
     draft.write_all(file.data)?;
     fchown(&*draft, Some(file.mounted.uid), Some(file.mounted.gid))?;
     draft.set_permissions(Permissions::from_mode(file.mounted.mode))?;
-    draft.publish(Durable::Name)
+    draft.publish(Durable::Yes)
 }

@@ -39,7 +39,7 @@ pub(crate) fn backup(args: &Args, context: &Context) -> Outcome {
         |error: io::Error| Failure::new(format!("write {}: {error}", args.output.display()));
     let mut draft = Draft::new(&args.output).map_err(failed)?;
     fetch(&client, &mut *draft)?;
-    draft.publish(Durable::Name).map_err(failed)?;
+    draft.publish(Durable::Yes).map_err(failed)?;
     print_error("the backup contains the cluster's keys: keep it in a safe place");
     Ok(0)
 }

@@ -72,7 +72,7 @@ impl Contexts {
             if let Some(parent) = path.parent() {
                 std::fs::create_dir_all(parent)?;
             }
-            replace(&path, &serde_json::to_vec_pretty(self)?, Durable::Content)
+            replace(&path, &serde_json::to_vec_pretty(self)?, Durable::Yes)
         };
         written().map_err(|error: std::io::Error| {
             Failure::new(format!("write {}: {error}", path.display()))

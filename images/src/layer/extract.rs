@@ -3,6 +3,7 @@
 //! The kernel resolves each parent directory inside a root (`RESOLVE_IN_ROOT`, openat2(2)). Everything else uses one name and the descriptor
 //! of that directory, and follows no symlink. So neither the entries nor a concurrent change can lead out of the root.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read};
@@ -15,7 +16,7 @@ use std::rc::Rc;
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, OFlag, OpenHow, ResolveFlag, openat, openat2, renameat};
 use nix::sys::stat::{Mode, SFlag, fstat, fstatat, makedev, mkdirat, mknodat};
-use nix::unistd::{UnlinkatFlags, linkat, symlinkat, unlinkat};
+use nix::unistd::{UnlinkatFlags, linkat, symlinkat, syncfs, unlinkat};
 use sys::files::copy_content;
 use sys::mount::refuse_mount_point;
 
@@ -49,6 +50,8 @@ pub struct Extractor<'a> {
     last_parent: Option<(Vec<u8>, Rc<OwnedFd>)>,
     /// Their attributes are set last, because new entries change their times.
     directories: Vec<(Vec<u8>, Attributes)>,
+    /// A directory of each file system that was written to, if they are to be synced.
+    unsynced: Option<BTreeMap<libc::dev_t, OwnedFd>>,
 }
 
 /// Writes the content of a regular file.
@@ -64,6 +67,7 @@ impl<'a> Extractor<'a> {
             shift: None,
             last_parent: None,
             directories: Vec::new(),
+            unsynced: None,
         }
     }
 
@@ -71,6 +75,15 @@ impl<'a> Extractor<'a> {
     #[must_use]
     pub fn with_shift(self, shift: Option<IdShift>) -> Extractor<'a> {
         Extractor { shift, ..self }
+    }
+
+    /// Syncs the copies to the disk at the end, so that they survive a power failure.
+    #[must_use]
+    pub fn durable(self) -> Extractor<'a> {
+        Extractor {
+            unsynced: Some(BTreeMap::new()),
+            ..self
+        }
     }
 
     /// Copies `name` in `directory` and everything below it, as `new_name`. With the new name `.`, the content of a directory is copied
@@ -251,6 +264,9 @@ impl<'a> Extractor<'a> {
                 })
                 .map_err(failed("set attributes of", path))?;
         }
+        for directory in self.unsynced.iter().flat_map(BTreeMap::values) {
+            syncfs(directory).map_err(failed("sync", &self.destination))?;
+        }
         Ok(())
     }
 
@@ -286,6 +302,13 @@ impl<'a> Extractor<'a> {
             }
             other => other?,
         };
+        if let Some(unsynced) = &mut self.unsynced {
+            let flags = OFlag::O_RDONLY | OFlag::O_CLOEXEC;
+            let readable = openat(&directory, ".", flags, Mode::empty())?;
+            unsynced
+                .entry(fstat(&directory)?.st_dev)
+                .or_insert(readable);
+        }
         let directory = Rc::new(directory);
         self.last_parent = Some((path.to_vec(), Rc::clone(&directory)));
         Ok(directory)

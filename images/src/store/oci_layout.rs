@@ -39,7 +39,7 @@ impl Store {
 
     fn replace(&self, name: &str, content: &[u8]) -> StoreResult<()> {
         let path = self.root().join(name);
-        replace(&path, content, Durable::No).map_err(StoreError::io("write", &path))
+        replace(&path, content, Durable::Yes).map_err(StoreError::io("write", &path))
     }
 
     /// Writes `index.json` from the records in `refs/`, without images whose manifest is missing or malformed.

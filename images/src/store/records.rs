@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use sha2::{Digest as _, Sha256};
-use sys::files::{Durable, if_there, replace};
+use sys::files::{Durable, if_there, remove_durably, replace};
 
 use super::{Store, StoreError, StoreLock, StoreResult, names_in, remove_file};
 use crate::digest::Digest;
@@ -146,11 +146,12 @@ impl Store {
             None => untagged_file_name(&record.manifest),
         };
         let path = directory.join(name);
-        replace(&path, &to_json(record)?, Durable::Name).map_err(StoreError::io("write", &path))
+        replace(&path, &to_json(record)?, Durable::Yes).map_err(StoreError::io("write", &path))
     }
 
     pub(crate) fn remove_ref(&self, _locked: &StoreLock, file_name: &str) -> StoreResult<()> {
-        remove_file(&self.root.join("refs").join(file_name))
+        let path = self.root.join("refs").join(file_name);
+        remove_durably(&path).map_err(StoreError::io("remove", &path))
     }
 
     pub(crate) fn layer_meta(&self, chain: &Digest) -> StoreResult<Option<LayerMeta>> {

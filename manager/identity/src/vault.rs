@@ -181,7 +181,7 @@ impl Vault {
             locked,
         };
         let bytes = serde_json::to_vec_pretty(&document).expect("strings are JSON");
-        files::replace(&self.path, &bytes, Durable::Name)
+        files::replace(&self.path, &bytes, Durable::Yes)
             .map_err(|source| self.error("write", source))
     }
 

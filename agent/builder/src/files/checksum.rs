@@ -83,7 +83,7 @@ impl Checksums {
                 bytes.extend(version.iter().chain(hash));
             }
         }
-        replace(file, &bytes, Durable::Content).map_err(Error::io("write", file))
+        replace(file, &bytes, Durable::Yes).map_err(Error::io("write", file))
     }
 
     /// The checksum of a selection. `check` is called for each file, and can cancel.

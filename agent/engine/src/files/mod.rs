@@ -114,8 +114,9 @@ impl ContainerFiles {
         };
         // The target directory is the root here, so that nothing from the container can be written outside of it.
         let root = host.open_directory(&directory)?;
-        let extractor =
-            Extractor::new(root.as_fd(), Path::new("/"), owner).with_shift(self.shift_out());
+        let extractor = Extractor::new(root.as_fd(), Path::new("/"), owner)
+            .with_shift(self.shift_out())
+            .durable();
         Ok(extractor.copy(source.directory.as_fd(), &source.name, &name)?)
     }
 
@@ -209,7 +210,9 @@ impl ContainerFiles {
             to: out.from,
             ..out
         });
-        Ok(Extractor::new(self.view.root().as_fd(), directory, owner).with_shift(shift_in))
+        Ok(Extractor::new(self.view.root().as_fd(), directory, owner)
+            .with_shift(shift_in)
+            .durable())
     }
 
     /// From the IDs that the view shows to those that the container sees, if they differ.

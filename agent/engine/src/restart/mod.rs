@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use spec::restart::RestartPolicy;
-use sys::files::{Durable, sync_directory};
+use sys::files::{Durable, if_there, sync_directory};
 
 pub(crate) use pending::Pending;
 use pending::Watch;
@@ -125,19 +125,31 @@ pub(crate) fn prevent(layout: &Layout, record: &Record, by: StoppedBy) -> Result
     let Some(_lock) = Lock::wait(&directory)? else {
         return Ok(false);
     };
-    let mark = match by {
-        StoppedBy::Person => layout.stopped_mark(id),
-        StoppedBy::Shutdown if layout.run_container(id).exists() => layout.shutdown_mark(id),
-        StoppedBy::Shutdown => return cancel(layout, id),
-    };
-    let marked = File::create(&mark);
-    // Without a policy the mark matters only after an `update --restart`: a full disk must not prevent the stop.
-    if record.spec.restart != RestartPolicy::No {
-        marked
+    let is_recorded = by == StoppedBy::Person
+        && File::create(layout.stopped_mark(id))
             .and_then(|_| sync_directory(&directory))
-            .map_err(Error::io("write", &mark))?;
+            .is_ok();
+    // A full or read-only disk must not prevent the stop. This mark lasts until the next boot.
+    if !is_recorded && record.spec.restart != RestartPolicy::No {
+        let mark = layout.shutdown_mark(id);
+        if_there(File::create(&mark)).map_err(Error::io("write", &mark))?;
     }
     cancel(layout, id)
+}
+
+/// Fails if a person has stopped a container, and the next boot would not know that.
+pub(crate) fn check_recorded(layout: &Layout, record: &Record) -> Result<()> {
+    let id = &record.id;
+    // Another command may be starting it again.
+    let lock = Lock::wait(&layout.container(id))?;
+    let is_down = lock.is_some() && !layout.run_container(id).exists();
+    if record.spec.restart == RestartPolicy::No || !is_down || is_stopped(layout, id) {
+        return Ok(());
+    }
+    Err(Error::Environment(format!(
+        "container {} has stopped, but the next boot may start it: the disk is full or read-only; stop it again when that is repaired",
+        record.name
+    )))
 }
 
 /// Sleeps until the pending restart is due or cancelled. `None` if none is pending.

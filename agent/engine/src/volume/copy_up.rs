@@ -8,9 +8,10 @@ use std::path::Path;
 
 use images::layer::{Extractor, Owner};
 use nix::fcntl::OFlag;
+use sys::files::{if_there, remove_tree};
 
 use crate::error::{Error, Result};
-use crate::in_root;
+use crate::{in_root, json};
 
 /// What an image has at `target`, in the tree of `root`; none where it has no directory.
 pub(crate) fn source(root: &OwnedFd, target: &Path) -> Result<Option<OwnedFd>> {
@@ -28,23 +29,47 @@ pub(crate) fn source(root: &OwnedFd, target: &Path) -> Result<Option<OwnedFd>> {
     }
 }
 
-/// Copies `source`, which is at `target` of the image, into the volume at `volume` when that is empty. The caller holds the lock on
-/// the volume. A copy that was broken off is begun again.
+/// Copies `source`, which is at `target` of the image, into the volume at `volume` if that is empty.
+/// The caller holds the lock on the volume.
+///
+/// The copy is completed beside the volume's files and then moved there. So an interruption leaves no
+/// partial file in the volume, and nothing in it is ever deleted or replaced.
 pub(crate) fn copy_up(source: &OwnedFd, target: &Path, volume: &Path) -> Result<()> {
-    let data = volume.join("_data");
-    let mark = volume.join("copying");
-    if mark.exists() {
-        clear(&data)?;
-    } else if !is_empty(&data)? {
-        return Ok(());
+    let [data, draft, complete] = ["_data", "copying", "copied"].map(|name| volume.join(name));
+    json::remove_tree(&draft)?;
+    if !complete.exists() {
+        if !is_empty(&data)? {
+            return Ok(());
+        }
+        fs::create_dir(&draft).map_err(Error::io("create", &draft))?;
+        if let Err(error) = copy(source, target, &draft) {
+            json::remove_tree(&draft)?;
+            return Err(error);
+        }
+        fs::rename(&draft, &complete).map_err(Error::io("rename", &draft))?;
     }
-    File::create(&mark).map_err(Error::io("write", &mark))?;
-    if let Err(error) = copy(source, target, &data) {
-        clear(&data)?;
-        let _ = fs::remove_file(&mark);
-        return Err(error);
+    move_content(&complete, &data).map_err(Error::io("move the image's files to", &data))?;
+    json::remove_tree(&complete)?;
+    json::sync_parent(&complete)
+}
+
+/// Moves the entries that `to` lacks, and the attributes. The directory itself must stay, because
+/// another container may have mounted it.
+fn move_content(from: &Path, to: &Path) -> io::Result<()> {
+    let (source, target) = (File::open(from)?, File::open(to)?);
+    let modified = source.metadata()?.modified()?;
+    for entry in fs::read_dir(from)? {
+        let name = entry?.file_name();
+        match if_there(to.join(&name).symlink_metadata())? {
+            Some(_) => remove_tree(&from.join(&name))?,
+            None => fs::rename(from.join(&name), to.join(&name))?,
+        }
     }
-    fs::remove_file(&mark).map_err(Error::io("remove", &mark))
+    source.set_modified(modified)?;
+    Extractor::new(target.as_fd(), Path::new("/"), Owner::Original)
+        .mirror(source.as_fd())
+        .map_err(io::Error::other)?;
+    target.sync_all()
 }
 
 /// The same for a mounted volume, at `data`. Others may write there too, so nothing is removed: an interrupted copy stays as it is.
@@ -58,6 +83,7 @@ pub(crate) fn copy_up_shared(source: &OwnedFd, target: &Path, data: &Path) -> Re
 fn copy(source: &OwnedFd, target: &Path, data: &Path) -> Result<()> {
     let volume = File::open(data).map_err(Error::io("open", data))?;
     Extractor::new(volume.as_fd(), Path::new("/"), Owner::Original)
+        .durable()
         .mirror(source.as_fd())
         .map_err(|error| {
             Error::io("copy into the volume from the image", target)(io::Error::other(error))
@@ -67,23 +93,6 @@ fn copy(source: &OwnedFd, target: &Path, data: &Path) -> Result<()> {
 fn is_empty(directory: &Path) -> Result<bool> {
     let mut entries = fs::read_dir(directory).map_err(Error::io("read", directory))?;
     Ok(entries.next().is_none())
-}
-
-fn clear(directory: &Path) -> Result<()> {
-    for entry in fs::read_dir(directory)
-        .map_err(Error::io("read", directory))?
-        .flatten()
-    {
-        let path = entry.path();
-        let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
-        let removed = if is_dir {
-            fs::remove_dir_all(&path)
-        } else {
-            fs::remove_file(&path)
-        };
-        removed.map_err(Error::io("remove", &path))?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -146,16 +155,18 @@ mod tests {
             "not empty any more"
         );
 
-        fs::write(volume.join("copying"), "").unwrap();
-        fill(&root, "/srv", &volume);
-        assert_eq!(
-            fs::read_to_string(data.join("one")).unwrap(),
-            "changed",
-            "a broken-off copy is begun again"
-        );
-        assert!(!volume.join("copying").exists());
+        // An interrupted copy is completed, but not over what a container has written since.
+for (name, text) in [("copying/half", ""), ("copied/one", "image"), ("copied/rest", "image")] {
+let path = volume.join(name);
+fs::create_dir_all(path.parent().unwrap()).unwrap();
+fs::write(path, text).unwrap();
+}
+fill(&root, "/srv", &volume);
+assert_eq!(fs::read_to_string(data.join("one")).unwrap(), "1");
+assert_eq!(json::names(&data).unwrap(), ["link", "one", "rest", "sub"]);
+assert_eq!(json::names(&volume).unwrap(), ["_data"]);
 
-        let shared = dir.path().join("shared");
+let shared = dir.path().join("shared");
         fs::create_dir(&shared).unwrap();
         let srv = source(&root, Path::new("/srv")).unwrap().unwrap();
         copy_up_shared(&srv, Path::new("/srv"), &shared).unwrap();

@@ -120,7 +120,7 @@ pub(crate) fn create(
         // Independent of the caller's umask: processes of any user may need access.
         .and_then(|()| fs::set_permissions(beside.join("_data"), fs::Permissions::from_mode(0o755)))
         .map_err(Error::io("make", &beside))
-        .and_then(|()| json::write(&beside.join("volume.json"), &volume, Durable::Content))
+        .and_then(|()| json::write(&beside.join("volume.json"), &volume, Durable::Yes))
         .and_then(|()| {
             let target = volumes.join(&volume.name);
             fs::rename(&beside, &target).map_err(Error::io("make", &target))
@@ -132,6 +132,7 @@ pub(crate) fn create(
             None => Err(error),
         };
     }
+    json::sync_parent(&beside)?;
     Ok(volume)
 }
 
@@ -215,6 +216,7 @@ pub(crate) fn remove(
         other => other.map_err(Error::io("remove", &path))?,
     }
     drop(turn);
+    json::sync_parent(&beside)?;
     json::remove_tree(&beside).map(|()| true)
 }
 
