@@ -37,6 +37,17 @@ pub(crate) struct RootPlan {
 }
 
 impl RootPlan {
+    /// The path in the container of a bind's source, if that is in a mount which is made before it.
+    fn inner_source(&self, planned: &MountPlan) -> Option<PathBuf> {
+        let inside = Path::new("/").join(planned.source.strip_prefix(&self.path).ok()?);
+        let mut earlier = self
+            .mounts
+            .iter()
+            .take_while(|other| !std::ptr::eq(*other, planned));
+        (planned.kind == "bind" && earlier.any(|other| inside.starts_with(&other.destination)))
+            .then_some(inside)
+    }
+
     fn propagates(&self, kind: MsFlags) -> bool {
         self.propagation.is_some_and(|flags| flags.contains(kind))
     }
@@ -65,6 +76,9 @@ impl Sources {
         let source = |(planned, mapped): (&MountPlan, Option<OwnedFd>)| {
             if let Some(mount) = mapped {
                 return Ok(Some(Source::Detached(mount)));
+            }
+            if let Some(path) = plan.inner_source(planned) {
+                return Ok(Some(Source::InRoot(path)));
             }
             let source = match mounts::open_source(planned) {
                 Err(error) if denied(&error) => Some(ask_parent(&planned.source)?),

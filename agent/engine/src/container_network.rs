@@ -10,6 +10,7 @@ use spec::network::NetworkEndpoint;
 use spec::security::Sysctl;
 use sys::files::Durable;
 
+use crate::addresses;
 use crate::conflicts;
 use crate::container::{Record, short};
 use crate::engine::Engine;
@@ -147,6 +148,7 @@ pub(crate) fn join(
             .map(|server| server.0)
             .collect(),
         ip: endpoint.ip,
+        former_ip: addresses::former(&engine.layout, record).remove(&endpoint.network),
         mac: endpoint.mac.map(|mac| mac.0),
         ports: if is_on_standby { Vec::new() } else { ports },
         port_group: record.spec.port_group.clone(),
@@ -154,6 +156,14 @@ pub(crate) fn join(
     });
     let attachment = attachment.map_err(|error| conflicts::of_network(engine, error))?;
     engine.record_event(Event::endpoint("connect", &attachment.endpoint));
+    if attachment.network.driver == network::Driver::Bridge {
+        addresses::remember(
+            &engine.layout,
+            record,
+            &endpoint.network,
+            attachment.endpoint.ip,
+        )?;
+    }
     Ok(attachment)
 }
 
@@ -162,6 +172,10 @@ pub(crate) fn aliases(record: &Record, endpoint: &NetworkEndpoint) -> Vec<String
     let mut aliases = vec![short(&record.id).to_owned()];
     if record.spec.replaces.is_none() {
         aliases.extend(endpoint.aliases.iter().cloned());
+        // The names of tasks come from the managers.
+        let hostname = record.spec.container.hostname.clone();
+        let is_new = |name: &String| *name != record.name && !endpoint.aliases.contains(name);
+        aliases.extend(hostname.filter(|name| !record.spec.of_cluster && is_new(name)));
     }
     aliases
 }

@@ -11,6 +11,7 @@ use crate::container::{Container, Record, short};
 use crate::container_network;
 use crate::engine::Engine;
 use crate::error::Result;
+use crate::events::Event;
 use crate::json;
 use crate::network_plan::{NetworkPlan, plan};
 use crate::run;
@@ -63,6 +64,7 @@ pub(crate) fn complete(engine: &Engine, mut record: Record, predecessor: &str) -
             aliases,
             ports: ports.unwrap_or_default(),
         })?;
+        engine.record_event(Event::container(Event::TAKE_OVER, &record));
     }
     change::end(engine, id)
 }

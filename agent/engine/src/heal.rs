@@ -9,11 +9,12 @@ use crate::build;
 use crate::change;
 use crate::commit;
 use crate::engine::Engine;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::host;
 use crate::id;
 use crate::json;
 use crate::lock::{self, Lock};
+use crate::orphan;
 use crate::records::{self, UNKNOWN_EXIT_CODE};
 use crate::remove;
 use crate::restart;
@@ -169,6 +170,14 @@ fn full_check(engine: &Engine, after_boot: bool, report: &mut HealReport) -> Res
     if after_boot {
         for id in records::ids(layout)? {
             if !layout.started_mark(&id).exists() || layout.run_container(&id).exists() {
+                continue;
+            }
+            if orphan::find(layout, &id).is_some() {
+                note(
+                    report,
+                    id,
+                    Err(Error::Environment(orphan::PROBLEM.to_owned())),
+                );
                 continue;
             }
             if let Some(_lock) = Lock::attempt(&layout.container(&id))?

@@ -88,6 +88,10 @@ impl Layout {
         self.container(id).join("restart.json")
     }
 
+    pub(crate) fn addresses(&self, id: &str) -> PathBuf {
+        self.container(id).join("addresses.json")
+    }
+
     pub(crate) fn exit(&self, id: &str) -> PathBuf {
         self.container(id).join("exit.json")
     }

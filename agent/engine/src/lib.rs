@@ -11,6 +11,7 @@
 //! The engine never mounts anything on the host, never pins a namespace, keeps no process of its own, and holds no
 //! lock over slow work that another container could wait for.
 
+mod addresses;
 mod apparmor;
 mod attach;
 mod boot;
@@ -57,6 +58,7 @@ mod network_files;
 mod network_plan;
 mod oci;
 mod operations;
+mod orphan;
 pub mod predefined;
 mod private;
 mod prune;

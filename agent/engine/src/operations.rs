@@ -408,6 +408,7 @@ impl Engine {
 
     fn running(&self, name: &str, operation: &'static str) -> Result<Record> {
         let record = records::find(&self.layout, name)?;
+        crate::orphan::refuse(&self.layout, &record, operation)?;
         match run::status(&self.runtime, &record.id) {
             Some(_) => Ok(record),
             None => Err(stop::not_running(operation, &record)),

@@ -16,6 +16,7 @@ use crate::id;
 use crate::json;
 use crate::layout::Layout;
 use crate::lock::{self, Lock};
+use crate::orphan;
 use crate::restart;
 
 /// Exit code of a container that was running when the host went down.
@@ -159,7 +160,13 @@ pub(crate) fn observe(layout: &Layout, runtime: &Runtime, id: &str) -> Result<St
     }
     Ok(match exit(layout, id)? {
         Some(exit) => ended(exit),
-        None => State::new(Status::Created),
+        None => match orphan::find(layout, id) {
+            Some(orphan) => State {
+                error: Some(orphan::PROBLEM.to_owned()),
+                ..alive(layout, id, orphan.pid, Status::Running)
+            },
+            None => State::new(Status::Created),
+        },
     })
 }
 
@@ -183,6 +190,8 @@ pub(crate) fn exit(layout: &Layout, id: &str) -> Result<Option<ExitStatus>> {
     let path = layout.exit(id);
     match json::read(&path) {
         Err(Error::Damaged { .. }) => {}
+        // If the disk takes no file, the monitor's lock has the only copy.
+        Ok(None) => return Ok(json::read(&layout.monitor_lock(id)).unwrap_or(None)),
         read => return read,
     }
     let written = fs::metadata(&path).and_then(|meta| meta.modified());
@@ -204,15 +213,19 @@ pub(crate) fn exit(layout: &Layout, id: &str) -> Result<Option<ExitStatus>> {
 /// The state of a running container; `None` if it has exited meanwhile.
 fn running(layout: &Layout, runtime: &Runtime, id: &str) -> Option<State> {
     let status = crate::run::status(runtime, id)?;
+    Some(alive(layout, id, status.pid, status.status))
+}
+
+fn alive(layout: &Layout, id: &str, pid: i32, status: Status) -> State {
     let started_at = fs::metadata(layout.started_mark(id))
         .and_then(|meta| meta.modified())
         .ok()
         .and_then(|time| jiff::Timestamp::try_from(time).ok());
-    Some(State {
-        pid: Some(status.pid),
+    State {
+        pid: Some(pid),
         started_at,
-        ..State::new(status.status)
-    })
+        ..State::new(status)
+    }
 }
 
 fn ended(exit: ExitStatus) -> State {

@@ -28,6 +28,7 @@ use crate::mount_points;
 use crate::namespaces;
 use crate::network_files::{self, Resolver};
 use crate::oci::{self, Input, Namespaces, RootSource};
+use crate::orphan;
 use crate::records;
 use crate::remove;
 use crate::request::{RunSpec, Stdio};
@@ -135,6 +136,7 @@ fn start_locked(
     stdio: Stdio,
     volumes: Result<PreparedVolumes>,
 ) -> Result<(Option<AttachClient>, Vec<String>)> {
+    orphan::refuse(&engine.layout, record, "start")?;
     // The end of the last run may still be tidied up, or its tidying was killed.
     remove::end_run(engine, record)?;
     let former = records::exit(&engine.layout, &record.id)?;
@@ -266,6 +268,9 @@ fn run_once(
         inherited,
     })?;
     drop(volumes.locks);
+    if let Some(status) = run::status(&engine.runtime, id) {
+        orphan::note_process(layout, id, status.pid)?;
+    }
     let limits = &record.spec.container.resources;
     let ignored = run::ignored_limit(&engine.runtime, &record.id, limits);
     network.warnings.extend(ignored);

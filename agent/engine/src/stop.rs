@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::signal::Signal;
+use nix::unistd::Pid;
 use sys::lock::wait_until_free;
 use sys::process::pidfd;
 
@@ -19,6 +21,7 @@ use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::Event;
 use crate::lock::{self, Lock};
+use crate::orphan;
 use crate::records;
 use crate::remove;
 use crate::restart::{self, StoppedBy};
@@ -232,6 +235,8 @@ fn tidy(engine: &Engine, record: &Record) -> Result<()> {
 pub(crate) struct Process {
     descriptor: OwnedFd,
     pub(crate) paused: bool,
+    /// The monitor of an [orphan](crate::orphan), which has no lock to wait for.
+    monitor: Option<OwnedFd>,
 }
 
 impl Process {
@@ -246,6 +251,14 @@ impl Process {
 
     /// Waits for the exit. Returns false after the timeout.
     fn wait(&self, timeout: Option<Duration>) -> Result<bool> {
+        let has_exited = Self::wait_for(&self.descriptor, timeout)?;
+        if has_exited && let Some(monitor) = &self.monitor {
+            Self::wait_for(monitor, Some(KILL_TIMEOUT))?;
+        }
+        Ok(has_exited)
+    }
+
+    fn wait_for(process: &OwnedFd, timeout: Option<Duration>) -> Result<bool> {
         let deadline = timeout.map(|timeout| Instant::now() + timeout);
         loop {
             let left = match deadline {
@@ -257,7 +270,7 @@ impl Process {
                         .unwrap_or(PollTimeout::MAX)
                 }
             };
-            let mut descriptors = [PollFd::new(self.descriptor.as_fd(), PollFlags::POLLIN)];
+            let mut descriptors = [PollFd::new(process.as_fd(), PollFlags::POLLIN)];
             match poll(&mut descriptors, left) {
                 Ok(0) if deadline.is_some_and(|deadline| Instant::now() >= deadline) => {
                     return Ok(false);
@@ -274,7 +287,16 @@ impl Process {
 
 /// `None` when the container doesn't run.
 pub(crate) fn process(engine: &Engine, record: &Record) -> Result<Option<Process>> {
-    let Some(status) = run::status(&engine.runtime, &record.id) else {
+    let look = || {
+        run::status(&engine.runtime, &record.id).or_else(|| {
+            let pid = orphan::find(&engine.layout, &record.id)?.pid;
+            Some(run::RunStatus {
+                pid,
+                status: Status::Running,
+            })
+        })
+    };
+    let Some(status) = look() else {
         return Ok(None);
     };
     let descriptor = match pidfd(status.pid) {
@@ -283,11 +305,12 @@ pub(crate) fn process(engine: &Engine, record: &Record) -> Result<Option<Process
         Err(error) => return Err(Error::io("open", "the container's process")(error)),
     };
     // The same still, so the descriptor is not that of a later process with the same number.
-    let same =
-        run::status(&engine.runtime, &record.id).is_some_and(|again| again.pid == status.pid);
+    let same = look().is_some_and(|again| again.pid == status.pid);
     Ok(same.then_some(Process {
         descriptor,
         paused: status.status == Status::Paused,
+        monitor: orphan::find(&engine.layout, &record.id)
+            .and_then(|orphan| pidfd(orphan.monitor).ok()),
     }))
 }
 
@@ -295,6 +318,11 @@ pub(crate) fn process(engine: &Engine, record: &Record) -> Result<Option<Process
 fn send(engine: &Engine, record: &Record, signal: i32) -> Result<()> {
     // First, so that it comes before the event of the exit.
     engine.record_event(Event::container("kill", record).with("signal", signal));
+    if let Some(orphan) = orphan::find(&engine.layout, &record.id) {
+        let sent = Signal::try_from(signal)
+            .and_then(|signal| nix::sys::signal::kill(Pid::from_raw(orphan.pid), signal));
+        return sent.map_err(Error::errno("signal", "the container's process"));
+    }
     match run::kill(engine, record, signal) {
         // It has exited meanwhile.
         Err(Error::Runtime { .. }) if run::status(&engine.runtime, &record.id).is_none() => Ok(()),

@@ -26,7 +26,7 @@ impl Networks {
             return rootless.connect(spec);
         }
         check(spec)?;
-        if let Some(address) = spec.ip {
+        if let Some(address) = spec.ip.or(spec.former_ip) {
             self.free_address(spec.network, address)?;
         }
         let mut route = Route::open()?;
@@ -72,7 +72,11 @@ impl Networks {
             });
         }
         // The lease first: should we die on the way, it tells that something may be left.
-        let (ip, gateway) = self.state.lease(&network, spec.id, spec.ip)?;
+        let lease = |address| self.state.lease(&network, spec.id, address);
+        let (ip, gateway) = match (spec.ip, network.driver) {
+            (None, Driver::Bridge) => lease(spec.former_ip).or_else(|_| lease(None))?,
+            _ => lease(spec.ip)?,
+        };
         match self.make_room(spec, &network, (ip, gateway), route, warnings) {
             Ok((bridge, endpoint)) => Ok((network, bridge, endpoint)),
             Err(error) => {

@@ -280,6 +280,8 @@ pub struct EndpointSpec<'a> {
     pub dns: Vec<IpAddr>,
     /// A fixed address; `None` takes the next free one.
     pub ip: Option<Ipv4Addr>,
+    /// The address to take if none is fixed and it is free. Networks of the cluster ignore it.
+    pub former_ip: Option<Ipv4Addr>,
     /// A fixed Ethernet address; `None` takes one that follows from the IPv4 address.
     pub mac: Option<[u8; 6]>,
     /// Ports to publish, with every host port chosen (see [`Networks::reserve_ports`](crate::Networks::reserve_ports)).

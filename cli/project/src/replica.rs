@@ -21,6 +21,10 @@ const LISTEN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time in which a connection that was begun just before the switch reaches the old container.
 const IN_FLIGHT: Duration = Duration::from_millis(50);
 
+/// The time that a proxy which reads labels gets to notice the switch. Traefik applies changes at most
+/// every two seconds (`providersThrottleDuration`).
+const PROXY_RELOAD: Duration = Duration::from_secs(3);
+
 /// What `up` asks of the replicas of one service.
 pub(crate) struct Rules<'a> {
     pub(crate) template: Template<'a>,
@@ -143,9 +147,15 @@ impl<'a> Replica<'a> {
         let template = &self.rules.template;
         let inherits = !self.inherited_volumes(old).is_empty();
         let reason = desired::why_stop_first(template.project, template.service, inherits);
-        let holds_host_ports =
-            old.is_alive() && old.endpoints.is_empty() && !self.spec.ports.is_empty();
-        reason.or_else(|| holds_host_ports.then(|| "it has no network of its own".to_owned()))
+        if reason.is_some() || !old.is_alive() || self.spec.ports.is_empty() {
+            return reason;
+        }
+        if old.endpoints.is_empty() {
+            return Some("it has no network of its own".to_owned());
+        }
+        let publishes = old.endpoints.iter().any(|on| !on.ports.is_empty());
+        (publishes && old.record.spec.port_group != self.spec.port_group)
+            .then(|| "another tool has created it, so it can't share its ports".to_owned())
     }
 
     /// If a dependency fails, a successor that has not run yet is of no use.
@@ -224,7 +234,11 @@ impl<'a> Replica<'a> {
             mounts.retain(|mount| mount.target != inherited.target);
             mounts.push(inherited);
         }
-        self.containers.push(self.runner.engine.create(&spec)?);
+        let new = self.runner.engine.create(&spec)?;
+        self.runner
+            .engine
+            .inherit_addresses(&new.record, &old.record)?;
+        self.containers.push(new);
         Ok(())
     }
 
@@ -352,6 +366,17 @@ impl<'a> Replica<'a> {
         let at_least = match self.has_neighbours(old)? {
             true => Duration::from_secs(NAME_TTL_SECONDS.into()),
             false => IN_FLIGHT,
+        };
+        let mut names = old.record.labels.keys();
+        let is_routed = names.any(|name| {
+            ["traefik.", "caddy"]
+                .iter()
+                .any(|proxy| name.starts_with(proxy))
+        });
+        let at_least = if is_routed {
+            at_least.max(PROXY_RELOAD)
+        } else {
+            at_least
         };
         self.runner.wait("Container", &self.name, None, |_| {
             let (open, waited) = (old.listeners().connections, begun.elapsed());

@@ -137,6 +137,8 @@ pub(crate) enum Source {
     Path(OwnedFd),
     /// A detached mount.
     Detached(OwnedFd),
+    /// A path in the container, which exists once the earlier mounts are made.
+    InRoot(PathBuf),
 }
 
 /// Creates a mount in `root`. A read-only tmpfs stays writable, so that mount points and devices can be created in it. It is returned, and
@@ -227,6 +229,12 @@ fn bind(root: &Root, planned: &MountPlan, source: Source) -> Result<()> {
     let tree = match source {
         Source::Path(source) => clone_source(planned, source)?,
         Source::Detached(tree) => tree,
+        Source::InRoot(path) => {
+            let source = root
+                .find(&path)
+                .map_err(Error::sys("open bind source", planned.source.display()))?;
+            clone_source(planned, source)?
+        }
     };
     let is_directory = safefs::is_directory(&tree);
     let (make, kind) = match is_directory.map_err(Error::sys("stat", planned.source.display()))? {

@@ -19,7 +19,7 @@ use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::lock::Lock;
 use crate::volume::mounted::{self, PreparedVolumes, on_own_thread};
-use crate::{in_root, rootfs, run, start, volume};
+use crate::{in_root, orphan, rootfs, run, start, volume};
 
 #[derive(Debug)]
 pub(super) struct View {
@@ -50,6 +50,7 @@ impl View {
         if let Some(view) = View::of_running(engine, record) {
             return Ok(view);
         }
+        orphan::refuse(&engine.layout, record, "open the files of")?;
         let root = rootfs::snapshot(engine, record, "open the files of")?.mount_detached(false)?;
         start::check_sources(record)?;
         let namespace = on_own_thread(|| assemble(engine, record, &root, &volumes))?;

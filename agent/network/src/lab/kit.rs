@@ -52,6 +52,7 @@ pub(super) fn spec<'a>(
         aliases: vec![],
         dns: vec![],
         ip: None,
+        former_ip: None,
         mac: None,
         ports: ports.to_vec(),
         port_group: None,

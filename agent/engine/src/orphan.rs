@@ -1,0 +1,71 @@
+//! Containers that still run although their files below the run root were deleted, as systemd does
+//! when a user logs out. The runtime no longer knows them. They are recognised by the mark of their
+//! start, so that they can be stopped and are never started twice.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+
+use crate::container::Record;
+use crate::error::{Error, Result};
+use crate::host;
+use crate::layout::Layout;
+
+/// The explanation for people.
+pub(crate) const PROBLEM: &str = "it runs, but its files below the run root are gone; if you gave no other --run-root, repair it with `minictl restart`";
+
+/// The processes of such a container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Orphan {
+    pub(crate) pid: i32,
+    pub(crate) monitor: i32,
+}
+
+/// Adds the first process to the mark of the start, which has the boot ID.
+pub(crate) fn note_process(layout: &Layout, id: &str, pid: i32) -> Result<()> {
+    let Some((_, start)) = parent_and_start(pid) else {
+        return Ok(());
+    };
+    let path = layout.started_mark(id);
+    let append = || -> io::Result<()> {
+        let mut mark = File::options().append(true).open(&path)?;
+        let started_at = mark.metadata()?.modified()?;
+        mark.write_all(format!(" {pid} {start}").as_bytes())?;
+        mark.set_modified(started_at)
+    };
+    append().map_err(Error::io("write", &path))
+}
+
+pub(crate) fn find(layout: &Layout, id: &str) -> Option<Orphan> {
+    if layout.run_container(id).exists() {
+        return None;
+    }
+    let mark = fs::read_to_string(layout.started_mark(id)).ok()?;
+    let (pid, noted) = mark
+        .strip_prefix(&*host::boot_id())?
+        .trim()
+        .split_once(' ')?;
+    let pid = pid.parse().ok()?;
+    let (monitor, start) = parent_and_start(pid)?;
+    (start == noted).then_some(Orphan { pid, monitor })
+}
+
+/// Refuses an operation that needs a container which doesn't run.
+pub(crate) fn refuse(layout: &Layout, record: &Record, operation: &'static str) -> Result<()> {
+    match find(layout, &record.id) {
+        None => Ok(()),
+        Some(_) => Err(Error::State {
+            operation,
+            object: format!("container {}", record.name),
+            why: PROBLEM.to_owned(),
+        }),
+    }
+}
+
+/// Fields 4 and 22 of proc_pid_stat(5); `None` if the process has ended.
+fn parent_and_start(pid: i32) -> Option<(i32, String)> {
+    let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
+    let stat = String::from_utf8_lossy(&stat);
+    let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
+    fields.next().filter(|state| *state != "Z")?;
+    Some((fields.next()?.parse().ok()?, fields.nth(17)?.to_owned()))
+}
