@@ -51,6 +51,8 @@ use command::CommandLine;
 
 /// The program `minictl`.
 pub fn main() -> ExitCode {
+    sys::signals::reset_inherited();
+    sys::process::make_streams_blocking();
     let code = match arguments::parse(std::env::args_os().collect()) {
         Ok(line) => perform(line),
         Err(error) => arguments::refuse(&error),

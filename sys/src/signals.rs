@@ -77,6 +77,21 @@ impl Drop for Signals {
     }
 }
 
+/// Undoes the signal settings that the caller of this program may have left. Call it before any
+/// thread is started.
+///
+/// With SIGCHLD ignored, for example, no child could be waited for (wait(2)). The signals of a
+/// terminal stay ignored if they are, because nohup(1) and shells ask for that on purpose.
+pub fn reset_inherited() {
+    use libc::{SIGALRM, SIGCHLD, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH};
+    for number in [SIGCHLD, SIGTERM, SIGALRM, SIGUSR1, SIGUSR2, SIGWINCH] {
+        // SAFETY: SIG_DFL installs no code.
+        unsafe { libc::signal(number, libc::SIG_DFL) };
+    }
+    // This fails only for an invalid argument.
+    let _ = nix::sys::signal::SigSet::empty().thread_set_mask();
+}
+
 /// Calls [`note`], and restarts interrupted system calls.
 fn note_action() -> libc::sigaction {
     let handler: extern "C" fn(c_int) = note;

@@ -79,6 +79,7 @@ Run 'minirun COMMAND --help' for more information on a command.
 
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
+    ::sys::signals::reset_inherited();
     match dispatch() {
         Ok(code) => ExitCode::from(u8::try_from(code).unwrap_or(255)),
         Err(error) => {
