@@ -28,14 +28,9 @@ impl Archive {
         }
     }
 
-    /// Extracts it to an existing directory in `root`.
-    pub(crate) fn extract(
-        self,
-        root: BorrowedFd<'_>,
-        directory: &Path,
-        owner: Owner,
-    ) -> Result<()> {
-        Extractor::new(root, directory, owner).extract(self.0)?;
+    /// Extracts it to a directory. That is the root for its links, so nothing is written outside.
+    pub(crate) fn extract(self, directory: BorrowedFd<'_>, owner: Owner) -> Result<()> {
+        Extractor::new(directory, Path::new("/"), owner).extract(self.0)?;
         Ok(())
     }
 }

@@ -19,6 +19,9 @@ use crate::request::{Request, Source};
 use crate::session::Session;
 use crate::{base, run, stage};
 
+/// The build argument that sets the times in the image (reproducible-builds.org).
+const EPOCH: &str = "SOURCE_DATE_EPOCH";
+
 /// Builds an image for one platform. Returns it, unless the request's outputs are only files.
 ///
 /// # Errors
@@ -53,7 +56,7 @@ pub fn build_platforms(
         request,
         cache: Cache::open(engine)?,
         lease: store.lease("a running build")?,
-        epoch: epoch(request)?,
+        epoch: None,
         contexts: BTreeMap::new(),
         images: BTreeMap::new(),
         stages: Vec::new(),
@@ -64,14 +67,24 @@ pub fn build_platforms(
         session.contexts.insert(None, context);
         Ok(instructions)
     })?;
+    let mistake = |mistake| instructions.mistake(mistake);
+    let file = Dockerfile::parse(&instructions.text).map_err(mistake)?;
     let mut documents = Vec::new();
     for platform in &platforms {
         let prefix = match platforms.len() {
             1 => String::new(),
             _ => format!("{platform} "),
         };
-        let options = options(request, platform);
-        let plan = plan(&mut session, &instructions, &options, &tracker)?;
+        let mut options = options(request, platform);
+        let mut time = dockerfile::global_argument(&file, &options, EPOCH).map_err(mistake)?;
+        if time.as_deref() == Some("context") {
+            time.clone_from(&session.contexts[&None].time);
+            options
+                .args
+                .insert(EPOCH.to_owned(), time.clone().unwrap_or_default());
+        }
+        session.epoch = epoch(time.as_ref())?;
+        let plan = plan(&mut session, &file, &instructions, &options, &tracker)?;
         for warning in plan.warnings.iter().filter(|_| documents.is_empty()) {
             tracker.warn(&format!("{}: {warning}", instructions.place(warning.lines)));
         }
@@ -134,14 +147,13 @@ fn options(request: &Request, target: &Platform) -> Options {
     }
 }
 
-fn epoch(request: &Request) -> Result<Option<Timestamp>> {
-    let text = request.args.get("SOURCE_DATE_EPOCH");
+fn epoch(text: Option<&String>) -> Result<Option<Timestamp>> {
     let parse = |text: &String| {
         let seconds = text.parse().ok().filter(|seconds| *seconds >= 0);
         let time = seconds.and_then(|seconds| Timestamp::from_second(seconds).ok());
         time.ok_or_else(|| {
             Error::Invalid(format!(
-                "invalid SOURCE_DATE_EPOCH {text:?}: use seconds since 1970, such as 1700000000"
+                "invalid SOURCE_DATE_EPOCH {text:?}: use seconds since 1970, such as 1700000000, or `context`"
             ))
         })
     };
@@ -151,15 +163,15 @@ fn epoch(request: &Request) -> Result<Option<Timestamp>> {
 /// Plans the build, and gets the images that the planner asks for.
 fn plan(
     session: &mut Session<'_>,
+    file: &Dockerfile,
     instructions: &Instructions,
     options: &Options,
     tracker: &Tracker<'_>,
 ) -> Result<Plan> {
     let mistake = |mistake| instructions.mistake(mistake);
-    let file = Dockerfile::parse(&instructions.text).map_err(mistake)?;
     let mut configs = BTreeMap::new();
     loop {
-        let missing = match dockerfile::plan(&file, options, &configs).map_err(mistake)? {
+        let missing = match dockerfile::plan(file, options, &configs).map_err(mistake)? {
             Planned::Ready(plan) => return Ok(plan),
             Planned::NeedsImages(missing) => missing,
         };

@@ -2,9 +2,10 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use dockerfile::{Ignore, Lines};
+use dockerfile::{GitSource, Ignore, Lines};
 use engine::{BuildWorkspace, Engine};
 use images::layer::Owner;
 use sys::files::if_there;
@@ -24,6 +25,8 @@ const IGNORE_FILES: [&str; 2] = [".dockerignore", ".containerignore"];
 pub(crate) struct Context<'a> {
     pub(crate) tree: Tree,
     pub(crate) checksums: Checksums,
+    /// The time of its commit or of `Last-Modified`, in seconds since 1970.
+    pub(crate) time: Option<String>,
     origin: Origin<'a>,
 }
 
@@ -56,6 +59,7 @@ impl<'a> Context<'a> {
                 Context {
                     tree: Tree::of_directory(path)?,
                     checksums: Checksums::load(cache.checksum_file(&canonical.to_string_lossy())),
+                    time: None,
                     origin: Origin::Directory(canonical),
                 }
             }
@@ -83,14 +87,19 @@ impl<'a> Context<'a> {
     ) -> Result<Context<'a>> {
         let mut directory = workspace.directory().join("files");
         let saved = workspace.directory().join("context");
+        let mut time = None;
         let file = match source {
             Source::Git(url) => {
-                directory = remote::check_out(url, &directory, false)?.directory;
+                let source = GitSource::parse(url, None).map_err(Error::Invalid)?;
+                let checkout = remote::check_out(&source, &directory)?;
+                (directory, time) = (checkout.directory, Some(checkout.time));
                 None
             }
             Source::Path(path) => Some(path),
             Source::Url(url) => {
                 remote::download_for(Some(step), url, &saved)?;
+                let modified = saved.metadata().map_err(Error::io("read", &saved))?.mtime();
+                time = (modified > 0).then(|| modified.to_string());
                 Some(&saved)
             }
             Source::Stdin => File::create(&saved)
@@ -108,9 +117,7 @@ impl<'a> Context<'a> {
         let mut dockerfile = None;
         if let Some(path) = file {
             match Archive::open(path, || File::open(path))? {
-                Some(archive) => {
-                    archive.extract(tree.root(), Path::new("/"), Owner::Fixed(0, 0))?
-                }
+                Some(archive) => archive.extract(tree.root(), Owner::Fixed(0, 0))?,
                 None if matches!(source, Source::Path(_)) => {
                     return Err(Error::Invalid(format!(
                         "the build context {0} is neither a directory nor a tar archive; if it is a Dockerfile, use -f {0} .",
@@ -126,6 +133,7 @@ impl<'a> Context<'a> {
         Ok(Context {
             tree,
             checksums: Checksums::default(),
+            time,
             origin: Origin::Fetched {
                 _workspace: workspace,
                 dockerfile,

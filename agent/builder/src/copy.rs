@@ -2,10 +2,11 @@
 
 use std::cell::OnceCell;
 use std::fs::{self, File, Permissions};
+use std::os::fd::AsFd;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use dockerfile::{Copy, Source};
+use dockerfile::{Copy, GitSource, Source};
 use engine::BuildWorkspace;
 use images::layer::Owner;
 use images::{Digest, Layer};
@@ -55,7 +56,8 @@ impl<'a> Sources<'a> {
                     let checksum = self.session.checksum(&self.copy.from, query, self.step)?;
                     checksums.push(checksum.to_string());
                 }
-                Source::Url { checksum: None, .. } | Source::Git { checksum: None, .. } => {
+                Source::Url { checksum: None, .. }
+                | Source::Git(GitSource { checksum: None, .. }) => {
                     checksums.push(self.fetched(index)?.version.clone());
                 }
                 _ => {}
@@ -126,15 +128,14 @@ fn fetch<'a>(
         name: String::new(),
         version: String::new(),
     };
-    let (url, expected) = match source {
-        Source::Path { .. } => return Ok(fetched),
+    match source {
+        Source::Path { .. } => {}
         Source::Text { name, content } => {
             fetched.name = name.rsplit('/').next().unwrap_or(name).to_owned();
             let path = fetched.directory.join(&fetched.name);
             fs::write(&path, content)
                 .and_then(|()| fs::set_permissions(&path, Permissions::from_mode(0o644)))
                 .map_err(Error::io("write", &path))?;
-            return Ok(fetched);
         }
         Source::Url { url, checksum, .. } => {
             fetched.name = remote::file_name(url);
@@ -143,26 +144,14 @@ fn fetch<'a>(
             let hash = File::open(&path).and_then(hash_file);
             let hash = hash.map_err(Error::io("read", &path))?;
             fetched.version = Digest::from_sha256(hash).to_string();
-            (url, checksum)
+            remote::verify(url, &fetched.version, checksum.as_deref())?;
         }
-        Source::Git {
-            url,
-            checksum,
-            keep_git_dir,
-        } => {
-            let checkout = remote::check_out(url, &fetched.directory.join("git"), *keep_git_dir)?;
+        Source::Git(source) => {
+            let checkout = remote::check_out(source, &fetched.directory.join("git"))?;
             (fetched.directory, fetched.version) = (checkout.directory, checkout.commit);
-            (url, checksum)
         }
-    };
-    match expected {
-        Some(expected) if !fetched.version.starts_with(expected) => Err(Error::Invalid(format!(
-            "{} has the checksum {}, not {expected}; if you trust the new content, change --checksum",
-            dockerfile::without_password(url),
-            fetched.version
-        ))),
-        _ => Ok(fetched),
     }
+    Ok(fetched)
 }
 
 /// Extracts a file if it is a tar archive, and returns whether it is. `--chown` applies to its members, but `--chmod` doesn't.
@@ -186,11 +175,11 @@ fn extract(
     };
     parents.create_directories(&directory)?;
     let owner = writer.owner.map(|(uid, gid)| Owner::Fixed(uid, gid));
-    archive.extract(
-        writer.target.root(),
-        &directory,
-        owner.unwrap_or(Owner::Original),
-    )?;
+    let opened = writer
+        .target
+        .directory(&directory)
+        .map_err(Error::io("open", &directory))?;
+    archive.extract(opened.as_fd(), owner.unwrap_or(Owner::Original))?;
     Ok(true)
 }
 

@@ -1,7 +1,7 @@
 //! An image while it is being built: its layers, and its configuration as a JSON document (image-spec, config.md).
 
 use dockerfile::{Config, Stage};
-use images::{Layer, Platform};
+use images::{Digest, Layer, Platform};
 use serde_json::{Map, Value, json};
 
 use crate::error::{Error, Result};
@@ -12,6 +12,9 @@ pub(crate) struct Document {
     pub(crate) layers: Vec<Layer>,
     pub(crate) platform: Platform,
     pub(crate) config: Config,
+    /// Identifies the executions of all steps so far. A step can change a cache mount without changing
+    /// its layer, so the layers alone don't say whether later steps are still valid.
+    pub(crate) lineage: Option<Digest>,
     author: Option<String>,
     /// The time of the last layer, in RFC 3339. It comes from the cache, so a build in which nothing changed gives the same image.
     created: Option<String>,
@@ -27,6 +30,7 @@ impl Document {
             layers: Vec::new(),
             platform,
             config: Config::default(),
+            lineage: None,
             author: None,
             created: None,
             history: Vec::new(),
@@ -55,6 +59,7 @@ impl Document {
                 text("variant"),
             ),
             config: config.unwrap_or_default(),
+            lineage: None,
             author: text("author").map(str::to_owned),
             created: text("created").map(str::to_owned),
             inherited: Some(history.len()),

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 
+use dockerfile::{GitSource, without_password};
 use jiff::fmt::rfc2822::DateTimeParser;
 use reqwest::header::LAST_MODIFIED;
 
@@ -30,15 +31,12 @@ pub fn download(url: &str, path: &Path) -> Result<()> {
 /// The same for a step, which shows the progress and can cancel.
 pub(crate) fn download_for(step: Option<&Running<'_>>, url: &str, path: &Path) -> Result<()> {
     let failed = |why: String| Error::External {
-        operation: format!("download {}", dockerfile::without_password(url)),
+        operation: format!("download {}", without_password(url)),
         why,
     };
     let broken = |error: reqwest::Error| failed(sys::error::root(&error).to_string());
     let url = reqwest::Url::parse(url).map_err(|error| {
-        Error::Invalid(format!(
-            "{} is not a URL: {error}",
-            dockerfile::without_password(url)
-        ))
+        Error::Invalid(format!("{} is not a URL: {error}", without_password(url)))
     })?;
     let mut options = File::options();
     let file = options.write(true).create_new(true).mode(0o600).open(path);
@@ -89,37 +87,55 @@ pub(crate) fn file_name(url: &str) -> String {
 /// The files of a commit.
 pub(crate) struct Checkout {
     pub(crate) commit: String,
+    /// The time of the commit, in seconds since 1970.
+    pub(crate) time: String,
     /// The directory that the URL names.
     pub(crate) directory: PathBuf,
 }
 
-/// Checks out `URL[#REF[:DIRECTORY]]` with its submodules, using the host's `git` and its credentials.
-pub(crate) fn check_out(url: &str, directory: &Path, keep_git_dir: bool) -> Result<Checkout> {
-    let (address, fragment) = url.split_once('#').unwrap_or((url, ""));
-    let (reference, below) = fragment.split_once(':').unwrap_or((fragment, ""));
-    let reference = Some(reference).filter(|reference| !reference.is_empty());
-    let reference = reference.unwrap_or("HEAD");
+/// Fails unless the digest or commit of what was fetched from `url` begins with the expected one.
+pub(crate) fn verify(url: &str, actual: &str, expected: Option<&str>) -> Result<()> {
+    match expected {
+        Some(expected) if !actual.starts_with(expected) => Err(Error::Invalid(format!(
+            "{} has the checksum {actual}, not {expected}; if you trust the new content, change --checksum",
+            without_password(url)
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Checks out a commit, using the host's `git` and its credentials.
+pub(crate) fn check_out(source: &GitSource, directory: &Path) -> Result<Checkout> {
     let failed = |why: String| Error::External {
-        operation: format!("check out {}", dockerfile::without_password(url)),
-        why,
+        operation: format!("check out {}", without_password(&source.address)),
+        why: without_password(&why),
     };
-    let git = |arguments: &[&str]| git(directory, arguments).map_err(failed);
+    let (address, settings) = git_settings(&source.address);
+    let git = |arguments: &[&str]| git(directory, &settings, arguments).map_err(failed);
+    let whole_commit = source.checksum.as_deref().filter(|hash| hash.len() >= 40);
+    let reference = source
+        .reference
+        .as_deref()
+        .or(whole_commit)
+        .unwrap_or("HEAD");
     fs::create_dir(directory).map_err(Error::io("create", directory))?;
     git(&["init", "--quiet"])?;
-    git(&["remote", "add", "--", "origin", address])?;
+    git(&["remote", "add", "--", "origin", &address])?;
     // Not every server can send a single commit.
     git(&["fetch", "--quiet", "--depth=1", "--", "origin", reference])
         .or_else(|_| git(&["fetch", "--quiet", "--", "origin", reference]))?;
     git(&["checkout", "--quiet", "FETCH_HEAD"])?;
-    git(&["submodule", "update", "--quiet", "--init", "--recursive"])?;
     let commit = git(&["rev-parse", "HEAD"])?;
-    if keep_git_dir {
-        let public = dockerfile::without_password(address);
-        git(&["remote", "set-url", "--", "origin", &public])?;
-    } else {
-        let metadata = directory.join(".git");
-        fs::remove_dir_all(&metadata).map_err(Error::io("remove", &metadata))?;
+    verify(&address, &commit, source.checksum.as_deref())?;
+    let time = git(&["log", "-1", "--no-show-signature", "--format=%ct"])?;
+    if !source.skip_submodules {
+        git(&["submodule", "update", "--quiet", "--init", "--recursive"])?;
     }
+    if !source.keep_git_dir {
+        let metadata = directory.join(".git");
+        sys::files::remove_tree(&metadata).map_err(Error::io("remove", &metadata))?;
+    }
+    let below = source.directory.as_deref().unwrap_or_default();
     let tree = Tree::of_directory(directory)?;
     let resolved = tree.resolve(below)?;
     if !tree.is_directory(&resolved)? {
@@ -127,13 +143,32 @@ pub(crate) fn check_out(url: &str, directory: &Path, keep_git_dir: bool) -> Resu
     }
     Ok(Checkout {
         commit,
+        time,
         directory: directory.join(resolved),
     })
 }
 
+/// The address that Git may store, and the settings for each command (git-config(1)). A password is
+/// only in the settings, so neither the repository nor its submodules have it in a file.
+fn git_settings(address: &str) -> (String, Vec<String>) {
+    let mut settings = vec![
+        "http.lowSpeedLimit=1".to_owned(),
+        format!("http.lowSpeedTime={}", TIMEOUT.as_secs()),
+    ];
+    let public = without_password(address);
+    if !address.starts_with("http") || public == address {
+        return (address.to_owned(), settings);
+    }
+    let origin = |url: &str| url.split('/').take(3).collect::<Vec<_>>().join("/");
+    let private = origin(address).replace('=', "%3D");
+    settings.push(format!("url.{private}/.insteadOf={}/", origin(&public)));
+    (public, settings)
+}
+
 /// Runs `git`, and returns its output or its complaint.
-fn git(directory: &Path, arguments: &[&str]) -> Result<String, String> {
+fn git(directory: &Path, settings: &[String], arguments: &[&str]) -> Result<String, String> {
     let mut command = Command::new("git");
+    command.args(settings.iter().flat_map(|setting| ["-c", setting]));
     command.args(arguments).current_dir(directory);
     command.env("GIT_TERMINAL_PROMPT", "0").stdin(Stdio::null());
     // They are set if the build is started by a Git hook, and would lead to the caller's repository.

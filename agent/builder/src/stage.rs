@@ -13,7 +13,7 @@ use crate::session::{Session, chain_id};
 use crate::{base, cache, run};
 
 /// Raise it when the same action on the same files begins to give another layer.
-const KEY_VERSION: u32 = 1;
+const KEY_VERSION: u32 = 2;
 
 /// Builds a stage. It waits for another stage only at the step that reads it. `prefix` begins the titles of its steps.
 pub(crate) fn build(
@@ -56,6 +56,7 @@ pub(crate) fn build(
             builder.build(action)
         });
         let made = made.map_err(|error| instructions.blame(Some(step.lines), error))?;
+        document.lineage = Some(cache::key(&(&document.lineage, action, &made.created)));
         let time = epoch.clone().unwrap_or(made.created);
         document.add(&step.history, Some(made.layer), Some(time));
     }
@@ -107,10 +108,11 @@ impl StepBuilder<'_> {
         }
     }
 
-    /// The key depends on the content of the layers below, not on how they were made.
+    /// The key depends on the layers below and on the steps that made them. `COPY --link` has none below it.
     fn key(&self, below: &[Layer], action: &Action, inputs: impl serde::Serialize) -> Digest {
         let latest_time = self.session.layer_options().latest_time;
-        cache::key(&(KEY_VERSION, chain_id(below), action, inputs, latest_time))
+        let below = chain_id(below).map(|layers| (layers, &self.below.lineage));
+        cache::key(&(KEY_VERSION, below, action, inputs, latest_time))
     }
 
     /// Takes the step's layer from the cache, or makes it and puts it there.

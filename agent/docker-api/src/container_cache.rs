@@ -75,7 +75,7 @@ impl ContainerCache {
                 .filter_map(|id| engine.container(id).ok())
                 .collect(),
         };
-        for container in read.into_iter().filter(|one| !one.record.spec.build_step) {
+        for container in read {
             let (id, json) = (
                 container.id().to_owned(),
                 summary(&container, engine.config()).to_string(),

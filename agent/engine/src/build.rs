@@ -6,6 +6,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use images::{Digest, Image, Layer};
+use sys::files::Durable;
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
@@ -61,8 +62,19 @@ impl BuildWorkspace<'_> {
         Ok(directory)
     }
 
-    /// Creates the container of a step on `layers`, bottom first, and returns its ID. Lists of containers don't show it.
-    pub fn create_container(&self, mut spec: RunSpec, layers: &[Layer]) -> Result<String> {
+    /// Creates the container of a step on `layers`, bottom first, and returns its ID. It can't be listed or inspected.
+    /// `secret_env` has further variables (`NAME=VALUE`), which are only stored below the run root.
+    pub fn create_container(
+        &self,
+        mut spec: RunSpec,
+        secret_env: &[String],
+        layers: &[Layer],
+    ) -> Result<String> {
+        if !secret_env.is_empty() {
+            let path = self.secrets_directory()?.join("env.json");
+            json::write(&path, &secret_env, Durable::No)?;
+            spec.secret_env = Some(path);
+        }
         let layers: Vec<Digest> = layers.iter().map(|layer| layer.chain_id.clone()).collect();
         // The layers have no configuration and no manifest, so their chain ID stands in for both.
         let id = layers.last().cloned().unwrap_or_else(|| Digest::of(&[]));

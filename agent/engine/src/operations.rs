@@ -73,6 +73,10 @@ impl Engine {
     /// The container of this name, id, or beginning of an id.
     pub fn container(&self, name: &str) -> Result<Container> {
         let record = records::find(&self.layout, name)?;
+        // The arguments of a build step and of its processes may have secrets.
+        if record.spec.build_step {
+            return Err(Error::container(name));
+        }
         let endpoints = self.networks.endpoints_of(&record.id)?;
         records::container(&self.layout, &self.runtime, record, &endpoints)
     }
@@ -245,7 +249,7 @@ impl Engine {
 
     /// The processes of a container, as `ps -ef` shows them.
     pub fn top(&self, name: &str) -> Result<ProcessTable> {
-        stats::top(self, name)
+        stats::top(self, self.container(name)?.id())
     }
 
     /// Cleans up after a container has exited: removes its network, and the container itself if it was run with `--rm`. Idempotent. Only

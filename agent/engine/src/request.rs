@@ -27,6 +27,9 @@ pub struct RunSpec {
     pub name: Option<String>,
     /// Files with environment variables; those of `container` take precedence.
     pub env_files: Vec<PathBuf>,
+    /// A JSON list of further variables, which is read at the start and never copied to the data root.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret_env: Option<PathBuf>,
     /// Files with labels; those of `container` take precedence.
     pub label_files: Vec<PathBuf>,
     /// Removed when it ends.

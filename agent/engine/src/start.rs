@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::Ipv4Addr;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -422,11 +422,21 @@ fn write_spec(
         },
     })?;
     edits.apply(&mut config)?;
-    json::write(
-        &engine.layout.file(&record.id, "config.json"),
-        &config,
-        Durable::No,
-    )
+    let path = engine.layout.file(&record.id, "config.json");
+    let Some(secrets) = &request.secret_env else {
+        return json::write(&path, &config, Durable::No);
+    };
+    let variables: Vec<String> = json::read(secrets)?
+        .ok_or_else(|| Error::io("read", secrets)(io::ErrorKind::NotFound.into()))?;
+    if let Some(process) = config.process_mut() {
+        let env = process.env_mut().get_or_insert_default();
+        for variable in variables {
+            spec::environment::set(env, variable);
+        }
+    }
+    let in_memory = secrets.with_file_name("config.json");
+    json::write(&in_memory, &config, Durable::No)?;
+    symlink(&in_memory, &path).map_err(Error::io("create", &path))
 }
 
 /// Writes the health check for the monitor. Returns whether there is one.

@@ -113,6 +113,7 @@ fn spec(options: Options) -> Result<RunSpec, Failure> {
         networks: all(&network.networks)?,
         of_cluster: false,
         build_step: false,
+        secret_env: None,
         port_group: None,
         replaces: None,
         network_aliases: network.aliases,

@@ -19,6 +19,7 @@ pub mod path;
 mod pattern;
 mod plan;
 mod step;
+mod url;
 mod words;
 
 pub use chmod::Chmod;
@@ -28,8 +29,6 @@ pub use ignore::Ignore;
 pub use mount::{CacheSharing, Mount, MountKind, Permissions};
 pub use parse::Dockerfile;
 pub use pattern::Pattern;
-pub use plan::{Options, Planned, plan};
-pub use step::{
-    Action, Copy, ImageName, Input, Network, Plan, Run, Script, Source, Stage, Step, is_git_url,
-    without_password,
-};
+pub use plan::{Options, Planned, global_argument, plan};
+pub use step::{Action, Copy, ImageName, Input, Network, Plan, Run, Script, Source, Stage, Step};
+pub use url::{GitSource, is_git_url, without_password};

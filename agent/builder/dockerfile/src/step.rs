@@ -8,6 +8,7 @@ use crate::chmod::Chmod;
 use crate::config::Config;
 use crate::error::{Error, Lines};
 use crate::mount::Mount;
+use crate::url::GitSource;
 
 /// The stages that a target needs.
 #[derive(Debug, Clone, PartialEq)]
@@ -182,14 +183,7 @@ pub enum Source {
         unpack: bool,
     },
     /// A Git repository.
-    Git {
-        /// `URL[#REF[:DIRECTORY]]`.
-        url: String,
-        /// The expected commit, or a prefix of it.
-        checksum: Option<String>,
-        /// `.git` is copied too.
-        keep_git_dir: bool,
-    },
+    Git(GitSource),
 }
 
 impl Action {
@@ -201,22 +195,4 @@ impl Action {
             Action::MakeDirectory { .. } => Vec::new(),
         }
     }
-}
-
-/// Whether Docker takes this for the address of a Git repository.
-pub fn is_git_url(text: &str) -> bool {
-    let address = text.split('#').next().unwrap_or(text);
-    let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|start| address.starts_with(start));
-    has_prefix(&["git://", "ssh://", "git@"])
-        || has_prefix(&["http://", "https://"]) && address.ends_with(".git")
-}
-
-/// Removes `USER:PASSWORD@` from a URL, for messages and the image's history.
-pub fn without_password(source: &str) -> String {
-    let Some((scheme, rest)) = source.split_once("://") else {
-        return source.to_owned();
-    };
-    let authority = rest.split('/').next().unwrap_or(rest);
-    let host = authority.rfind('@').map_or(0, |at| at + 1);
-    format!("{scheme}://{}", &rest[host..])
 }

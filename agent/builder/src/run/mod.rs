@@ -81,7 +81,8 @@ pub(crate) fn run(
     options.exclude = session.read_layers(&below.layers, |tree| mount_points(tree, &mounts))?;
 
     let spec = container(session.request, run, &mounts);
-    let id = workspace.create_container(spec, &below.layers)?;
+    let secret_env = [&run.proxy_env[..], &mounts.env].concat();
+    let id = workspace.create_container(spec, &secret_env, &below.layers)?;
     let attached = Stdio::Attached {
         rows: 0,
         columns: 0,
@@ -130,7 +131,7 @@ fn container(request: &Request, run: &Run, mounts: &Mounts) -> RunSpec {
     RunSpec {
         container: ContainerConfig {
             command: run.arguments.clone(),
-            env: [&run.proxy_env[..], &run.env, &mounts.env].concat(),
+            env: run.env.clone(),
             user: Some(run.user.clone()).filter(|user| !user.is_empty()),
             workdir: Some(run.workdir.clone()),
             hostname: has_own_name.then(|| HOSTNAME.to_owned()),
@@ -143,6 +144,7 @@ fn container(request: &Request, run: &Run, mounts: &Mounts) -> RunSpec {
         },
         networks: network.into_iter().collect(),
         linger: Some(Duration::ZERO),
+        discard_logs: true,
         ..RunSpec::default()
     }
 }

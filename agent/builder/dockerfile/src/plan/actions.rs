@@ -12,9 +12,8 @@ use crate::ignore::Ignore;
 use crate::instruction::{Command, CopyLine, RunLine};
 use crate::mount::{self, MountKind};
 use crate::path;
-use crate::step::{
-    Action, Copy, Input, Network, Run, Script, Source, Step, is_git_url, without_password,
-};
+use crate::step::{Action, Copy, Input, Network, Run, Script, Source, Step};
+use crate::url::{GitSource, is_git_url, without_password};
 
 const PROXY_VARIABLES: [&str; 5] = [
     "HTTP_PROXY",
@@ -192,11 +191,9 @@ fn source(word: String, line: &CopyLine, checksum: Option<String>) -> Result<Sou
         return Err("COPY can't download; use ADD for a URL".to_owned());
     }
     if is_git_url(&word) {
-        return Ok(Source::Git {
-            url: word,
-            checksum,
-            keep_git_dir: line.keep_git_dir,
-        });
+        let mut source = GitSource::parse(&word, checksum)?;
+        source.keep_git_dir |= line.keep_git_dir;
+        return Ok(Source::Git(source));
     }
     let is_sha256 = |text: &str| {
         let hex = text.strip_prefix("sha256:").unwrap_or_default();

@@ -15,6 +15,7 @@ use crate::expand::Scope;
 use crate::instruction::{Instruction, Kind};
 use crate::parse::{self, Dockerfile};
 use crate::step::{ImageName, Input, Plan, Stage, Step};
+use crate::url::without_password;
 use state::State;
 
 /// The options of a build that affect its plan.
@@ -74,6 +75,22 @@ pub fn plan(
         stages: planner.stages,
         warnings: planner.warnings,
     }))
+}
+
+/// The value of a build argument, or else its default from an `ARG` before the first stage.
+///
+/// # Errors
+/// A mistake in these `ARG` instructions, or an unknown target.
+pub fn global_argument(
+    file: &Dockerfile,
+    options: &Options,
+    name: &str,
+) -> Result<Option<String>, Error> {
+    let globals = globals(file, options, target(file, options.target.as_deref())?)?;
+    let given = options.args.get(name).map(String::as_str);
+    Ok(given
+        .or(environment::get(&globals, name))
+        .map(str::to_owned))
 }
 
 fn target(file: &Dockerfile, name: Option<&str>) -> Result<usize, Error> {
@@ -341,7 +358,7 @@ impl Planner<'_> {
         self.warnings.extend(warning.map(fail));
         Ok(Step {
             lines,
-            text: instruction.text.clone(),
+            text: without_password(&instruction.text),
             history,
             action,
         })
