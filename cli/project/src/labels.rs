@@ -22,7 +22,7 @@ pub(crate) const IMAGE: &str = "com.docker.compose.image";
 /// `SERVICE:CONDITION:RESTART`, separated by commas.
 pub const DEPENDS_ON: &str = "com.docker.compose.depends_on";
 /// The ID of the container that this one was created to replace.
-pub const REPLACES: &str = "com.docker.compose.replace";
+pub const REPLACES: &str = engine::docker::REPLACES_LABEL;
 /// The key of a network in the files.
 pub(crate) const NETWORK: &str = "com.docker.compose.network";
 /// The key of a volume in the files.

@@ -99,8 +99,7 @@ impl Tree {
 
     /// The directory that contains `path`, and the name in it.
     pub(crate) fn locate<'p>(&self, path: &'p Path) -> io::Result<(File, &'p OsStr)> {
-        let flags = OFlag::O_PATH | OFlag::O_DIRECTORY;
-        let directory = self.open(path.parent().unwrap_or(path), flags)?;
+        let directory = self.directory(path.parent().unwrap_or(path))?;
         Ok((directory, path.file_name().unwrap_or(OsStr::new("."))))
     }
 
@@ -119,6 +118,10 @@ impl Tree {
             Ok(entries)
         };
         list().map_err(Error::io("list", path))
+    }
+
+    pub(crate) fn directory(&self, path: &Path) -> io::Result<File> {
+        self.open(path, OFlag::O_PATH | OFlag::O_DIRECTORY)
     }
 
     /// Opens a regular file for reading.

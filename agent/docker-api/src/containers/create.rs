@@ -1,5 +1,6 @@
 //! Creating a container, and changing its limits.
 
+use engine::docker::REPLACES_LABEL;
 use serde_json::json;
 
 use super::request;
@@ -19,7 +20,16 @@ pub(super) async fn create(mut call: Call) -> Result<Response> {
         };
         let (mut spec, warnings) = request::create(body, &network_name)?;
         (spec.name, spec.platform) = (name, platform);
-        let id = engine.create(&spec)?.record.id;
+        let record = engine.create(&spec)?.record;
+        // Compose puts the ID of the container that is replaced before the name.
+        if record.labels.contains_key(REPLACES_LABEL)
+            && let Some((id, _)) = record.name.split_once('_')
+            && let Ok(old) = engine.container(id)
+            && old.short_id() == id
+        {
+            engine.inherit_addresses(&record, &old.record)?;
+        }
+        let id = record.id;
         Ok(response::created(
             &json!({ "Id": id, "Warnings": warnings }),
         ))

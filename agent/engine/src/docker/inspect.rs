@@ -244,7 +244,13 @@ pub fn networks(container: &Container) -> Map<String, Value> {
             object["IPPrefixLen"] = json!(endpoint.prefix_len);
             object["Gateway"] = json!(endpoint.gateway);
             object["MacAddress"] = json!(endpoint.mac);
-            object["Aliases"] = json!(endpoint.aliases);
+            // Tools copy aliases to a new container, which may have another host name.
+            let is_alias = |alias: &&String| {
+                container.record.spec.container.hostname.as_ref() != Some(alias)
+                    || container.record.spec.network_aliases.contains(alias)
+                    || requested(&name).is_some_and(|it| it.aliases.contains(alias))
+            };
+            object["Aliases"] = json!(Vec::from_iter(endpoint.aliases.iter().filter(is_alias)));
             object["DNSNames"] = json!(names.collect::<Vec<_>>());
             object["Interface"] = json!(endpoint.ifname);
             if let Some(address) = endpoint.ipv6 {
