@@ -30,6 +30,9 @@ pub enum Error {
         /// What is wrong with the layer or the disk.
         source: StoreError,
     },
+    /// The caller no longer needs the image.
+    #[error("the pull was cancelled")]
+    Cancelled,
     /// The store's file system is full.
     #[error(
         "{operation}: the file system of {store} is full; make room there, or remove unused images"
@@ -222,7 +225,7 @@ impl Error {
             }
             Error::Unauthorized { .. } | Error::Login { .. } => ErrorKind::Unauthorized,
             Error::RateLimited { .. } => ErrorKind::RateLimited,
-            Error::Unreachable { .. } => ErrorKind::Unreachable,
+            Error::Unreachable { .. } | Error::Cancelled => ErrorKind::Unreachable,
             Error::UnexpectedAnswer { .. } | Error::Invalid { .. } => ErrorKind::Invalid,
             Error::DigestMismatch { .. } => ErrorKind::DigestMismatch,
             Error::NoPlatform { .. } => ErrorKind::NoPlatform,

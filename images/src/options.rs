@@ -34,7 +34,7 @@ pub struct PullOptions {
     pub attempts: u32,
     /// How long connecting may take.
     pub connect_timeout: Duration,
-    /// How long a connection may be idle before it counts as broken.
+    /// How long a connection may make no progress before it counts as broken.
     pub stall_timeout: Duration,
     /// Limits for the content of a layer.
     pub limits: Limits,

@@ -9,6 +9,11 @@ use crate::platform::Platform;
 pub trait Progress: Sync {
     /// Called for each event. Must return quickly.
     fn event(&self, event: &PullEvent);
+
+    /// Whether the image is no longer needed. The pull then ends with [`Error::Cancelled`](crate::Error::Cancelled).
+    fn is_cancelled(&self) -> bool {
+        false
+    }
 }
 
 /// Ignores all events.
@@ -66,8 +71,10 @@ pub enum PullEvent {
 /// The state of a layer. Byte counts never decrease, even if a download has to start again.
 #[derive(Debug, Clone, PartialEq)]
 pub enum LayerState {
-    /// It waits for other layers, or for another process that downloads it.
+    /// It waits for other layers.
     Waiting,
+    /// Another pull is downloading it. If that one fails, this one takes over.
+    Shared,
     /// It was in the store already.
     Exists,
     /// It is being downloaded, and unpacked at the same time.

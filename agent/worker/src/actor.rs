@@ -10,6 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::assigned_task::AssignedTask;
 use crate::assignments::Assignments;
 use crate::drain;
 use crate::entry::Entry;
@@ -268,6 +269,9 @@ impl Actor {
             if matches!(entry.busy, Some(busy) if busy != Action::Prepare) {
                 break;
             }
+            if entry.status.state().is_final() {
+                entry.needs_image = None;
+            }
             match step(entry.wanted, &entry.status, &entry.observed) {
                 Step::Become(mut status) => {
                     tracing::debug!(task, from = %entry.status.state(), to = %status.state(), error = status.error, "task");
@@ -351,12 +355,14 @@ impl Actor {
                     }
                 };
                 entry.touched = true;
+                let (needs_image, cancelled) = oneshot::channel();
+                entry.needs_image = Some(needs_image);
                 self.jobs.spawn(async move {
                     let done = match (action, &container) {
                         (Action::Start, Some(container)) => {
                             executor.start(&assigned, container).await
                         }
-                        _ => executor.prepare(&assigned).await,
+                        _ => prepare(&*executor, &assigned, cancelled).await,
                     };
                     Event::Done(id, action, done.map(Some))
                 });
@@ -416,6 +422,20 @@ impl Actor {
             });
         }
     }
+}
+
+/// Pulls the image of a task and creates its container. Only the pull can be cancelled.
+async fn prepare(
+    executor: &dyn Executor,
+    assigned: &AssignedTask,
+    cancelled: oneshot::Receiver<()>,
+) -> Result<Container, Failure> {
+    tokio::select! {
+        biased;
+        pulled = executor.pull(assigned) => pulled?,
+        _ = cancelled => return Err(Failure::Interrupted("pulling an image")),
+    }
+    executor.prepare(assigned).await
 }
 
 /// An empty set of assignments.

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use model::{Health, TaskState, TaskStatus};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::drain::Drain;
 use crate::event::Event;
@@ -29,6 +29,8 @@ pub(crate) struct Entry {
     pub(crate) observed: Observed,
     /// The running action.
     pub(crate) busy: Option<Action>,
+    /// Dropping it cancels the pull of its image.
+    pub(crate) needs_image: Option<oneshot::Sender<()>>,
     /// Whether it may have resources to clean up.
     pub(crate) touched: bool,
     pub(crate) watched: bool,
@@ -50,6 +52,7 @@ impl Entry {
             container: None,
             observed: Observed::Missing,
             busy: None,
+            needs_image: None,
             touched: false,
             watched: false,
             written: Vec::new(),

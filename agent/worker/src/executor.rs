@@ -53,7 +53,12 @@ pub trait Executor: Send + Sync + 'static {
     /// All task containers on this node, by task, including those of an earlier daemon.
     async fn find(&self) -> Result<BTreeMap<String, Container>, Failure>;
 
-    /// Pulls the image and creates networks, files and the container, without starting it. If the task already has a container,
+    /// Gets the image of a task, as its pull policy says. Dropping the future cancels the pull.
+    async fn pull(&self, _assigned: &AssignedTask) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Creates networks, files and the container, without starting it. If the task already has a container,
     /// returns that.
     async fn prepare(&self, assigned: &AssignedTask) -> Result<Container, Failure>;
 

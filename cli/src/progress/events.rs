@@ -53,6 +53,7 @@ fn of_upload(state: UploadState) -> LayerState {
 fn shown(state: &Reported) -> LayerState {
     match state {
         Reported::Waiting => LayerState::Waiting,
+        Reported::Shared => LayerState::Shared,
         Reported::Exists => LayerState::Exists,
         Reported::Downloading { done, total } => LayerState::Downloading {
             done: *done,

@@ -8,6 +8,8 @@ use spec::units::decimal;
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum LayerState {
     Waiting,
+    /// Another pull is downloading it.
+    Shared,
     Exists,
     Downloading {
         done: u64,
@@ -60,6 +62,7 @@ impl LayerState {
     pub(crate) fn words(&self) -> String {
         match self {
             LayerState::Waiting => "Waiting".to_owned(),
+            LayerState::Shared => "Waiting for another pull of this layer".to_owned(),
             LayerState::Exists => "Already exists".to_owned(),
             LayerState::Downloading { .. } => "Downloading".to_owned(),
             LayerState::Extracting { .. } => "Extracting".to_owned(),

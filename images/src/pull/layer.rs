@@ -17,8 +17,8 @@ use crate::progress::LayerState;
 use crate::registry::{Client, Failure, GOOD_PART};
 use crate::store::{BlobStatus, Ingest, StagingDir, Store, StoreError, StoreResult};
 
-/// How often to check for the end of another process's download.
-const POLL: Duration = Duration::from_millis(50);
+/// How often to check for the end of another process's download, or for cancellation.
+pub(super) const POLL: Duration = Duration::from_millis(50);
 
 /// An unpacked layer, to be committed with its image.
 pub(super) type StagedLayer = (StagingDir, Unpacked);
@@ -79,7 +79,7 @@ impl<'scope, 'env> LayerDownloads<'scope, 'env> {
                 }
                 BlobStatus::Busy => {
                     if !waiting {
-                        progress.state(LayerState::Waiting);
+                        progress.state(LayerState::Shared);
                         waiting = true;
                     }
                     tokio::time::sleep(POLL).await;

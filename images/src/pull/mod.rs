@@ -19,7 +19,7 @@ use std::thread;
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
-use layer::{LayerDownloads, StagedLayer};
+use layer::{LayerDownloads, POLL, StagedLayer};
 use layer_progress::LayerProgress;
 pub use look_up::{RemoteDescriptor, RemoteImage, describe, look_up};
 use resolve::{Resolved, Resolver};
@@ -83,7 +83,10 @@ pub fn pull(
         fetched: &fetched,
     };
     let result = runtime
-        .block_on(resolver.resolve(reference, &options.platform))
+        .block_on(unless_cancelled(
+            progress,
+            resolver.resolve(reference, &options.platform),
+        ))
         .and_then(|resolved| {
             lease.add(
                 resolved
@@ -127,20 +130,37 @@ fn lock_manifest(store: &Store, resolved: &Resolved, progress: &dyn Progress) ->
         object,
         source,
     };
-    match file.try_lock() {
-        Ok(()) => {}
-        Err(TryLockError::Error(error)) => return Err(refused(error).into()),
-        Err(TryLockError::WouldBlock) => {
-            for blob in &resolved.document.layers {
-                progress.event(&PullEvent::Layer {
-                    digest: blob.digest.clone(),
-                    state: LayerState::Waiting,
-                });
+    let mut unreported = resolved.document.layers.iter();
+    loop {
+        match file.try_lock() {
+            Ok(()) => return Ok(file),
+            Err(TryLockError::Error(error)) => return Err(refused(error).into()),
+            Err(TryLockError::WouldBlock) if progress.is_cancelled() => {
+                return Err(Error::Cancelled);
             }
-            file.lock().map_err(refused)?;
+            Err(TryLockError::WouldBlock) => {}
+        }
+        for blob in &mut unreported {
+            progress.event(&PullEvent::Layer {
+                digest: blob.digest.clone(),
+                state: LayerState::Shared,
+            });
+        }
+        thread::sleep(POLL);
+    }
+}
+
+async fn unless_cancelled<T>(
+    progress: &dyn Progress,
+    work: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let mut work = std::pin::pin!(work);
+    while !progress.is_cancelled() {
+        if let Ok(result) = tokio::time::timeout(POLL, &mut work).await {
+            return result;
         }
     }
-    Ok(file)
+    Err(Error::Cancelled)
 }
 
 /// Downloads and unpacks all layers, several at once; `None` stands for layers that the store has already.
@@ -186,11 +206,12 @@ fn layers(
                 async move { layer.await.map(|layer| (index, layer)) }
             });
             let work: Vec<_> = work.collect();
-            runtime.block_on(
+            runtime.block_on(unless_cancelled(
+                progress,
                 stream::iter(work)
                     .buffer_unordered(options.parallel.max(1))
                     .try_collect::<Vec<_>>(),
-            )
+            ))
         })
     };
     let mut layers = match size >= WRITEBACK_FROM {

@@ -125,9 +125,12 @@ pub(super) fn from_transport_error(
             reason: format!("{registry} sent more than the maximum of {limit} bytes"),
         }),
         TransportError::Stalled(time) => unreachable(
-            format!("no data received for {} s", time.as_secs_f64().round()),
+            format!(
+                "little or no data received for {} s",
+                time.as_secs_f64().round()
+            ),
             "the network or the registry is too slow, or has stopped responding".to_owned(),
-            Some(RetryClass::Broken),
+            Some(RetryClass::Stalled),
             false,
         ),
         TransportError::Broken(error) => {

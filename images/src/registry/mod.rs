@@ -80,6 +80,7 @@ pub(crate) struct BlobStream<'a> {
     response: Response,
     context: ErrorContext,
     host: String,
+    pace: transport::Pace,
     /// The response starts at the first byte, although an offset was requested.
     pub(crate) from_start: bool,
 }
@@ -308,6 +309,7 @@ impl Client {
             response,
             context,
             host,
+            pace: transport::Pace::default(),
             from_start: content == RangeResponse::Complete,
         })
     }
@@ -397,7 +399,11 @@ impl Client {
 impl BlobStream<'_> {
     /// The next chunk; `None` at the end.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Failure> {
-        let chunk = self.client.transport.chunk(&mut self.response).await;
+        let chunk = self
+            .client
+            .transport
+            .chunk(&mut self.response, &mut self.pace)
+            .await;
         chunk.map_err(|error| failure::from_transport_error(error, &self.host, &self.context))
     }
 

@@ -8,6 +8,9 @@ use jiff::Timestamp;
 const MAX_DELAY: Duration = Duration::from_secs(90);
 /// Attempts to connect: few, so that a wrong address is reported soon.
 const MAX_CONNECTS: u32 = 3;
+/// Attempts that stall: few, because each takes a whole timeout, and other pulls may need the layer.
+const MAX_STALLS: u32 = 2;
+
 /// An attempt that transfers this many bytes resets the count of attempts.
 pub(crate) const GOOD_PART: u64 = 256 << 10;
 
@@ -16,8 +19,10 @@ pub(crate) const GOOD_PART: u64 = 256 << 10;
 pub(crate) enum RetryClass {
     /// The connection failed.
     Connect,
-    /// The connection broke, was idle for too long, or returned garbage.
+    /// The connection broke, or returned garbage.
     Broken,
+    /// The connection made no progress for too long.
+    Stalled,
     /// The server has an error or is overloaded. It may say when to try again.
     Busy(Option<Duration>),
 }
@@ -31,6 +36,7 @@ pub(crate) fn wait(
 ) -> Option<Duration> {
     let allowed = match class {
         RetryClass::Connect => attempts.min(MAX_CONNECTS),
+        RetryClass::Stalled => attempts.min(MAX_STALLS),
         RetryClass::Broken | RetryClass::Busy(_) => attempts,
     };
     if attempts_made >= allowed {

@@ -26,6 +26,16 @@ const CHUNK: u64 = 256 << 10;
 /// How often the progress of an upload is checked.
 const TICK: Duration = Duration::from_millis(50);
 
+/// A response has stalled if fewer bytes arrive within the stall timeout.
+const MIN_PROGRESS: usize = 8 << 10;
+
+/// The bytes and the waiting time since a response last made progress.
+#[derive(Default)]
+pub(super) struct Pace {
+    received: usize,
+    waited: Duration,
+}
+
 /// The content of a request.
 pub(super) enum Body<'a> {
     Empty,
@@ -57,7 +67,7 @@ pub(super) enum TransportError {
     Refused(Error),
     /// The connection failed or broke.
     Broken(reqwest::Error),
-    /// Nothing was received for this long.
+    /// Almost nothing was received for this long.
     Stalled(Duration),
     /// The response is larger than this limit.
     TooLarge(u64),
@@ -147,11 +157,22 @@ impl Transport {
     pub(super) async fn chunk(
         &self,
         response: &mut Response,
+        pace: &mut Pace,
     ) -> Result<Option<Bytes>, TransportError> {
-        match tokio::time::timeout(self.stall_timeout, response.chunk()).await {
-            Ok(result) => result.map_err(TransportError::Broken),
-            Err(_) => Err(TransportError::Stalled(self.stall_timeout)),
+        let (begun, left) = (
+            Instant::now(),
+            self.stall_timeout.saturating_sub(pace.waited),
+        );
+        let chunk = match tokio::time::timeout(left, response.chunk()).await {
+            Ok(result) => result.map_err(TransportError::Broken)?,
+            Err(_) => return Err(TransportError::Stalled(self.stall_timeout)),
+        };
+        pace.waited += begun.elapsed();
+        pace.received += chunk.as_ref().map_or(0, Bytes::len);
+        if pace.received >= MIN_PROGRESS {
+            *pace = Pace::default();
         }
+        Ok(chunk)
     }
 
     /// Reads a whole response of at most `limit` bytes.
@@ -167,7 +188,8 @@ impl Transport {
             return Err(TransportError::TooLarge(limit));
         }
         let mut bytes = Vec::new();
-        while let Some(chunk) = self.chunk(&mut response).await? {
+        let mut pace = Pace::default();
+        while let Some(chunk) = self.chunk(&mut response, &mut pace).await? {
             if (bytes.len() + chunk.len()) as u64 > limit {
                 return Err(TransportError::TooLarge(limit));
             }
@@ -242,5 +264,26 @@ impl Transport {
             all.extend(found);
         }
         Ok(all)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_response_that_only_trickles_has_stalled() {
+        let options = PullOptions {
+            stall_timeout: Duration::from_millis(200),
+            ..PullOptions::default()
+        };
+        let bytes = stream::unfold((), |()| async {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            Some((Ok::<_, io::Error>(vec![0]), ()))
+        });
+        let response = http::Response::new(reqwest::Body::wrap_stream(bytes));
+        let read = async { Transport::new(&options).read(response.into(), 500).await };
+        let read = crate::registry::async_runtime().unwrap().block_on(read);
+        assert!(matches!(read, Err(TransportError::Stalled(_))), "{read:?}");
     }
 }

@@ -77,6 +77,7 @@ impl Progress for PullProgress<'_> {
 fn pull_message(layer: &Digest, state: &LayerState) -> Value {
     match state {
         LayerState::Waiting => status(layer, "Waiting"),
+        LayerState::Shared => status(layer, "Waiting for another pull of this layer"),
         LayerState::Exists => status(layer, "Already exists"),
         LayerState::Downloading { done, total } => count(layer, "Downloading", *done, *total),
         LayerState::Extracting { done, total } => count(layer, "Extracting", *done, *total),

@@ -334,10 +334,13 @@ impl Executor for EngineExecutor {
         self.0.pulls.counted()
     }
 
-    async fn prepare(&self, assigned: &AssignedTask) -> Result<Container, Failure> {
+    async fn pull(&self, assigned: &AssignedTask) -> Result<(), Failure> {
         let container = &assigned.revision.task.container;
         let policy = container.pull_policy().map_err(engine::Error::from)?;
-        self.0.pulls.pull(container, policy).await?;
+        self.0.pulls.pull(container, policy).await
+    }
+
+    async fn prepare(&self, assigned: &AssignedTask) -> Result<Container, Failure> {
         let own = assigned.clone();
         let make = move |inner: &Inner| {
             let made = inner.make(&own)?;

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use engine::{CredentialSource, Credentials, Engine, ErrorKind, Progress, PullEvent, Reference};
 use model::{ContainerSpec, RegistryAuth};
 use spec::mode::PullPolicy;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::{Mutex, Semaphore, oneshot};
 
 use crate::distribution::Distribution;
 use crate::executor::Pulled;
@@ -63,23 +63,13 @@ impl Pulls {
         container: &ContainerSpec,
         policy: PullPolicy,
     ) -> Result<(), Failure> {
-        let image = &container.image;
-        let one = self
-            .images
-            .lock()
-            .await
-            .entry(image.clone())
-            .or_default()
-            .clone();
-        let alone = one.lock().await;
-        let pulled = self.pull_alone(container, policy).await;
-        drop(alone);
-        let mut images = self.images.lock().await;
-        // Our reference and the map's.
-        if Arc::strong_count(&one) <= 2 {
-            images.remove(image);
-        }
-        pulled
+        let one = {
+            let mut images = self.images.lock().await;
+            images.retain(|_, turn| Arc::strong_count(turn) > 1);
+            images.entry(container.image.clone()).or_default().clone()
+        };
+        let _alone = one.lock().await;
+        self.pull_alone(container, policy).await
     }
 
     async fn pull_alone(
@@ -117,13 +107,14 @@ impl Pulls {
         let _turn = self.turns.acquire().await.map_err(|_| interrupted())?;
         let image = container.image.clone();
         let peers = self.distribution.peers(&image);
+        let (wanted, _while_awaited) = oneshot::channel();
         let pull = move || {
             let mut options = engine.pull_options(None)?;
             options.peers = Some(peers);
             if let Some(credentials) = credentials {
                 options.credentials = CredentialSource::Given(credentials);
             }
-            engine.pull(&image, &options, &Quiet).map(drop)
+            engine.pull(&image, &options, &Wanted(wanted)).map(drop)
         };
         let begun = Instant::now();
         let pulled = tokio::task::spawn_blocking(pull)
@@ -140,10 +131,15 @@ impl Pulls {
     }
 }
 
-struct Quiet;
+/// Cancels a pull when the receiver is dropped.
+struct Wanted(oneshot::Sender<()>);
 
-impl Progress for Quiet {
+impl Progress for Wanted {
     fn event(&self, _: &PullEvent) {}
+
+    fn is_cancelled(&self) -> bool {
+        self.0.is_closed()
+    }
 }
 
 /// Base64 of `name:password`. Errors don't quote the input.
