@@ -103,6 +103,13 @@ impl<C: Clone + Eq + Hash, T> Connections<C, T> {
         all.map(|(number, (client, kept))| (*number, client, kept))
     }
 
+    /// Adds a connection. Returns the [surplus](Self::surplus) one, which the caller must close.
+    pub fn admit(&mut self, client: C, kept: T, share: usize, most: usize) -> Option<T> {
+        let surplus = self.surplus(&client, share, most);
+        self.add(client, kept);
+        self.remove(surplus?)
+    }
+
     /// The connection to close before this client opens another one: its own oldest if it has `share` connections, the oldest of all if there
     /// are `most`.
     pub fn surplus(&self, client: &C, share: usize, most: usize) -> Option<u64> {

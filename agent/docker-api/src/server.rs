@@ -6,18 +6,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
+use connections::Connections;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
 
 use crate::http::hijack::{Hangup, Hijack, Transport};
 use crate::http::{Caller, Router};
 
 /// The pause after `accept` has failed, which it does while this process has no descriptors left.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Connections to a read-only socket in all, and of one process. Beyond that, the oldest is closed.
+/// Its clients are not trusted, and share this process with those of the other sockets.
+const MAX_READERS: usize = 1024;
+const READERS_PER_PROCESS: usize = 512;
+/// The bytes and the time that the head of their requests may take.
+const MAX_HEAD_SIZE: usize = 16 << 10;
+const HEAD_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Serves the connections of all listeners.
 #[derive(Clone)]
@@ -36,10 +46,24 @@ impl Server {
 
     /// Serves the clients of a Unix socket, for ever.
     pub(crate) async fn accept(self, listener: UnixListener, read_only: bool) {
+        let mut readers = Connections::<Option<i32>, JoinHandle<()>>::default();
         loop {
-            let accepted = listener.accept().await;
-            match accepted.and_then(|(stream, _)| Connection::unix(stream, read_only)) {
-                Ok(connection) => self.spawn(connection),
+            let accepted = listener.accept().await.and_then(|(stream, _)| {
+                Ok((
+                    stream.peer_cred()?.pid(),
+                    Connection::unix(stream, read_only)?,
+                ))
+            });
+            match accepted {
+                Ok((_, connection)) if !read_only => drop(self.spawn(connection)),
+                Ok((pid, connection)) => {
+                    readers.retain(|task| !task.is_finished());
+                    let task = self.spawn(connection);
+                    if let Some(oldest) = readers.admit(pid, task, READERS_PER_PROCESS, MAX_READERS)
+                    {
+                        oldest.abort();
+                    }
+                }
                 Err(error) => {
                     tracing::warn!("accept a connection: {error}");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -49,16 +73,13 @@ impl Server {
     }
 
     /// Serves a connection in a task of its own.
-    pub(crate) fn spawn(&self, connection: Connection) {
-        let Server {
-            router,
-            connections,
-        } = self.clone();
-        connections.send_modify(|count| *count += 1);
+    pub(crate) fn spawn(&self, connection: Connection) -> JoinHandle<()> {
+        self.connections.send_modify(|count| *count += 1);
+        let (router, counted) = (self.router.clone(), Counted(self.connections.clone()));
         tokio::spawn(async move {
             connection.serve(router).await;
-            connections.send_modify(|count| *count -= 1);
-        });
+            drop(counted);
+        })
     }
 
     /// Waits until there has been no connection for this long.
@@ -73,6 +94,15 @@ impl Server {
                 return;
             }
         }
+    }
+}
+
+/// Counts a connection until its task ends or is aborted.
+struct Counted(watch::Sender<usize>);
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.0.send_modify(|count| *count -= 1);
     }
 }
 
@@ -97,6 +127,13 @@ impl Connection {
     /// Answers requests until the client goes away, or a handler has taken over the connection and is done with it.
     async fn serve(self, router: Arc<Router>) {
         let (hijacks, mut hijacked) = mpsc::channel::<Hijack>(1);
+        let mut builder = http1::Builder::new();
+        if self.caller.read_only {
+            builder
+                .timer(TokioTimer::new())
+                .header_read_timeout(HEAD_TIMEOUT)
+                .max_buf_size(MAX_HEAD_SIZE);
+        }
         let caller = Arc::new(self.caller);
         let service = service_fn(move |request: http::Request<Incoming>| {
             let (router, caller, hijacks) = (router.clone(), caller.clone(), hijacks.clone());
@@ -110,7 +147,7 @@ impl Connection {
                 Ok::<_, Infallible>(response)
             })
         });
-        let mut http = http1::Builder::new()
+        let mut http = builder
             // `nc` and `socat` close their side after the request, and still want the response.
             .half_close(self.hangup.is_noticed())
             .title_case_headers(true)

@@ -7,20 +7,22 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use connections::{Client, Connections};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
 
 use crate::http::Caller;
 use crate::http::hijack::Hangup;
 use crate::server::{ACCEPT_PAUSE, Connection, Server};
 
-/// Strangers can hold this many connections, each for this long. The Unix sockets keep working.
-const MAX_HANDSHAKES: usize = 128;
+/// Unfinished handshakes in all, and of one address. Beyond that, the oldest is closed.
+const MAX_HANDSHAKES: usize = 256;
+const HANDSHAKES_PER_CLIENT: usize = 64;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The options have the names of dockerd's.
@@ -77,20 +79,28 @@ impl TlsListener {
 
     /// Serves clients, for ever.
     pub(crate) async fn accept(self, server: Server) {
-        let handshakes = Arc::new(Semaphore::new(MAX_HANDSHAKES));
-        while let Ok(permit) = Arc::clone(&handshakes).acquire_owned().await {
+        let mut open = Connections::<Client, JoinHandle<()>>::default();
+        loop {
             let Ok((stream, address)) = self.socket.accept().await else {
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             };
             let (acceptor, server) = (self.acceptor.clone(), server.clone());
-            tokio::spawn(async move {
+            let task = tokio::spawn(async move {
                 match handshake(acceptor, stream, address).await {
-                    Ok(connection) => server.spawn(connection),
+                    Ok(connection) => drop(server.spawn(connection)),
                     Err(error) => tracing::warn!("refused a client at {address}: {error}"),
                 }
-                drop(permit);
             });
+            open.retain(|task| !task.is_finished());
+            if let Some(oldest) = open.admit(
+                address.ip().into(),
+                task,
+                HANDSHAKES_PER_CLIENT,
+                MAX_HANDSHAKES,
+            ) {
+                oldest.abort();
+            }
         }
     }
 }

@@ -1,7 +1,9 @@
 //! The networks of a container that exists: joined and left at once while it runs, and kept for its next start.
 
 use std::fs;
+use std::io::{self, Read};
 use std::net::Ipv4Addr;
+use std::path::Path;
 
 use network::{Endpoint, Network, PortMapping};
 use spec::network::{NetworkAttach, NetworkEndpoint};
@@ -119,6 +121,17 @@ fn locked(engine: &Engine, name: &str) -> Result<(Lock, Record)> {
     Ok((lock, with_names(engine, record)))
 }
 
+/// Reads a file that the container can write to.
+fn read_small(path: &Path) -> io::Result<Vec<u8>> {
+    const MAX_SIZE: u64 = 16 << 20;
+    let (mut bytes, mut file) = (Vec::new(), fs::File::open(path)?.take(MAX_SIZE));
+    file.read_to_end(&mut bytes)?;
+    if file.limit() == 0 {
+        return Err(io::ErrorKind::FileTooLarge.into());
+    }
+    Ok(bytes)
+}
+
 /// Replaces ids of networks by names.
 fn with_names(engine: &Engine, mut record: Record) -> Record {
     for attach in &mut record.spec.networks {
@@ -224,7 +237,7 @@ fn update_files(
     let hostname = container_network::hostname_of(record);
     let path = engine.layout.file(&record.id, "hosts");
     // The container may have written invalid text.
-    let hosts = fs::read(&path).map_err(Error::io("read", &path))?;
+    let hosts = read_small(&path).map_err(Error::io("read", &path))?;
     let hosts = network_files::with_addresses(
         &String::from_utf8_lossy(&hosts),
         &addresses(before),
@@ -240,7 +253,7 @@ fn update_files(
         start::resolv_conf(&record.spec, false, resolvers.next())
     };
     let (former, new) = (resolv_conf(before), resolv_conf(now));
-    let present = fs::read(engine.layout.file(&record.id, "resolv.conf"));
+    let present = read_small(&engine.layout.file(&record.id, "resolv.conf"));
     let given = fs::read(engine.layout.given_resolv_conf(&record.id));
     if let (Ok(present), Ok(given)) = (present, given) {
         // An interrupted change may have written one of the last two without the copy.

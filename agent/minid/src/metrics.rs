@@ -23,10 +23,11 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::Arc;
+
 use std::time::Duration;
 
 use bytes::Bytes;
+use connections::{Client, Connections};
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
@@ -36,7 +37,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use server::{Metric, MetricKind, metrics_text};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::task::JoinHandle;
 use worker::WorkerStats;
 
 use crate::daemon::{Daemon, Phase};
@@ -44,8 +45,9 @@ use crate::member::Member;
 
 /// The format, as Prometheus names it.
 const FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
-/// The maximum number of connections.
-const MAX_CONNECTIONS: usize = 16;
+/// Connections in all, and of one address. Beyond that, the oldest is closed.
+const MAX_CONNECTIONS: usize = 64;
+const CONNECTIONS_PER_CLIENT: usize = 8;
 /// The timeout for the head of a request.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum duration of a connection; clients can reconnect.
@@ -71,17 +73,25 @@ impl MetricsListener {
         let Some(listener) = self.0 else {
             return;
         };
-        let room = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-        while let Ok(seat) = room.clone().acquire_owned().await {
+        let mut open = Connections::<Client, JoinHandle<()>>::default();
+        loop {
             match listener.accept().await {
-                Ok((stream, _)) => {
+                Ok((stream, from)) => {
                     let daemon = daemon.clone();
-                    tokio::spawn(async move {
+                    let task = tokio::spawn(async move {
                         let serving = serve_connection(stream, daemon);
                         // Close connections that last longer.
                         let _ = tokio::time::timeout(CONNECTION_TIMEOUT, serving).await;
-                        drop(seat);
                     });
+                    open.retain(|task| !task.is_finished());
+                    if let Some(oldest) = open.admit(
+                        from.ip().into(),
+                        task,
+                        CONNECTIONS_PER_CLIENT,
+                        MAX_CONNECTIONS,
+                    ) {
+                        oldest.abort();
+                    }
                 }
                 Err(error) => {
                     // Out of descriptors, most likely: others may close theirs.

@@ -24,7 +24,7 @@ pub(super) fn host_config(container: &Container) -> Value {
     let general = json!({
         "AutoRemove": spec.remove,
         "Init": request.init,
-        "Runtime": spec.runtime.as_deref().unwrap_or("minirun"),
+        "Runtime": spec.runtime.as_deref().and_then(|path| path.rsplit('/').next()).unwrap_or("minirun"),
         "RestartPolicy": { "Name": spec.restart.name(), "MaximumRetryCount": spec.restart.max_retries() },
         "LogConfig": log_config(spec),
         "NetworkMode": status::networks(container).first(),

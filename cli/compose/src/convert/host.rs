@@ -152,6 +152,11 @@ fn source_of_volumes(text: &str) -> Result<(Owner, Option<bool>), spec::ParseErr
 
 fn runtime(view: &View<'_>) -> Result<Option<String>> {
     let name = view.text()?;
+    if name.contains('/') {
+        return Err(view.fault(
+            "must be the name of an installed runtime, not a path: it runs as root on the host",
+        ));
+    }
     if name == "nvidia" {
         view.warn("GPUs need no other runtime, and this key gives none: use `gpus: all`");
         return Ok(None);

@@ -10,12 +10,13 @@ mod tunnel;
 
 use std::cmp::Reverse;
 
+use api::v1::GetTaskRequest;
 use futures_util::future::BoxFuture;
 use http::header::{CONNECTION, EXPECT, TRANSFER_ENCODING, UPGRADE, WARNING};
 use http::{HeaderValue, Method, Request, StatusCode};
 use serde_json::{Value, json};
 
-use super::managers::Managers;
+use super::managers::{Managers, ask};
 use crate::error::{ApiError, Result};
 use crate::http::{Call, Response, Route, response};
 use target::{EXEC_SEPARATOR, Target};
@@ -120,6 +121,18 @@ async fn locate(managers: &Managers, call: &mut Call, name: &str) -> Result<Opti
     });
     if is_local.await? {
         return Ok(None);
+    }
+    // The managers know where a task runs, whatever other nodes claim.
+    if let Some((_, id)) = name.rsplit_once('.') {
+        let request = GetTaskRequest {
+            task: id.to_owned(),
+        };
+        if let Ok(task) = ask!(managers, get_task, request).await
+            && name == format!("{}.{id}", task.name)
+            && !task.node_name.is_empty()
+        {
+            return Ok(Some(task.node_name));
+        }
     }
     let answers = nodes::get_json(managers, &format!("/containers/{name}/json")).await?;
     let found = answers.into_iter().filter(|(_, answer)| answer.is_ok());

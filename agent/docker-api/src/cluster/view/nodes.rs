@@ -18,6 +18,9 @@ const AT_ONCE: usize = 32;
 /// How long a node may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The most characters of a node's error that are passed on.
+const MAX_MESSAGE_LENGTH: usize = 400;
+
 /// The nodes that are ready and approved.
 pub(super) async fn ready(managers: &Managers) -> Result<Vec<Node>> {
     let reply = ask!(managers, list_nodes, ListNodesRequest {}).await?;
@@ -53,7 +56,37 @@ pub(super) async fn get<T, Read: Future<Output = Result<T>>>(
                     format!("node {name} does not answer"),
                 ))
             });
+        let is_own = node.id == managers.node_id;
+        let answer = answer.map_err(|error| attribute(error, name, is_own));
         (node, answer)
     });
     asking.buffered(AT_ONCE).collect().await
+}
+
+/// Only this node may declare a request invalid, which fails it for the whole cluster. From another
+/// node, that is an error of that node.
+fn attribute(error: ApiError, node: &str, is_own: bool) -> ApiError {
+    if is_own && error.status == StatusCode::BAD_REQUEST {
+        return error;
+    }
+    let message: String = error.message.chars().take(MAX_MESSAGE_LENGTH).collect();
+    let message = if message.contains(node) {
+        message
+    } else {
+        format!("node {node}: {message}")
+    };
+    ApiError::new(StatusCode::BAD_GATEWAY, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_node_cannot_refuse_a_request_for_all() {
+        let refusal = |is_own| attribute(ApiError::invalid("bad filter"), "n2", is_own);
+        assert_eq!(refusal(true).status, StatusCode::BAD_REQUEST);
+        assert_eq!(refusal(false).status, StatusCode::BAD_GATEWAY);
+        assert_eq!(refusal(false).message, "node n2: bad filter");
+    }
 }

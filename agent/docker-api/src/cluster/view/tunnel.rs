@@ -25,7 +25,9 @@ pub(super) const FORWARDED: &str = "mini-forwarded";
 /// The most bytes in one message to the node.
 const CHUNK_SIZE: usize = 32 << 10;
 /// The most bytes of JSON that are read from a node.
-const MAX_JSON_SIZE: usize = 64 << 20;
+const MAX_JSON_SIZE: usize = 8 << 20;
+/// The most bytes that this JSON may take when it is parsed: enough for about 2,000 containers.
+const MAX_PARSED_SIZE: usize = 32 << 20;
 
 /// The response of a node. Dropping it closes the connection.
 pub(super) struct NodeResponse {
@@ -119,7 +121,7 @@ impl NodeResponse {
             .await;
         self.tasks.abort_all();
         let body = body.map_err(bad_gateway)?.to_bytes();
-        let body: Value = serde_json::from_slice(&body).map_err(bad_gateway)?;
+        let body = parse(&body)?;
         match status.is_success() {
             true => Ok(body),
             false => Err(ApiError::new(
@@ -133,7 +135,7 @@ impl NodeResponse {
     pub(super) async fn next_json(&mut self, unread: &mut Vec<u8>) -> Option<Value> {
         loop {
             if let Some(end) = unread.iter().position(|byte| *byte == b'\n') {
-                return serde_json::from_slice(unread.drain(..=end).as_slice()).ok();
+                return parse(unread.drain(..=end).as_slice()).ok();
             }
             if unread.len() > MAX_JSON_SIZE {
                 return None;
@@ -187,6 +189,32 @@ impl NodeResponse {
     }
 }
 
+/// Parses the JSON of a node. Its length is not enough of a limit, because a small object takes a
+/// hundred times its length in memory.
+fn parse(json: &[u8]) -> Result<Value> {
+    let parsed_size = json.iter().map(|byte| match byte {
+        b'{' => 640,
+        b'[' | b',' => 128,
+        _ => 1,
+    });
+    if parsed_size.sum::<usize>() > MAX_PARSED_SIZE {
+        return Err(bad_gateway("its answer is too large"));
+    }
+    serde_json::from_slice(json).map_err(bad_gateway)
+}
+
 fn bad_gateway(message: impl std::fmt::Display) -> ApiError {
     ApiError::new(StatusCode::BAD_GATEWAY, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_is_limited_by_its_size_in_memory() {
+        let list = |length| format!("[{}0]", r#"{"a":0},"#.repeat(length));
+        assert!(parse(list(10_000).as_bytes()).is_ok());
+        assert!(parse(list(100_000).as_bytes()).is_err());
+    }
 }

@@ -21,7 +21,7 @@ use spec::restart::RestartPolicy;
 use spec::security::{SecurityOption, Sysctl};
 use spec::size::ByteSize;
 
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::fields::Fields;
 
 /// The fields of `HostConfig` that `inspect` repeats: see [`DockerOptions::as_given`].
@@ -36,7 +36,7 @@ const AS_GIVEN: [&str; 7] = [
 ];
 
 /// The container that `body` asks for, and warnings. `network_name` finds the name of a network, which may be given by its ID.
-pub(super) fn create(
+pub(crate) fn create(
     mut body: Fields,
     network_name: &dyn Fn(&str) -> String,
 ) -> Result<(RunSpec, Vec<String>)> {
@@ -82,7 +82,7 @@ pub(super) fn create(
 }
 
 /// The limits and the restart policy that `body` changes.
-pub(super) fn update(mut body: Fields) -> Result<(Resources, Option<RestartPolicy>)> {
+pub(crate) fn update(mut body: Fields) -> Result<(Resources, Option<RestartPolicy>)> {
     let changes = (limits::changeable(&mut body)?, restart_policy(&mut body)?);
     body.refuse(
         &limits::FIXED,
@@ -178,6 +178,11 @@ fn isolation(host: &mut Fields, spec: &mut RunSpec) -> Result<()> {
     spec.runtime = host
         .nonzero("Runtime")?
         .filter(|name: &String| name != "minirun");
+    if let Some(path) = spec.runtime.as_ref().filter(|name| name.contains('/')) {
+        return Err(ApiError::invalid(format!(
+            "HostConfig.Runtime {path:?} is a path: give the name of an installed runtime"
+        )));
+    }
     for (name, value) in host.get::<BTreeMap<String, String>>("Annotations")? {
         spec.annotations.push(format!("{name}={value}"));
     }
