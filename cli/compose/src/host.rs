@@ -40,6 +40,9 @@ pub struct Project {
 }
 
 impl Project {
+    /// The label of a secret or config that has the path of its `file`.
+    pub const FILE_LABEL: &str = "mini.compose.file";
+
     /// Whether a service waits until the service with this name has completed.
     pub fn is_awaited_job(&self, name: &str) -> bool {
         let mut dependencies = self.services.iter().flat_map(|one| &one.spec.depends_on);

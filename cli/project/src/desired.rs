@@ -134,6 +134,8 @@ pub(crate) struct File<'a> {
     pub(crate) name: String,
     pub(crate) mounted: MountedFile,
     pub(crate) data: &'a [u8],
+    /// The file or directory to mount in place of a copy, so that the container sees its changes.
+    pub(crate) original: Option<&'a Path>,
 }
 
 pub(crate) fn files<'a>(project: &'a Project, service: &Service) -> Result<Vec<File<'a>>> {
@@ -145,15 +147,19 @@ pub(crate) fn files<'a>(project: &'a Project, service: &Service) -> Result<Vec<F
         let source = &reference.source;
         let secret = project.secrets.iter().find(|one| one.name == *source);
         let config = project.configs.iter().find(|one| one.name == *source);
-        let data = match kind {
-            FileKind::Secret => secret.map(|secret| secret.data.as_ref()),
-            FileKind::Config => config.map(|config| config.data.as_ref()),
+        let content = match kind {
+            FileKind::Secret => secret.map(|secret| (&secret.data, &secret.labels)),
+            FileKind::Config => config.map(|config| (&config.data, &config.labels)),
         };
+        let (data, labels) =
+            content.ok_or_else(|| Error::Invalid(format!("{kind} {source} has no content")))?;
+        let original = labels.get(Project::FILE_LABEL).map(Path::new);
         let mounted = reference.mounted(kind).map_err(Error::Invalid)?;
         let identity = format!("{source} {} {} {}", mounted.uid, mounted.gid, mounted.mode);
         files.push(File {
             name: format!("{kind}-{}", &digest(identity.as_bytes())[..24]),
-            data: data.ok_or_else(|| Error::Invalid(format!("{kind} {source} has no content")))?,
+            data,
+            original: original.filter(|_| !reference.sets_access()),
             mounted,
         });
     }
@@ -213,7 +219,19 @@ impl Template<'_> {
         };
         container.labels.extend(hooks::labels(host));
         for file in files(self.project, self.service)? {
-            let mount = MountedFile::mount(self.directory.join(file.name), file.mounted.target);
+            let source = match file.original {
+                Some(original) => {
+                    // The name follows the content, so `up` replaces the container after a change.
+                    let names = container.labels.entry(labels::MOUNTED_FILES.to_owned());
+                    names
+                        .and_modify(|names| names.push(','))
+                        .or_default()
+                        .push_str(&file.name);
+                    original.to_owned()
+                }
+                None => self.directory.join(file.name),
+            };
+            let mount = MountedFile::mount(source, file.mounted.target);
             container.mounts.push(mount);
         }
         if let Some(owner) = &host.pid_of {

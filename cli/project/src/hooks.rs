@@ -1,11 +1,22 @@
 //! The hooks `post_start` and `pre_stop`. A container has them as labels, so that commands without compose files run them too.
 
+use std::io::{self, Read};
+use std::process::{Child, Command, Stdio};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
 use compose::{Hook, HostOptions};
 use engine::{Container, ExecSpec, Status};
 
 use crate::error::{Error, Result};
 use crate::labels;
+use crate::readiness::Verdict;
 use crate::runner::{Runner, indented};
+
+/// How long a `pre_stop` hook may run, unless `stop_grace_period` is longer.
+const PRE_STOP_TIMEOUT: Duration = Duration::from_secs(120);
+/// The most bytes of a hook's output that are kept for its error.
+const MAX_OUTPUT: u64 = 64 << 10;
 
 /// The labels for the hooks of a service.
 pub(crate) fn labels(host: &HostOptions) -> impl Iterator<Item = (String, String)> {
@@ -27,6 +38,15 @@ impl Runner<'_> {
     /// # Errors
     /// If it can't be started, or exits with another code than 0. The error has its output.
     pub fn run_hook(&self, container: &Container, hook: &Hook) -> Result<()> {
+        self.run_hook_within(container, hook, None)
+    }
+
+    fn run_hook_within(
+        &self,
+        container: &Container,
+        hook: &Hook,
+        timeout: Option<Duration>,
+    ) -> Result<()> {
         let spec = ExecSpec {
             command: hook.command.clone(),
             user: hook.user.clone(),
@@ -35,22 +55,33 @@ impl Runner<'_> {
             env: hook.environment.clone(),
             ..ExecSpec::default()
         };
-        let output = self.engine.exec_command(container.id(), &spec)?.output();
-        let output = output.map_err(Error::io("execute", &self.engine.config().minirun))?;
-        if output.status.success() {
+        let failed = || Error::io("execute", &self.engine.config().minirun);
+        let command = self.engine.exec_command(container.id(), &spec)?;
+        let (mut child, output) = spawn(command).map_err(failed())?;
+        let line = hook.command.join(" ");
+        let waited = self.wait("Container", container.name(), timeout, |_| {
+            Ok(match child.try_wait().map_err(failed())? {
+                Some(_) => Verdict::Ready,
+                None => Verdict::Waiting(format!("the hook `{line}` has not finished")),
+            })
+        });
+        let status = child.kill().and_then(|()| child.wait()).map_err(failed())?;
+        waited?;
+        if status.success() {
             return Ok(());
         }
+        let output = indented(&output.join().unwrap_or_default());
         Err(Error::Hook(format!(
-            "`{}` failed in {} ({}){}",
-            hook.command.join(" "),
-            container.name(),
-            output.status,
-            indented(&[output.stdout, output.stderr].concat())
+            "`{line}` failed in {} ({status}){output}",
+            container.name()
         )))
     }
 
     /// Runs the `post_start` hooks of a container, up to the first that fails.
-    pub(crate) fn after_start(&self, container: &Container) -> Result<()> {
+    ///
+    /// # Errors
+    /// As [`Runner::run_hook`].
+    pub fn after_start(&self, container: &Container) -> Result<()> {
         let hooks = hooks(container, labels::POST_START);
         hooks
             .iter()
@@ -59,13 +90,31 @@ impl Runner<'_> {
 
     /// Runs the `pre_stop` hooks of a container, if it runs. A failure is only a warning, or nothing could stop the container.
     pub(crate) fn before_stop(&self, container: &Container) {
+        let grace = container.record.spec.container.stop_timeout.unwrap_or(0);
+        let timeout = PRE_STOP_TIMEOUT.max(Duration::from_secs(grace.unsigned_abs()));
         for hook in hooks(container, labels::PRE_STOP) {
             let now = self.engine.container(container.id());
             if now.is_ok_and(|now| now.state.status == Status::Running)
-                && let Err(error) = self.run_hook(container, &hook)
+                && let Err(error) = self.run_hook_within(container, &hook, Some(timeout))
             {
                 self.warn(&sys::error::chain(&error));
             }
         }
     }
+}
+
+/// Starts a hook, and a thread that returns the beginning of its output.
+fn spawn(mut command: Command) -> io::Result<(Child, JoinHandle<Vec<u8>>)> {
+    let (mut reader, writer) = io::pipe()?;
+    command
+        .stdin(Stdio::null())
+        .stdout(writer.try_clone()?)
+        .stderr(writer);
+    let read = move || {
+        let mut kept = Vec::new();
+        let _ = (&mut reader).take(MAX_OUTPUT).read_to_end(&mut kept);
+        let _ = io::copy(&mut reader, &mut io::sink());
+        kept
+    };
+    Ok((command.spawn()?, thread::spawn(read)))
 }

@@ -33,6 +33,8 @@ pub(crate) const OPTIONAL: &str = "mini.compose.optional";
 pub(crate) const INHERITED: &str = "mini.compose.inherited-volumes";
 /// `true` if the predecessor was running, so that it is started again if this container can't be.
 pub(crate) const REPLACES_ACTIVE: &str = "mini.compose.replaces-active";
+/// Digests of the secrets and configs that are mounted from their own files.
+pub(crate) const MOUNTED_FILES: &str = "mini.compose.mounted-files";
 /// The `post_start` hooks, as JSON.
 pub(crate) const POST_START: &str = "mini.compose.post-start";
 /// The `pre_stop` hooks, as JSON.

@@ -178,7 +178,7 @@ type Labels = BTreeMap<String, String>;
 
 /// Writes a file to the disk, because a container that is restarted after a reboot needs it. Other users can't enter its directory.
 fn write(directory: &Path, path: &Path, file: &File<'_>) -> io::Result<()> {
-    if path.exists() {
+    if file.original.is_some() || path.exists() {
         return Ok(());
     }
     engine::private_directory(directory.parent().unwrap_or(directory))?;

@@ -173,7 +173,7 @@ impl Runner<'_> {
         spec.mac_address = None;
         let labels = &mut spec.container.labels;
         labels.insert(labels::ONE_OFF.to_owned(), "True".to_owned());
-        for label in [labels::NUMBER, labels::POST_START, labels::PRE_STOP] {
+        for label in [labels::NUMBER, labels::PRE_STOP] {
             labels.remove(label);
         }
         adjust(&mut spec);

@@ -89,6 +89,7 @@ pub(super) fn run(mut args: Args, source: &ProjectArgs, context: &Context) -> Ou
     if args.process.detach {
         let started = engine.start(id, Stdio::Detached).map_err(from_start)?;
         started.warnings.iter().for_each(|warning| warn(warning));
+        runner.after_start(&container)?;
         print_id(id, &format!("container {id} was started"))?;
         return Ok(0);
     }
@@ -100,7 +101,15 @@ pub(super) fn run(mut args: Args, source: &ProjectArgs, context: &Context) -> Ou
         stderr: true,
         proxy_signals: true,
     };
-    foreground::start(&engine, id, foreground)
+    // The hooks run beside the command, whose output must be relayed meanwhile.
+    std::thread::scope(|scope| {
+        let run_hooks = || {
+            if let Err(error) = runner.after_start(&container) {
+                warn(&sys::error::chain(&error));
+            }
+        };
+        foreground::start_and(&engine, id, foreground, || drop(scope.spawn(run_hooks)))
+    })
 }
 
 impl Args {

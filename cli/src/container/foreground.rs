@@ -40,6 +40,16 @@ pub(crate) fn require_terminal() -> Result<(), Failure> {
 /// Starts a created container and attaches to it. Signals are caught and the terminal is raw before the start, so that no input is lost and
 /// no signal ends this process but not the container.
 pub(crate) fn start(engine: &Engine, id: &str, foreground: Foreground) -> Outcome {
+    start_and(engine, id, foreground, || {})
+}
+
+/// The same, and calls `on_start` when the container runs.
+pub(crate) fn start_and(
+    engine: &Engine,
+    id: &str,
+    foreground: Foreground,
+    on_start: impl FnOnce(),
+) -> Outcome {
     let mut signals = Signals::watch()?;
     let raw = raw_mode(&foreground)?;
     let size = size::of(stdin().as_fd()).filter(|_| foreground.tty);
@@ -47,6 +57,7 @@ pub(crate) fn start(engine: &Engine, id: &str, foreground: Foreground) -> Outcom
     let started = engine
         .start(id, Stdio::Attached { rows, columns })
         .map_err(from_start)?;
+    on_start();
     let line_end = if raw.is_some() { "\r" } else { "" };
     started
         .warnings

@@ -19,7 +19,7 @@ Examples:
 Services on different nodes communicate over a network of the cluster (--driver overlay, --scope swarm or --attachable).")]
 pub(crate) struct Args {
     /// Set the driver: bridge (on this host, the default) or overlay (in the cluster)
-    #[arg(short, long, value_name = "DRIVER", value_parser = ["bridge", "overlay"])]
+    #[arg(short, long, value_name = "DRIVER", value_parser = driver)]
     driver: Option<String>,
     /// Set the scope: local (this host) or swarm (the cluster)
     #[arg(long, value_name = "SCOPE", value_parser = ["local", "swarm"])]
@@ -63,6 +63,16 @@ pub(crate) fn create(args: Args, context: &Context) -> Outcome {
     }
 }
 
+fn driver(name: &str) -> Result<String, &'static str> {
+    match name {
+        "bridge" | "overlay" => Ok(name.to_owned()),
+        "macvlan" | "ipvlan" => Err(
+            "containers can't have addresses on the host's own network; publish ports with -p, or use --network host",
+        ),
+        _ => Err("use bridge for this host, or overlay for a cluster"),
+    }
+}
+
 impl Args {
     fn is_of_cluster(&self) -> Result<bool, Failure> {
         let (driver, scope) = (self.driver.as_deref(), self.scope.as_deref());
@@ -73,7 +83,9 @@ impl Args {
                 "a network belongs to this host (--driver bridge, --scope local) or to the cluster (--driver overlay, --scope \
                  swarm, --attachable), not both",
             )),
-            (false, _) if self.ipv6 => Err(Failure::new("--ipv6 needs --driver overlay")),
+            (false, _) if self.ipv6 => Err(Failure::new(
+                "--ipv6 needs --driver overlay, and so a cluster; `minictl cluster init` makes this host one",
+            )),
             _ => Ok(cluster),
         }
     }

@@ -1,17 +1,17 @@
 //! `minirun events`
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use lexopt::prelude::*;
 use serde_json::{Value as Json, json};
 
 use super::arguments::{Id, text, usage};
 use super::global::{Global, print};
-use crate::cgroup::Stats;
+use crate::cgroup::{Cgroups, Stats};
 use crate::error::{Error, ErrorKind, Result};
 
 pub(super) const HELP: &str = "\
-Show the resource usage of a container as JSON lines
+Show the resource usage and the OOM events of a container as JSON lines
 
 Usage: minirun events [OPTIONS] ID
 
@@ -19,6 +19,9 @@ Options:
       --stats          Print the current usage once
       --interval TIME  Print the usage this often until the container stops: 5s (default), 500ms, 1m
 ";
+
+/// How often the count of processes that the OOM killer has killed is read.
+const OOM_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
     let (mut id, mut once, mut interval) = (Id::default(), false, Duration::from_secs(5));
@@ -31,6 +34,9 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
         }
     }
     let id = id.get()?;
+    let cgroups = Cgroups::from_paths(&global.runtime.state(&id)?.cgroup_paths);
+    let oom_kills = || cgroups.stats().map_or(0, |stats| stats.memory.oom_kills);
+    let mut reported_kills = oom_kills();
     loop {
         let stats = match global.runtime.stats(&id) {
             Err(error)
@@ -48,7 +54,15 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
         if once {
             return Ok(0);
         }
-        std::thread::sleep(interval);
+        let due = Instant::now() + interval;
+        while let Some(left) = due.checked_duration_since(Instant::now()) {
+            std::thread::sleep(left.min(OOM_INTERVAL));
+            let kills = oom_kills();
+            if kills > reported_kills {
+                reported_kills = kills;
+                print(&format!("{}\n", json!({"type": "oom", "id": id.as_str()})))?;
+            }
+        }
     }
 }
 

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
+use std::path::Path;
 
 use bytes::Bytes;
 use model::{ConfigSpec, FileReference, SecretSpec, StackSpec};
@@ -14,7 +15,7 @@ use spec::suggest::did_you_mean;
 use super::tables::full;
 use crate::environment::unreadable_file;
 use crate::error::Result;
-use crate::host::BuildSecret;
+use crate::host::{BuildSecret, Project};
 use crate::view::{ValueLocation, View};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,6 +55,16 @@ struct Definition {
     content: Content,
     /// Why no service can be given it.
     refused: Option<(ValueLocation, &'static str)>,
+}
+
+impl Definition {
+    /// Its file or directory, if that can be mounted. A pipe can only be read once.
+    fn path(&self) -> Option<&str> {
+        let Content::File(path, _) = &self.content else {
+            return None;
+        };
+        (Path::new(path).is_file() || Path::new(path).is_dir()).then_some(path)
+    }
 }
 
 enum Content {
@@ -110,6 +121,17 @@ impl<'a> Files<'a> {
         };
         let short = source.text()?;
         reference.source = self.full_name(&source, short)?;
+        if view.on_host()
+            && reference.sets_access()
+            && let Some(path) = self.definition(&source, short)?.path()
+        {
+            if Path::new(path).is_dir() {
+                return Err(
+                    view.fault("a directory is mounted as it is: remove `uid`, `gid` and `mode`")
+                );
+            }
+            view.warn("with `uid`, `gid` or `mode`, the container gets a copy of the file: after a change, run `up`, not `restart`");
+        }
         reference.target = match (target, self.kind) {
             (Some(target), _) => target,
             (None, Kind::Secret) => short.to_owned(),
@@ -156,7 +178,12 @@ impl<'a> Files<'a> {
     }
 
     fn full_name(&mut self, view: &View<'_>, short: &str) -> Result<String> {
-        let (noun, largest) = (self.kind.noun(), self.kind.largest());
+        let noun = self.kind.noun();
+        let largest = if view.on_host() {
+            usize::MAX
+        } else {
+            self.kind.largest()
+        };
         let definition = self.definition(view, short)?;
         let data = match &definition.content {
             Content::External if view.on_host() => {
@@ -176,8 +203,9 @@ impl<'a> Files<'a> {
                     );
                 }
             },
+            Content::File(path, _) if view.on_host() && Path::new(path).is_dir() => Bytes::new(),
             Content::File(path, location) => {
-                let path = std::path::Path::new(path);
+                let path = Path::new(path);
                 let named = Some((location.at, &location.path));
                 let data = match std::fs::read(path) {
                     Err(error)
@@ -218,7 +246,15 @@ impl<'a> Files<'a> {
             .map(|byte| format!("{byte:02x}"))
             .collect();
         let name = format!("{name}-{hex}");
-        let labels = definition.labels.clone();
+        let mut labels = definition.labels.clone();
+        if view.on_host() {
+            labels.remove(Project::FILE_LABEL);
+            labels.extend(
+                definition
+                    .path()
+                    .map(|path| (Project::FILE_LABEL.to_owned(), path.to_owned())),
+            );
+        }
         self.made.insert(name.clone(), StoredFile { labels, data });
         Ok(name)
     }

@@ -55,6 +55,11 @@ impl MountedFile {
 }
 
 impl FileReference {
+    /// Whether it asks for an owner, a group or a mode.
+    pub fn sets_access(&self) -> bool {
+        !self.uid.is_empty() || !self.gid.is_empty() || self.mode.is_some()
+    }
+
     /// Fills in the defaults. Fails if the target is not the path of a file, or the owner or group is not a number.
     pub fn mounted(&self, kind: FileKind) -> Result<MountedFile, String> {
         let name = &self.source;

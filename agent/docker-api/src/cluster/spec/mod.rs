@@ -17,15 +17,15 @@ pub(super) use labels::{show as show_labels, unknown as unknown_labels};
 pub(super) use service::{show_endpoint, show_port};
 
 use super::names::Names;
+use crate::any_case;
 use crate::error::{ApiError, Result};
 
 /// The key of a health check: as Docker and its clients write it, and as the published schema has it.
 const HEALTH_CHECK: (&str, &str) = ("Healthcheck", "HealthCheck");
 
 /// Reads the spec of a new service. Errors name the field.
-pub(super) fn read(mut spec: Value, names: &Names) -> Result<ServiceSpec> {
-    rename_in_container(spec.get_mut("TaskTemplate"), HEALTH_CHECK.0, HEALTH_CHECK.1);
-    let spec: docker::ServiceSpec = serde_path_to_error::deserialize(spec)
+pub(crate) fn read(spec: Value, names: &Names) -> Result<ServiceSpec> {
+    let spec: docker::ServiceSpec = any_case::from_value(spec)
         .map_err(|error| ApiError::invalid(format!("invalid service spec: {error}")))?;
     service::read(spec, names)
 }
@@ -41,7 +41,7 @@ pub(super) fn read_update(
     Ok(requested)
 }
 
-pub(super) fn show(spec: &ServiceSpec, names: &Names) -> Value {
+pub(crate) fn show(spec: &ServiceSpec, names: &Names) -> Value {
     let mut shown = json!(service::show(spec, names));
     rename_in_container(
         shown.get_mut("TaskTemplate"),
