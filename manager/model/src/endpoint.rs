@@ -91,6 +91,9 @@ pub struct Endpoint {
     /// Its addresses.
     #[prost(message, repeated, tag = "5")]
     pub addresses: Vec<EndpointAddress>,
+    /// The host name that its service sets; empty if it sets none.
+    #[prost(string, tag = "6")]
+    pub hostname: String,
 }
 
 /// The address of a task on a network.

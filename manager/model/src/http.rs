@@ -45,6 +45,24 @@ const HOST: &str = "mini.http.host";
 const PATH: &str = "mini.http.path";
 const CERTIFICATE: &str = "mini.http.tls.certificate";
 const KEY: &str = "mini.http.tls.key";
+
+/// Gives the labels that a rollback restores the certificate of the `current` ones, if both have one for
+/// the same hosts: the old one has usually expired. Returns whether that changed them.
+pub fn keep_certificate(
+    current: &BTreeMap<String, String>,
+    restored: &mut BTreeMap<String, String>,
+) -> bool {
+    let (Ok(now), Ok(then)) = (rules(current), rules(restored)) else {
+        return false;
+    };
+    let is_renewed = now.hosts == then.hosts && then.tls.is_some() && now.tls != then.tls;
+    let Some(tls) = now.tls.filter(|_| is_renewed) else {
+        return false;
+    };
+    restored.insert(CERTIFICATE.to_owned(), tls.certificate);
+    restored.insert(KEY.to_owned(), tls.key);
+    true
+}
 const RETRIES: &str = "mini.http.retries";
 const TIMEOUT: &str = "mini.http.timeout";
 const PROTOCOL: &str = "mini.http.protocol";

@@ -57,6 +57,12 @@ pub struct Service {
     /// Which nodes delay the end of old tasks, for people; empty if there are none.
     #[prost(string, tag = "16")]
     pub holdup: String,
+    /// Tasks that had failed up to this version of the cluster's state are tried again at once.
+    #[prost(uint64, tag = "17")]
+    pub retry_version: u64,
+    /// Why the scheduled run before the current one failed, for people; empty if it didn't.
+    #[prost(string, tag = "18")]
+    pub previous_failure: String,
 }
 
 /// The spec of a service.

@@ -117,7 +117,7 @@ impl TaskStatus {
 }
 
 /// The beginning of the message of a starting task whose last health check failed. The output of the check follows.
-pub const HEALTH_CHECK_FAILED: &str = "health check failed";
+pub const HEALTH_CHECK_FAILED: &str = "not healthy yet";
 
 /// The address of a task on a network.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]

@@ -148,10 +148,35 @@ fn endpoint(view: &View, service: &Service, task: &Task, state: EndpointState) -
     Some(Endpoint {
         task_id: task.id.clone(),
         name: task.name(&service.spec.name),
+        hostname: hostname(view, service, task).unwrap_or_default(),
         node_id: task.node_id.clone(),
         state: state.into(),
         addresses: addresses.into_iter().map(address).collect(),
     })
+}
+
+/// The host name that the service gives to a task, as its node expands it.
+fn hostname(view: &View, service: &Service, task: &Task) -> Option<String> {
+    let template = &view
+        .revision(&service.id, task.revision)?
+        .task
+        .container
+        .hostname;
+    let node = view
+        .nodes()
+        .get(&task.node_id)
+        .filter(|_| !template.is_empty())?;
+    let name = format!("{}.{}", task.name(&service.spec.name), task.id);
+    let values = model::template::TemplateValues {
+        service: (&service.id, &service.spec.name),
+        task: (&task.id, &name),
+        slot: &match task.slot {
+            0 => node.id.clone(),
+            slot => slot.to_string(),
+        },
+        node: (&node.id, &node.description.hostname),
+    };
+    values.expand(template).ok()
 }
 
 /// The network through which published ports reach tasks; `None` if nothing is published or no network leads there. While no task is ready

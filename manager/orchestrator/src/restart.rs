@@ -61,6 +61,13 @@ pub fn history(policy: &RestartPolicy, task: &Task, now_ms: i64) -> (u32, i64) {
     }
 }
 
+/// Whether a task has failed or waits after a failure, and a person has repeated the command since.
+/// It is then replaced at once, whatever its policy says. See [`model::Service::retry_version`].
+pub(crate) fn is_retried(task: &Task, retry_version: u64, now_ms: i64) -> bool {
+    let has_failed = matches!(task.status.state(), TaskState::Failed | TaskState::Rejected);
+    (1..=retry_version).contains(&task.meta.version) && (has_failed || task.not_before_ms > now_ms)
+}
+
 fn refusal(policy: &RestartPolicy, task: &Task) -> Option<String> {
     match policy.condition() {
         RestartCondition::None => return Some("its restart condition is none".to_owned()),

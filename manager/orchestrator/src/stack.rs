@@ -85,7 +85,17 @@ pub fn roll_back(
     }
     let reason = format!("rollback to {}", target.number);
     let origin = deploy::Origin::Kept { later };
-    deploy::run(view, &target.spec, &origin, &reason, now_ms, ids)
+    let (mut spec, mut warnings) = (target.spec.clone(), Vec::new());
+    for service in &mut spec.services {
+        if let Some(known) = view.services().named(&service.name)
+            && model::http::keep_certificate(&known.spec.labels, &mut service.labels)
+        {
+            warnings.push(format!("service `{}` keeps its current certificate; to use another one, deploy it with `stack up`", service.name));
+        }
+    }
+    let mut plan = deploy::run(view, &spec, &origin, &reason, now_ms, ids)?;
+    plan.warnings.extend(warnings);
+    Ok(plan)
 }
 
 /// Marks a stack for removal. [`reconcile`] removes it.

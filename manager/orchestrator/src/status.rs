@@ -11,10 +11,13 @@ use crate::gate::condition;
 use crate::gate::{self, clock};
 use crate::service::remaining_slots;
 use crate::service::slots::{self, SlotTasks, Slots, failure};
-use crate::{data, rollout, stability};
+use crate::{data, restart, rollout, stability};
 
 #[cfg(test)]
 mod tests;
+
+/// A pull that takes longer than this is named, in milliseconds.
+const SLOW_PULL_MS: i64 = 20_000;
 
 /// How far a service has come.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,6 +40,8 @@ pub struct ServiceStatus {
     pub failed: bool,
     /// Whether its tasks fail repeatedly, or find no node. They are still retried.
     pub failing: bool,
+    /// Whether the last run of a scheduled job has failed. The job is converged all the same.
+    pub run_failed: bool,
     /// The states of its tasks, while the service has not converged: `1 preparing, 2 starting`.
     pub progress: String,
     /// Why it has not converged, one line for each reason. If it has, what is still worth knowing.
@@ -129,6 +134,17 @@ pub fn of(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
     for reason in given_up.into_iter().collect::<BTreeSet<_>>() {
         status.reasons.push(format!("given up: {reason}"));
     }
+    if is_scheduled(service) {
+        let earlier = Some(service.previous_failure.clone())
+            .filter(|why| !why.is_empty() && completed < status.wanted);
+        if let Some(why) = condition::run_failure(service, &tasks).or(earlier) {
+            status.run_failed = true;
+            status.reasons.retain(|reason| *reason != why);
+            status
+                .reasons
+                .insert(0, format!("its last run did not succeed ({why})"));
+        }
+    }
     if !status.converged {
         let wanted = if service.removing { 0 } else { status.wanted };
         status.progress = progress(&newest_tasks, wanted);
@@ -196,8 +212,28 @@ pub fn waiting(view: &View, task: &Task, now_ms: i64) -> String {
     if task.status.state() <= TaskState::Pending {
         return task.status.message.clone();
     }
+    if let Some(pull) = slow_pull(view, task, now_ms) {
+        return pull;
+    }
     let wait = gate_wait(view, task);
     wait.map_or_else(String::new, |wait| gate_line(wait, now_ms))
+}
+
+/// The explanation for a task that has been preparing for long.
+fn slow_pull(view: &View, task: &Task, now_ms: i64) -> Option<String> {
+    if task.status.state() != TaskState::Preparing || now_ms - task.meta.updated_ms < SLOW_PULL_MS {
+        return None;
+    }
+    let image = &view
+        .revision(&task.service_id, task.revision)?
+        .task
+        .container
+        .image;
+    let node = &view.nodes().get(&task.node_id)?.description.hostname;
+    Some(format!(
+        "{node} is still pulling {}: the image is large, its registry is slow, or another pull has one of its layers",
+        image.split('@').next()?
+    ))
 }
 
 /// The wait of the gate that holds a task back, if there is one.
@@ -271,7 +307,10 @@ fn is_failing(
             return false;
         };
         let is_tried = newest.status.state() > TaskState::Pending;
-        if condition::has_done(view, service, newest) || (is_tried && moves(service)) {
+        if restart::is_retried(newest, service.retry_version, now_ms)
+            || condition::has_done(view, service, newest)
+            || (is_tried && moves(service))
+        {
             return false;
         }
         let is_current = |task: &&&Task| {
@@ -328,7 +367,14 @@ fn reasons(
     status: &ServiceStatus,
     now_ms: i64,
 ) -> Vec<String> {
-    let newest_tasks = newest(view, service, tasks);
+    let mut newest_tasks = newest(view, service, tasks);
+    // A successor that can't start matters too, although the task before it still runs.
+    let successors = tasks
+        .iter()
+        .map(SlotTasks::of)
+        .filter(|slot| slot.older.is_some_and(Task::is_live))
+        .filter_map(|slot| slot.newest);
+    newest_tasks.extend(successors.filter(|task| !task.is_live() && !status.converged));
     let mut reasons = Vec::new();
     if !service.trouble.is_empty() {
         reasons.push(service.trouble.clone());
@@ -355,7 +401,8 @@ fn reasons(
     }
     let mut messages: BTreeMap<String, usize> = BTreeMap::new();
     for task in &newest_tasks {
-        if let Some(what) = what_is_wrong(task).filter(|_| data::wait_of(view, task).is_none()) {
+        let what = what_is_wrong(task).or_else(|| slow_pull(view, task, now_ms));
+        if let Some(what) = what.filter(|_| data::wait_of(view, task).is_none()) {
             *messages.entry(what).or_default() += 1;
         }
     }

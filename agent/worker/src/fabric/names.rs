@@ -13,6 +13,26 @@ use super::{AssignedState, is_ipv6};
 const TASKS: &str = "tasks.";
 
 impl AssignedState {
+    /// The host names of the tasks on a network. They count only if no service has the same name.
+    fn hostnames(&self, network_id: &str) -> impl Iterator<Item = (String, Ipv4Addr)> {
+        let is_named =
+            move |on: &ServiceNetwork| on.network_id == network_id && !on.names.is_empty();
+        let services = self
+            .endpoints
+            .values()
+            .filter(move |service| service.networks.iter().any(is_named));
+        services
+            .flat_map(|service| &service.endpoints)
+            .filter(|task| !task.hostname.is_empty() && task.state() == EndpointState::Ready)
+            .filter_map(move |task| {
+                let on = task
+                    .addresses
+                    .iter()
+                    .find(|on| on.network_id == network_id)?;
+                Some((task.hostname.to_ascii_lowercase(), on.address.parse().ok()?))
+            })
+    }
+
     /// The names on the networks that are here.
     pub(super) fn names(&self, networks: &BTreeMap<String, Overlay>) -> SharedNames {
         let of = |id: &String, overlay: &Overlay| {
@@ -28,6 +48,12 @@ impl AssignedState {
                 for on in service.networks.iter().filter(|on| on.network_id == *id) {
                     add(&mut names, network, service, on);
                 }
+            }
+            let hostnames = self
+                .hostnames(id)
+                .filter(|(name, _)| !names.names.contains_key(name));
+            for (name, address) in Vec::from_iter(hostnames) {
+                names.names.entry(name).or_default().insert(address);
             }
             Some((id.clone(), names))
         };

@@ -114,7 +114,9 @@ pub(crate) fn has_given_up(view: &View, service: &Service, task: &Task) -> Optio
         task.status.state(),
         TaskState::Failed | TaskState::Rejected | TaskState::Complete
     );
-    if !ended || has_done(view, service, task) {
+    let is_retried = task.revision == service.revision
+        && restart::is_retried(task, service.retry_version, i64::MAX);
+    if !ended || is_retried || has_done(view, service, task) {
         return None;
     }
     match restart::next(&policy(view, service, task), task, i64::MAX) {
@@ -162,6 +164,17 @@ pub(crate) fn is_reachable(view: &View, task: &Task) -> bool {
         slots::node_condition(view, &task.node_id),
         NodeCondition::Down | NodeCondition::Gone
     )
+}
+
+/// The last failure in a job's current run, in a slot that has not completed since.
+pub(crate) fn run_failure(service: &Service, tasks: &Slots<'_>) -> Option<String> {
+    tasks.iter().find_map(|slot| {
+        let of_run = || slot.iter().rev().filter(|task| is_of_run(service, task));
+        let is_done = of_run().any(|task| task.status.state() == TaskState::Complete);
+        of_run()
+            .find_map(|task| slots::failure(task))
+            .filter(|_| !is_done)
+    })
 }
 
 /// Whether a task belongs to the current run of a job. Always true for other services.

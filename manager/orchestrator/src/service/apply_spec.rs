@@ -1,15 +1,15 @@
 //! Stores the specification that a user requests for a service.
 
-use model::{Rollout, RolloutState, Service, ServiceMode, ServiceSpec};
+use model::{ContainerSpec, Rollout, RolloutState, Service, ServiceMode, ServiceSpec};
 use store::{Change, View};
 
 use super::details;
 use super::revision;
 use super::rollback::unfinished;
 use super::rolling::new_rollout;
-use super::slots::is_runnable;
-use crate::allocator;
+use super::slots::{SlotTasks, Slots, is_runnable};
 use crate::plan::Ids;
+use crate::{allocator, restart};
 
 /// The result of applying a specification.
 #[derive(Clone, Debug)]
@@ -20,18 +20,20 @@ pub struct AppliedSpec {
     pub service: Service,
     /// Whether tasks are replaced, or a job runs again.
     pub replaces_tasks: bool,
+    /// Whether nothing but the registry credentials has changed.
+    pub only_credentials: bool,
     /// The differences, one per line, for people: `image: blog:v1 -> blog:v2`.
     pub details: Vec<String>,
 }
 
 /// Creates or updates a service.
 ///
-/// If the tasks or the host ports change, there is a new revision and a rollout; other changes have neither. Registry credentials don't
-/// count as a change, and are kept if none are given. If ports are published on every node, tasks are attached to a network through which
+/// If the tasks or the host ports change, there is a new revision and a rollout; other changes have neither. New registry credentials
+/// replace no task, and the old ones are kept if none are given. If ports are published on every node, tasks are attached to a network through which
 /// they can be reached. The number of replicas that the autoscaler chose is kept within its limits.
 ///
 /// Applying the same specification again resumes a paused rollout, and a gate that has timed out. It also accepts an automatic rollback,
-/// which then no longer counts as a failure.
+/// which then no longer counts as a failure. Tasks that have failed are tried again.
 pub fn apply_spec(
     view: &View,
     known: Option<&Service>,
@@ -80,6 +82,7 @@ fn create(spec: ServiceSpec, stack_id: &str, ids: Ids<'_>) -> AppliedSpec {
         ],
         service,
         replaces_tasks: true,
+        only_credentials: false,
         details,
     }
 }
@@ -97,6 +100,7 @@ fn update(
     let mut service = known.clone();
     let mut changes = Vec::new();
     let mut replaces_tasks = false;
+    let container = spec.task.container.clone();
     if !stack_id.is_empty() {
         stack_id.clone_into(&mut service.stack_id);
     }
@@ -113,12 +117,27 @@ fn update(
         details.push("rollout: continues".to_owned());
         replaces_tasks = true;
     }
+    if !differs && has_failed_tasks(view, known, now_ms) {
+        service.retry_version = view
+            .tasks_of(&known.id)
+            .map(|task| task.meta.version)
+            .max()
+            .unwrap_or(0);
+        details.push("failed tasks: tried again".to_owned());
+        replaces_tasks = true;
+    }
     if accept_rollback(&mut service) {
         details.push("rollback: accepted".to_owned());
     }
     if service.waiting.as_ref().is_some_and(|wait| wait.expired) {
         service.waiting = None;
         details.push("gate: waits again".to_owned());
+    }
+    let mut only_credentials = false;
+    if container.registry_auth != known.spec.task.container.registry_auth {
+        only_credentials = service == *known;
+        changes.extend(renew_credentials(view, &mut service, &container));
+        details.push("registry credentials: changed".to_owned());
     }
     if service != *known {
         changes.push(Change::update(service.clone()));
@@ -127,8 +146,39 @@ fn update(
         changes,
         service,
         replaces_tasks,
+        only_credentials,
         details,
     }
+}
+
+/// Whether a slot has given up, or waits after a failure. A scheduled job waits for its next run.
+fn has_failed_tasks(view: &View, service: &Service, now_ms: i64) -> bool {
+    let slots = Slots::of(view, &service.id);
+    let mut newest = slots.iter().filter_map(|slot| SlotTasks::of(slot).newest);
+    service.spec.schedule.is_empty()
+        && newest.any(|task| {
+            task.revision == service.revision && restart::is_retried(task, u64::MAX, now_ms)
+        })
+}
+
+/// Stores new credentials wherever the service has an image of that registry, because a restart or a
+/// rollback may have to pull an older one.
+fn renew_credentials(view: &View, service: &mut Service, new: &ContainerSpec) -> Vec<Change> {
+    let renew = |old: &mut ContainerSpec| {
+        let is_same_registry = old.image.split('/').next() == new.image.split('/').next();
+        if is_same_registry {
+            old.registry_auth.clone_from(&new.registry_auth);
+        }
+        is_same_registry
+    };
+    renew(&mut service.spec.task.container);
+    if let Some(previous) = &mut service.previous {
+        renew(&mut previous.task.container);
+    }
+    let revisions = view.revisions_of(&service.id).map(|it| (**it).clone());
+    revisions
+        .filter_map(|mut it| renew(&mut it.task.container).then(|| Change::update(it)))
+        .collect()
 }
 
 /// Adds to the specification what only the managers know.

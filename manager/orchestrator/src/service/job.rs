@@ -164,6 +164,7 @@ fn slot_result(rules: &Rules<'_>, slot: &[&Task], run: u64, now_ms: i64) -> Slot
     }
     match of_run().rfind(|task| is_runnable(task)) {
         None => SlotResult::Missing,
+        Some(task) if rules.retries(task) => SlotResult::Active,
         Some(task) if has_ended(task) && task.status.state() != TaskState::Orphaned => {
             let policy = rules.restart(task.revision);
             match restart::next(&policy, task, now_ms) {

@@ -227,6 +227,9 @@ fn stage<'a>(
     if let Some(wait) = draft.waits_for(kept.slot) {
         return Stage::Leaving(wait.since_ms);
     }
+    if rules.retries(newest) {
+        return Stage::Begun(draft.now_ms);
+    }
     let is_new = newest.meta.created_ms >= rollout.started_ms;
     if newest.revision == rules.goal && (!is_new || newest.attempt > 0 || has_ended(newest)) {
         return Stage::Settled;

@@ -44,6 +44,7 @@ pub(super) struct Rules<'a> {
     monitor_ms: i64,
     /// Whether a task of the goal is proven.
     pub(super) proven: bool,
+    retry_version: u64,
     now_ms: i64,
 }
 
@@ -81,6 +82,7 @@ impl<'a> Rules<'a> {
         Rules {
             view,
             goal: service.revision,
+            retry_version: service.retry_version,
             per_node: service.spec.is_global(),
             is_job: service.spec.is_job(),
             open,
@@ -119,6 +121,12 @@ impl<'a> Rules<'a> {
     /// The revision with this number, if it still exists.
     pub(super) fn revision(&self, number: u64) -> Option<&'a Revision> {
         Some(self.revisions.get(&number)?.revision)
+    }
+
+    /// Whether a person has asked to try this task again.
+    pub(super) fn retries(&self, task: &Task) -> bool {
+        task.revision == self.goal
+            && crate::restart::is_retried(task, self.retry_version, self.now_ms)
     }
 
     /// The revision for the successor of a task.

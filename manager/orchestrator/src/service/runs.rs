@@ -7,6 +7,7 @@ use super::draft::Draft;
 use super::job;
 use super::rules::Rules;
 use super::slots::Slots;
+use crate::gate::condition::run_failure;
 
 /// Starts a run that is due, unless one is still in progress. Stores when the next one is due.
 pub(super) fn start_due<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) {
@@ -26,6 +27,7 @@ pub(super) fn start_due<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) {
         // Gates don't affect a run in progress.
         let rules = Rules::new(draft.view, service, slots, true, draft.now_ms);
         if !job::is_running(&rules, slots, job, run, draft.now_ms) {
+            draft.service.previous_failure = run_failure(service, slots).unwrap_or_default();
             draft.service.job_iteration += 1;
         }
     }

@@ -48,10 +48,28 @@ pub(super) fn reconcile_slot<'a>(
     }
     let changed = match (current.older, current.newest) {
         (_, None) => false,
+        (_, Some(task)) if rules.retries(task) => {
+            retry(draft, rules, slot, task);
+            true
+        }
         (None, Some(task)) => reconcile_one(draft, rules, slot, task),
         (Some(older), Some(newest)) => reconcile_two(draft, rules, slot, older, newest),
     };
     changed || !current.surplus.is_empty()
+}
+
+/// Replaces a task that has failed, without a delay and without its count of attempts.
+fn retry<'a>(draft: &mut Draft<'a, '_>, rules: &Rules<'a>, slot: &[&'a Task], task: &'a Task) {
+    let mut next = Task {
+        attempt: 0,
+        window_ms: 0,
+        not_before_ms: 0,
+        ..successor_of(draft, rules, task, task.revision)
+    };
+    let desired = initial_state(draft, rules, slot, &next, None);
+    next.set_desired_state(desired);
+    draft.add(next);
+    draft.end(task, TaskState::Shutdown, "");
 }
 
 /// Stops tasks on nodes that are leaving the cluster. Returns whether there were any.

@@ -37,6 +37,8 @@ pub(super) struct Draft<'a, 'i> {
     pub(super) stack_name: String,
     pub(super) changes: Vec<Change>,
     planned: Vec<PlannedChange>,
+    /// How many of them only store new registry credentials, which makes no new deployment.
+    renewals: usize,
     warnings: Vec<String>,
     now_ms: i64,
     ids: Ids<'i>,
@@ -67,6 +69,7 @@ pub(super) fn run(
         changes: Vec::new(),
         planned: Vec::new(),
         warnings: Vec::new(),
+        renewals: 0,
         now_ms,
         ids,
     };
@@ -93,10 +96,10 @@ pub(super) fn run(
     });
     let kept = objects::kept(&spec);
     let is_same = newest.is_some_and(|newest| objects::is_same(newest, &kept));
-    if draft.planned.is_empty() && is_same {
+    if draft.planned.len() == draft.renewals && is_same {
         return Ok(DeploymentPlan {
-            changes: Vec::new(),
-            planned: Vec::new(),
+            changes: draft.changes,
+            planned: draft.planned,
             warnings: draft.warnings,
             stack_id: draft.stack_id,
             deployment: known.map_or(0, |stack| stack.deployment),
@@ -309,6 +312,7 @@ fn deploy_service(
         });
     }
     draft.changes.extend(specified.changes);
+    draft.renewals += usize::from(specified.only_credentials);
     draft.planned.push(PlannedChange {
         kind,
         noun: "service",

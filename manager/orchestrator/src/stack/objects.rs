@@ -204,6 +204,9 @@ pub(super) fn forget(draft: &mut Draft<'_, '_>, kept: &[&StackSpec]) {
         used.secrets.extend(secrets);
         let configs = spec.configs.iter().map(|config| config.name.clone());
         used.configs.extend(configs);
+        spec.services
+            .iter()
+            .for_each(|service| used.add_service(service));
     }
     forget_files::<Secret>(draft, &used.secrets);
     forget_files::<Config>(draft, &used.configs);
