@@ -9,6 +9,7 @@
 pub mod container;
 pub mod detach;
 pub mod device;
+pub mod disk;
 pub mod duration;
 pub mod env_file;
 pub mod environment;

@@ -25,6 +25,7 @@ mod connect;
 mod container;
 mod container_network;
 mod create;
+mod disk;
 pub mod docker;
 mod engine;
 mod env_file;
@@ -90,6 +91,7 @@ pub use config::Config;
 pub use container::{
     Backoff, Container, ExitStatus, IdRange, Mount, MountKind, ProcessConfig, Record, State, Status,
 };
+pub use disk::Disk;
 pub use dockerfile::health_json;
 pub use engine::Engine;
 pub use env_file::read_env_file;

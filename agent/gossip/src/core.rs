@@ -11,6 +11,7 @@ use foca::{
 };
 use rand::rngs::SmallRng;
 
+use crate::links::Links;
 use crate::member::{Liveness, Node};
 use crate::wire::{MAX_DATAGRAM, SEAL, mentioned_nodes};
 
@@ -21,6 +22,9 @@ pub(crate) struct Core {
     /// Timers by due time, in the order in which they were set.
     timers: BTreeMap<(Duration, u64), Timer<Node>>,
     set: u64,
+    links: Links,
+    /// Probes of `links` that are still to be sent.
+    repeated: Vec<(SocketAddr, Vec<u8>)>,
 }
 
 /// How often each node probes another one. A dead node is suspected within a second.
@@ -61,6 +65,8 @@ impl Core {
             runtime: AccumulatingRuntime::new(),
             timers: BTreeMap::new(),
             set: 0,
+            links: Links::default(),
+            repeated: Vec::new(),
         }
     }
 
@@ -72,6 +78,7 @@ impl Core {
             return;
         }
         self.refute(nodes.iter());
+        self.links.received(message);
         let _ = self.foca.handle_data(message, &mut self.runtime);
         self.schedule(now);
     }
@@ -136,6 +143,12 @@ impl Core {
             }
             self.schedule(now);
         }
+        let current = |address| {
+            let mut alive = self.foca.iter_members().map(Member::id);
+            alive.find(|node| node.address == address).cloned()
+        };
+        self.repeated
+            .extend(self.links.repeat(now, self.foca.identity(), current));
         self.timers.keys().next().map(|(due, _)| *due)
     }
 
@@ -157,7 +170,10 @@ impl Core {
 
     /// The next message to send.
     pub(crate) fn outgoing(&mut self) -> Option<(SocketAddr, Vec<u8>)> {
-        let (to, message) = self.runtime.to_send()?;
+        let Some((to, message)) = self.runtime.to_send() else {
+            return self.repeated.pop();
+        };
+        self.links.sent(&message);
         Some((to.address, message.to_vec()))
     }
 
@@ -170,6 +186,7 @@ impl Core {
         let mut standings = BTreeMap::new();
         for member in known {
             let standing = match member.state() {
+                State::Alive if self.links.is_broken(member.id().address) => Liveness::Unreachable,
                 State::Alive => Liveness::Alive,
                 State::Suspect => Liveness::Suspected,
                 State::Down => Liveness::Down,

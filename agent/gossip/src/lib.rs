@@ -5,6 +5,7 @@
 //! The results are hints, earlier than a missed heartbeat. The leader checks suspected nodes itself, and decides.
 //!
 //! - `core`: the protocol without clock and sockets;
+//! - `links`: the nodes that only others can reach;
 //! - `keys`: encryption, and the rotation of keys;
 //! - `serve`: a UDP socket, a TCP listener (to exchange the complete state, also if datagrams are blocked), and timers;
 //! - `pending_connections`: connections to that listener that are not authenticated yet.
@@ -13,6 +14,7 @@ mod core;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 mod keys;
+mod links;
 mod member;
 mod pending_connections;
 mod serve;

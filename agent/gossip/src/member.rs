@@ -49,6 +49,8 @@ impl foca::Identity for Node {
 pub enum Liveness {
     /// It answers.
     Alive,
+    /// It answers other nodes, but not this one.
+    Unreachable,
     /// It has not answered a node, nor others that have probed it too.
     Suspected,
     /// It has not refuted the suspicion.

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use gossip::{Gossip, Keys, Liveness, Options};
 use tokio::sync::watch;
+use worker::AvoidedNodes;
 
 use crate::addresses::{ip_of, source_address};
 use crate::member::Member;
@@ -25,7 +26,7 @@ pub(crate) async fn run(member: Member, port: u16) {
     let mut keys = member.gossip_keys();
     loop {
         // Forget the suspicions of the previous gossip.
-        member.worker().avoid(BTreeSet::new());
+        member.worker().avoid(AvoidedNodes::default());
         if keys.wait_for(Option::is_some).await.is_err() {
             return;
         }
@@ -68,9 +69,16 @@ async fn take_part(member: &Member, keys: &mut watch::Receiver<Option<Keys>>, po
         };
         gossip.set_keys(key);
         let suspected = suspected(&liveness.borrow_and_update());
-        member
-            .worker()
-            .avoid(suspicions.recent(&suspected, Instant::now()));
+        let unreachable = liveness
+            .borrow()
+            .iter()
+            .filter(|(_, state)| **state == Liveness::Unreachable)
+            .map(|(node, _)| node.clone())
+            .collect();
+        member.worker().avoid(AvoidedNodes {
+            suspected: suspicions.recent(&suspected, Instant::now()),
+            unreachable,
+        });
         if let Some(manager) = member.manager() {
             manager.suspect_nodes(suspected, port);
         }
@@ -98,7 +106,7 @@ async fn take_part(member: &Member, keys: &mut watch::Receiver<Option<Keys>>, po
 fn suspected(liveness: &BTreeMap<String, Liveness>) -> BTreeSet<String> {
     let suspected = liveness
         .iter()
-        .filter(|(_, state)| **state != Liveness::Alive);
+        .filter(|(_, state)| **state >= Liveness::Suspected);
     suspected.map(|(node, _)| node.clone()).collect()
 }
 

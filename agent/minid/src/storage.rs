@@ -109,6 +109,9 @@ fn scan(data_root: &Path, paths: &[String]) -> engine::Result<NodeStorage> {
             Ok(false) | Err(_) => storage.local.push(path.clone()),
         }
     }
+    if let Some(fault) = engine::Disk::of(data_root).and_then(|disk| disk.fault()) {
+        storage.fault = fault.to_owned();
+    }
     Ok(storage.sorted())
 }
 

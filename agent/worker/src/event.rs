@@ -1,12 +1,13 @@
 //! The events of a worker.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use api::v1::AssignmentsMessage;
 use model::TaskState;
 use tokio::sync::oneshot;
 
 use crate::executor::Container;
+use crate::fabric::AvoidedNodes;
 use crate::failure::Failure;
 use crate::step::Action;
 
@@ -18,7 +19,7 @@ pub(crate) enum Event {
     /// These tasks are unknown to the managers, or not assigned here.
     Unknown(Vec<String>),
     /// Gossip suspects these nodes.
-    Suspected(BTreeSet<String>),
+    Suspected(AvoidedNodes),
     /// The managers have removed the node.
     Removed,
     /// The node leaves its cluster.

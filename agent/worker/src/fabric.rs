@@ -43,8 +43,17 @@ pub(crate) struct AssignedState {
     pub(crate) networks: BTreeMap<String, Arc<Network>>,
     pub(crate) endpoints: BTreeMap<String, Arc<ServiceEndpoints>>,
     pub(crate) secrets: BTreeMap<String, Arc<Secret>>,
-    /// The ids of nodes that gossip suspects. They don't come from the managers.
-    pub(crate) silent: BTreeSet<String>,
+    /// These come from gossip, not from the managers.
+    pub(crate) silent: AvoidedNodes,
+}
+
+/// The IDs of the nodes whose tasks get no new connections from this one, if there are other tasks.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AvoidedNodes {
+    /// Nodes that may be down.
+    pub suspected: BTreeSet<String>,
+    /// Nodes that answer others, but not this one. They are reported to the managers.
+    pub unreachable: BTreeSet<String>,
 }
 
 /// Why there is nothing to program yet.
@@ -88,7 +97,17 @@ impl AssignedState {
         let mut peers: BTreeMap<u32, Host> =
             hosts.values().map(|h| (h.number, h.clone())).collect();
         peers.remove(&host.number);
-        let silent = self.silent.iter().filter_map(|id| hosts.get(id));
+        problems.extend(
+            self.silent
+                .unreachable
+                .iter()
+                .filter_map(|id| self.broken_link(id)),
+        );
+        let silent = self
+            .silent
+            .suspected
+            .union(&self.silent.unreachable)
+            .filter_map(|id| hosts.get(id));
         let silent = silent.map(|host| host.number).collect();
         Ok(DesiredNetworkState {
             fabric: Some(Fabric {
@@ -102,6 +121,30 @@ impl AssignedState {
             names,
             proxy,
             problems,
+        })
+    }
+
+    /// The problem with a node that only this one can't reach. It concerns the services that have no task elsewhere.
+    fn broken_link(&self, id: &String) -> Option<Problem> {
+        let peer = self.peers.get(id)?;
+        let cut_off = self.endpoints.values().filter(|service| {
+            service.endpoints.iter().any(|task| task.node_id == *id) && !self.reaches(service)
+        });
+        let about = cut_off.map(|service| &service.service_id).chain([id]);
+        Some(Problem {
+            about: about.cloned().collect(),
+            text: format!(
+                "can't reach {} at {}, although other nodes can: check the routes and firewalls between the two",
+                peer.hostname, peer.address
+            ),
+            ..Problem::default()
+        })
+    }
+
+    /// Whether a service has a ready task on a node that this one can reach.
+    fn reaches(&self, service: &ServiceEndpoints) -> bool {
+        service.endpoints.iter().any(|task| {
+            task.state() == EndpointState::Ready && !self.silent.unreachable.contains(&task.node_id)
         })
     }
 

@@ -38,7 +38,7 @@ mod fake;
 #[cfg(test)]
 mod worker_tests;
 
-pub use crate::fabric::DesiredNetworkState;
+pub use crate::fabric::{AvoidedNodes, DesiredNetworkState};
 pub use assigned_task::AssignedTask;
 pub use distribution::{Dial, Distribution};
 pub use executor::{

@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
 use crate::executor::{Executor, NetworkReport};
-use crate::fabric::{AssignedState, DesiredNetworkState};
+use crate::fabric::{AssignedState, AvoidedNodes, DesiredNetworkState};
 use crate::failure::Failure;
 use crate::state::WorkerState;
 
@@ -80,7 +80,7 @@ impl NetworkUpdater {
     }
 
     /// These nodes are suspected, and no others. Changes nothing before the managers have sent assignments.
-    pub(crate) fn avoid(&self, silent: BTreeSet<String>) {
+    pub(crate) fn avoid(&self, silent: AvoidedNodes) {
         self.assigned.send_if_modified(|assigned| {
             let has_changed = assigned.assigned_state.silent != silent;
             if has_changed {

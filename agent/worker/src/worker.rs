@@ -1,6 +1,6 @@
 //! The handle for controlling and querying a worker.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use crate::actor::Actor;
 use crate::distribution::Distribution;
 use crate::event::Event;
 use crate::executor::{Executor, Pulled};
+use crate::fabric::AvoidedNodes;
 use crate::state::WorkerState;
 use crate::usage::{Measurement, Meter};
 
@@ -136,7 +137,7 @@ impl Worker {
 
     /// Replaces the set of nodes that gossip suspects. New connections go to tasks on other nodes if there are any, whatever the
     /// managers say.
-    pub fn avoid(&self, silent: BTreeSet<String>) {
+    pub fn avoid(&self, silent: AvoidedNodes) {
         self.send(Event::Suspected(silent));
     }
 

@@ -15,6 +15,9 @@ pub struct NodeStorage {
     /// Directories without content.
     #[prost(string, repeated, tag = "3")]
     pub empty: Vec<String>,
+    /// Why its data root takes no new containers, such as `full`; empty if it does.
+    #[prost(string, tag = "4")]
+    pub fault: String,
 }
 
 impl NodeStorage {
@@ -28,6 +31,12 @@ impl NodeStorage {
 }
 
 impl Node {
+    /// The state of its disk, if it can get no tasks because of it: `full` or `read-only`.
+    pub fn disk_fault(&self) -> Option<&str> {
+        let fault = self.storage.as_ref().map(|storage| storage.fault.as_str());
+        fault.filter(|fault| !fault.is_empty())
+    }
+
     /// Whether it has reported a volume with this name, or content at this path.
     pub fn has_data(&self, source: &str) -> bool {
         self.has_remote_volume(source) || self.reports(|it| &it.local, source)

@@ -6,6 +6,7 @@
 
 mod acks;
 mod assignments;
+mod laggards;
 mod notify;
 mod progress;
 mod requests;
@@ -24,6 +25,7 @@ use api::overview::Histories;
 use tokio::sync::watch;
 
 pub(crate) use acks::covered;
+pub(crate) use laggards::{ACK_DEADLINE, Laggards};
 pub(crate) use notify::{notify_streams, publish_cluster_info, rebuild_topology};
 pub(crate) use requests::RequestCounts;
 pub(crate) use session_streams::SessionStreams;

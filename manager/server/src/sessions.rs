@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use api::v1::Problem;
 
-use crate::dispatcher::SessionStreams;
+use crate::dispatcher::{Laggards, SessionStreams};
 
 /// How many heartbeats may be missed.
 const MAX_MISSED_HEARTBEATS: u32 = 3;
@@ -26,6 +26,7 @@ pub(crate) struct Sessions {
     /// Locks of the names and addresses that are being given to nodes.
     reservations: BTreeMap<String, Arc<tokio::sync::Mutex<()>>>,
     drawn: u64,
+    laggards: Laggards,
 }
 
 struct Session {
@@ -193,6 +194,7 @@ impl Sessions {
     pub(crate) fn end(&mut self) {
         self.nodes.clear();
         self.refused.clear();
+        self.laggards = Laggards::default();
     }
 
     /// Takes out the nodes that were silent too long.
@@ -260,12 +262,16 @@ impl Sessions {
         }
     }
 
-    /// For each node with a session, the version up to which it has nothing left to program.
+    /// For each node, the version up to which it has nothing left to program.
     pub(crate) fn covered(&self, looked: u64) -> BTreeMap<String, u64> {
-        let there = self.nodes.iter().filter(|(_, it)| it.id.is_some());
-        there
+        self.nodes
+            .iter()
             .map(|(node, it)| (node.clone(), it.streams.programmed().covered(looked)))
             .collect()
+    }
+
+    pub(crate) fn laggards(&mut self) -> &mut Laggards {
+        &mut self.laggards
     }
 
     /// The reported problems, with the ID of each node.

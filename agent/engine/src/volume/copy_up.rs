@@ -156,17 +156,21 @@ mod tests {
         );
 
         // An interrupted copy is completed, but not over what a container has written since.
-for (name, text) in [("copying/half", ""), ("copied/one", "image"), ("copied/rest", "image")] {
-let path = volume.join(name);
-fs::create_dir_all(path.parent().unwrap()).unwrap();
-fs::write(path, text).unwrap();
-}
-fill(&root, "/srv", &volume);
-assert_eq!(fs::read_to_string(data.join("one")).unwrap(), "1");
-assert_eq!(json::names(&data).unwrap(), ["link", "one", "rest", "sub"]);
-assert_eq!(json::names(&volume).unwrap(), ["_data"]);
+        for (name, text) in [
+            ("copying/half", ""),
+            ("copied/one", "image"),
+            ("copied/rest", "image"),
+        ] {
+            let path = volume.join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        }
+        fill(&root, "/srv", &volume);
+        assert_eq!(fs::read_to_string(data.join("one")).unwrap(), "1");
+        assert_eq!(json::names(&data).unwrap(), ["link", "one", "rest", "sub"]);
+        assert_eq!(json::names(&volume).unwrap(), ["_data"]);
 
-let shared = dir.path().join("shared");
+        let shared = dir.path().join("shared");
         fs::create_dir(&shared).unwrap();
         let srv = source(&root, Path::new("/srv")).unwrap().unwrap();
         copy_up_shared(&srv, Path::new("/srv"), &shared).unwrap();

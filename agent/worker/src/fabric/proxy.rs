@@ -59,9 +59,13 @@ impl AssignedState {
         let listener = listeners.entry(published).or_default();
         listener.port = published;
         listener.certificates.extend(certificate);
-        listener
-            .routes
-            .push(Route::of(&rules, &service.name, backends(service, target)));
+        let has_choice = self.reaches(service);
+        let is_avoided = |node: &str| has_choice && self.silent.unreachable.contains(node);
+        listener.routes.push(Route::of(
+            &rules,
+            &service.name,
+            backends(service, target, is_avoided),
+        ));
         Ok(())
     }
 
@@ -82,7 +86,11 @@ impl AssignedState {
     }
 }
 
-fn backends(service: &ServiceEndpoints, target: u16) -> Vec<Backend> {
+fn backends(
+    service: &ServiceEndpoints,
+    target: u16,
+    is_avoided: impl Fn(&str) -> bool,
+) -> Vec<Backend> {
     let endpoints = service.endpoints.iter();
     let reached = endpoints.filter_map(|endpoint| {
         let mut addresses = endpoint.addresses.iter();
@@ -91,7 +99,7 @@ fn backends(service: &ServiceEndpoints, target: u16) -> Vec<Backend> {
         Some(Backend {
             id: endpoint.task_id.clone(),
             address: SocketAddr::new(address, target),
-            ready: endpoint.state() == EndpointState::Ready,
+            ready: endpoint.state() == EndpointState::Ready && !is_avoided(&endpoint.node_id),
         })
     });
     reached.collect()

@@ -61,6 +61,7 @@ impl Filter for ReadyFilter {
                 && node.spec.availability() == Availability::Active
                 && !node.pending
                 && !node.status.unreachable
+                && node.disk_fault().is_none()
         })
     }
 
@@ -73,7 +74,10 @@ impl Filter for ReadyFilter {
             }
             Some(node) if node.status.unreachable => "unreachable".to_owned(),
             Some(node) if node.pending => "waiting for approval".to_owned(),
-            Some(node) => node.spec.availability().to_string(),
+            Some(node) => match node.disk_fault() {
+                Some(fault) => format!("its disk is {fault}"),
+                None => node.spec.availability().to_string(),
+            },
         };
         format!("not available for scheduling ({why})")
     }

@@ -141,6 +141,7 @@ pub(crate) fn condition_of(node: &Node) -> NodeCondition {
         (_, Availability::Drain) if node.leaving_ms != 0 => NodeCondition::Leaving,
         (_, Availability::Drain) => NodeCondition::Draining,
         (_, Availability::Pause) => NodeCondition::Paused,
+        _ if node.disk_fault().is_some() => NodeCondition::Paused,
         (_, Availability::Active) => NodeCondition::Active,
     }
 }

@@ -1,6 +1,7 @@
 //! Which versions of service endpoints the nodes have programmed.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use orchestrator::{Acks, allocator};
 use store::View;
@@ -8,9 +9,10 @@ use store::View;
 use crate::manager::Manager;
 
 /// For each node, the version up to which it has nothing left to program. A node that hasn't reported yet has programmed nothing. Nodes of
-/// old versions and nodes that wait for approval are ignored.
+/// old versions, nodes that wait for approval, and nodes that have missed their deadline are ignored.
 pub(crate) fn covered(manager: &Manager, view: &View) -> Acks {
     if !allocator::supports_slices(view) || view.networks().is_empty() {
+        *manager.sessions().laggards() = Default::default();
         return Acks::all();
     }
     let looked = manager.dispatcher().looked();
@@ -20,5 +22,13 @@ pub(crate) fn covered(manager: &Manager, view: &View) -> Acks {
             versions.insert(node.id.clone(), u64::MAX);
         }
     }
+    let (mut sessions, now) = (manager.sessions(), Instant::now());
+    sessions.laggards().note(&versions, looked, now);
+    versions.extend(
+        sessions
+            .laggards()
+            .overdue(now)
+            .map(|node| (node.clone(), u64::MAX)),
+    );
     Acks::new(versions)
 }

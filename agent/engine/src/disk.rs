@@ -1,0 +1,72 @@
+//! The file system of the data root.
+
+use std::fs::File;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+use nix::sys::statvfs::statvfs;
+use spec::units::binary;
+
+/// With fewer free bytes, or less than a fiftieth of a small disk, no container should be added.
+const FULL_BELOW: u64 = 64 << 20;
+/// With fewer free bytes, many images can't be pulled.
+const LOW_BELOW: u64 = 512 << 20;
+
+/// The state of a file system. As for df(1), blocks that are reserved for root don't count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Disk {
+    /// Bytes in use.
+    pub used: u64,
+    /// Bytes that are free.
+    pub available: u64,
+    /// The `errno` with which it refuses a new file.
+    refusal: Option<i32>,
+}
+
+impl Disk {
+    /// Examines the file system of a directory; `None` if that doesn't exist.
+    pub fn of(directory: &Path) -> Option<Disk> {
+        let disk = statvfs(directory).ok()?;
+        // A file system that has shut down after an error may not show that in its flags.
+        let probe = File::options()
+            .write(true)
+            .custom_flags(libc::O_TMPFILE)
+            .open(directory);
+        Some(Disk {
+            used: disk.blocks().saturating_sub(disk.blocks_free()) * disk.fragment_size(),
+            available: disk.blocks_available() * disk.fragment_size(),
+            refusal: probe.err().and_then(|error| error.raw_os_error()),
+        })
+    }
+
+    /// Why no container should be added: it is `full` or `read-only`.
+    pub fn fault(&self) -> Option<&'static str> {
+        let is_full = self.available < FULL_BELOW.min((self.used + self.available) / 50);
+        match self.refusal {
+            Some(libc::EROFS | libc::EIO) => Some("read-only"),
+            Some(libc::ENOSPC | libc::EDQUOT) => Some("full"),
+            _ => is_full.then_some("full"),
+        }
+    }
+
+    /// The problem for people, with what to do. It begins before the disk is full.
+    pub(crate) fn problem(&self, directory: &Path) -> Option<String> {
+        let (directory, left) = (directory.display(), binary(self.available));
+        if matches!(self.refusal, Some(libc::EROFS | libc::EIO)) {
+            return Some(format!(
+                "{directory} is read-only: see `dmesg` for errors of its disk"
+            ));
+        }
+        let is_low = self.available < LOW_BELOW
+            || spec::disk::is_nearly_full(self.used, self.used + self.available);
+        let state = match self.fault() {
+            Some(_) => " and is full",
+            None if is_low => "",
+            None => return None,
+        };
+        Some(format!(
+            "{directory} has {left} left{state}: {}",
+            spec::disk::MAKE_ROOM
+        ))
+    }
+}

@@ -1,0 +1,9 @@
+//! The point at which a disk needs attention, which is the same on a host and in a cluster.
+
+/// The advice for a disk that is nearly full.
+pub const MAKE_ROOM: &str = "make room; `minictl system df` shows what uses it, and `minictl image prune -a` deletes all images that no container uses";
+
+/// Whether at least 95 % of `total` bytes are used.
+pub fn is_nearly_full(used: u64, total: u64) -> bool {
+    total > 0 && used >= total - total / 20
+}
