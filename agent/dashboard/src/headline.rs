@@ -9,8 +9,6 @@ use crate::board::Objects;
 /// The maximum number of problems, and of updates, that are named.
 const MAX_PROBLEMS: usize = 20;
 const MAX_UPDATES: usize = 2;
-/// A disk is a problem from this usage on.
-const FULL_DISK_PERCENT: u64 = 95;
 
 /// The top of the first screen.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -123,19 +121,6 @@ fn problems(objects: &Objects) -> Vec<Problem> {
     let mut problems: Vec<Problem> = nodes
         .filter_map(|it| problem(Subject::Node, &it.id, &it.name, &it.problem))
         .collect();
-    problems.extend(objects.nodes.values().filter_map(|node| {
-        let usage = node.usage?;
-        let percent = usage
-            .disk_bytes
-            .checked_div(usage.disk_total_bytes / 100)
-            .filter(|it| *it >= FULL_DISK_PERCENT)?;
-        problem(
-            Subject::Node,
-            &node.id,
-            &node.name,
-            &format!("its disk is {percent}% full"),
-        )
-    }));
     let services = objects.services.values();
     problems
         .extend(services.filter_map(|it| problem(Subject::Service, &it.id, &it.name, &it.problem)));
@@ -218,15 +203,5 @@ mod tests {
             "1 of 2 managers · 2 of 3 nodes · 2 of 3 tasks · blog updating 1/3"
         );
         assert_eq!(unwell.problems[0].text, "b: the node is down");
-
-        objects.nodes.get_mut("c").unwrap().usage = Some(api::v1::NodeUsage {
-            disk_bytes: 970,
-            disk_total_bytes: 1000,
-            ..Default::default()
-        });
-        assert_eq!(
-            Headline::of(&objects, 0).problems[1].text,
-            "c: its disk is 97% full"
-        );
     }
 }

@@ -12,6 +12,7 @@
 //! lock over slow work that another container could wait for.
 
 mod addresses;
+mod alerts;
 mod apparmor;
 mod attach;
 mod boot;

@@ -69,7 +69,7 @@ fn read(certificate: &Certificate) -> Result<Arc<CertifiedKey>, String> {
     let certified = CertifiedKey::new(chain, key);
     certified
         .keys_match()
-        .map_err(|error| format!("it doesn't match its key: {error}"))?;
+        .map_err(|_| "it doesn't match its key: use the key that it was issued for")?;
     Ok(Arc::new(certified))
 }
 

@@ -5,6 +5,7 @@
 //! |---|---|---|---|
 //! | `mini_build_info` | gauge | `version`, `feature_level` | always 1 |
 //! | `mini_node_state` | gauge | `state` | 1 for this host's state: `inactive`, `locked`, `member`, `failed` |
+//! | `mini_host_alerts` | gauge | | problems of this host and its containers that `doctor` shows |
 //! | `mini_node_connected` | gauge | | 1 while it has a session with the managers |
 //! | `mini_node_certificate_end_seconds` | gauge | | when its certificate ends: seconds since 1970 (UTC) |
 //! | `mini_node_tasks` | gauge | `state` | tasks of the cluster that are here, by the state they have reached |
@@ -153,11 +154,28 @@ fn reply(status: StatusCode, format: &'static str, text: String) -> Response<Ful
     reply
 }
 
+/// A host that can't be checked has that as its alert.
+fn host_alerts(config: engine::Config) -> Metric {
+    let count = engine::Engine::open(config).and_then(|engine| {
+        let (containers, now) = (engine.containers(true)?, jiff::Timestamp::now());
+        Ok(engine.alerts()?.len() + containers.iter().filter_map(|it| it.alert(now)).count())
+    });
+    Metric {
+        name: "mini_host_alerts",
+        help: "Problems of this host and its containers that need a person.",
+        kind: MetricKind::Gauge,
+        labels: Vec::new(),
+        value: count.unwrap_or(1) as f64,
+    }
+}
+
 async fn text(daemon: &Daemon) -> String {
     let mut metrics = daemon
         .manager()
         .map_or_else(|_| Vec::new(), |manager| manager.metrics());
     metrics.extend(about_host(&daemon.phase()));
+    let config = crate::work::config(daemon.options());
+    metrics.extend(tokio::task::spawn_blocking(|| host_alerts(config)).await);
     let mut served = String::new();
     if let Phase::Member(member) = daemon.phase() {
         metrics.extend(about_member(&member));

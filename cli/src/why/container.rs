@@ -20,8 +20,8 @@ pub(super) struct Facts {
     pub(super) container: Container,
     /// The sockets in its network namespace; `None` if it doesn't run.
     pub(super) listeners: Option<Vec<Listener>>,
-    /// Problems of the host's firewalls and networks, each with what to do.
-    pub(super) network_problems: Vec<String>,
+    /// Problems of the host's disk, firewalls and networks, each with what to do.
+    pub(super) host_problems: Vec<String>,
     /// The name of its image now stands for another image.
     pub(super) has_newer_image: bool,
     /// It is the new container of an update that was interrupted.
@@ -50,6 +50,18 @@ pub(super) fn diagnose(facts: &Facts, now: Timestamp) -> Report {
         )],
         Status::Running => [restarted(container, now), health(container), ports(facts)].concat(),
     };
+    if let Some(alert) = container
+        .alert(now)
+        .filter(|_| findings.iter().all(|it| it.advice.is_none()))
+    {
+        findings.push(Finding::problem(
+            alert,
+            format!("restart it with `minictl restart {name}`"),
+        ));
+    }
+    let of_host =
+        |problem: &String| Finding::problem(problem, "fix that, then check with `minictl doctor`");
+    findings.extend(facts.host_problems.iter().map(of_host));
     if facts.is_unfinished_update {
         findings.push(Finding::problem(
             format!(
@@ -259,12 +271,8 @@ fn ports(facts: &Facts) -> Vec<Finding> {
         && let Some(ports) = reachable_ports(listeners)
     {
         findings.push(Finding::note(format!(
-            "it listens on {ports}, but publishes no port: only this host and containers on its networks can reach it"
-        )));
+            "it listens on {ports}, but publishes no port: only this host and containers on its networks can reach it" )));
     }
-    let of_host =
-        |problem: &String| Finding::problem(problem, "fix that, then check with `minictl doctor`");
-    findings.extend(facts.network_problems.iter().map(of_host));
     findings
 }
 
@@ -283,7 +291,7 @@ mod tests {
         let mut facts = Facts {
             container: sample::container(),
             listeners: listening("0.0.0.0:80"),
-            network_problems: Vec::new(),
+            host_problems: Vec::new(),
             has_newer_image: false,
             is_unfinished_update: false,
             is_job: false,
@@ -352,7 +360,7 @@ mod tests {
             &["publishes no port"],
         );
         check(
-            |it| it.network_problems = vec!["chain FORWARD drops".to_owned()],
+            |it| it.host_problems = vec!["chain FORWARD drops".to_owned()],
             true,
             &["chain FORWARD drops"],
         );

@@ -60,11 +60,12 @@ fn all_containers(engine: &Engine) -> Result<Vec<Container>, Failure> {
 }
 
 fn facts(engine: &Engine, found: Vec<Container>, all: &[Container]) -> Vec<container::Facts> {
-    let problems = LazyCell::new(|| engine.network_problems());
+    let of_network = LazyCell::new(|| engine.network_problems());
+    let of_disk = Vec::from_iter(engine.disk_problem());
     let facts = |container: Container| container::Facts {
-        network_problems: match container.is_alive() {
-            true => (*problems).clone(),
-            false => Vec::new(),
+        host_problems: match container.endpoints.is_empty() {
+            true => of_disk.clone(),
+            false => [&of_disk[..], &of_network].concat(),
         },
         is_job: labels::is_awaited_job(&container, all),
         ..of_container(engine, container)
@@ -86,7 +87,7 @@ fn of_container(engine: &Engine, container: Container) -> container::Facts {
     let image = engine.image(&record.image);
     container::Facts {
         listeners: container.state.pid.and_then(listeners_of),
-        network_problems: Vec::new(),
+        host_problems: Vec::new(),
         has_newer_image: image.is_ok_and(|image| image.id.to_string() != record.image_id),
         is_unfinished_update: project::is_unfinished_update(engine, &container),
         is_job: false,

@@ -55,7 +55,7 @@ pub(super) fn diagnose(facts: &Facts, now: Timestamp) -> Report {
         .tasks
         .first()
         .is_some_and(|task| is_retried(task, now));
-    if facts.only.is_some() || !view.converged || crashes {
+    if facts.only.is_some() || !view.converged || view.run_failed || crashes {
         let failed = telling_task(&facts.tasks).filter(|task| has_failed(task));
         let is_replaced = !crashes && facts.only.is_some() && facts.tasks.first().is_some_and(runs);
         if let Some(finding) = failed.map(|task| failure(name, task)) {
@@ -86,6 +86,22 @@ pub(super) fn diagnose(facts: &Facts, now: Timestamp) -> Report {
     if facts.only.is_none() {
         let rest = of_service(view, name, &findings);
         findings.extend(rest);
+    }
+    // A service that has not converged has its reasons above, and its first alert repeats them.
+    let is_explained = findings.iter().any(|finding| finding.advice.is_some());
+    for alert in &view.alerts {
+        let is_repeated = view
+            .reasons
+            .first()
+            .is_some_and(|first| alert.starts_with(first));
+        if !(is_repeated && (is_explained || facts.only.is_some())) {
+            findings.push(Finding::problem(
+                alert,
+                format!(
+                    "see `minictl service ps {name}` and `minictl service inspect --pretty {name}`"
+                ),
+            ));
+        }
     }
     let title = match (&facts.only, facts.tasks.first()) {
         (Some(only), Some(newest)) => {
@@ -128,7 +144,7 @@ fn of_service(view: &ServiceView, name: &str, found: &[Finding]) -> Vec<Finding>
     }
     let advice = match view.failed {
         true => format!(
-            "fix it with `minictl service update {name}`, or go back with `minictl service rollback {name}`"
+            "when the cause is gone, repeat the deployment or run `minictl service update --force {name}`; or go back with `minictl service rollback {name}`"
         ),
         false => format!("watch its tasks with `minictl service ps {name}`"),
     };
@@ -138,7 +154,10 @@ fn of_service(view: &ServiceView, name: &str, found: &[Finding]) -> Vec<Finding>
             .iter()
             .any(|finding| finding.text.contains(cause) || reason.starts_with(&finding.text))
     };
-    let reasons = view.reasons.iter().filter(|reason| !is_known(reason));
+    let reasons = view
+        .reasons
+        .iter()
+        .filter(|reason| !is_known(reason) && **reason != view.progress);
     let mut findings: Vec<Finding> = reasons
         .map(|reason| Finding::problem(reason, &advice))
         .collect();
@@ -161,6 +180,15 @@ fn failure(service: &str, task: &Task) -> Finding {
             format!("{text}: {}", exit_meaning(code)),
             format!("read its log with `minictl service logs {service}`"),
         ),
+        _ if ["no space left", "is full", "read-only file system"]
+            .iter()
+            .any(|words| error.to_lowercase().contains(words)) =>
+        {
+            Finding::problem(
+                text,
+                "check the disk of its node with `minictl doctor` there",
+            )
+        }
         _ if task.status.state() == TaskState::Rejected => Finding::problem(
             text,
             format!(
@@ -211,6 +239,10 @@ fn of_task(service: &str, view: &TaskView) -> Option<Finding> {
     let advice = match task.node_id.is_empty() {
         true => format!(
             "compare `minictl node ls` with the constraints and reservations in `minictl service inspect --pretty {service}`"
+        ),
+        false if task.status.state() == TaskState::Preparing => format!(
+            "watch the download with `minictl pull {}` on {}",
+            view.image, view.node_name
         ),
         false => "if it waits for another service, run `minictl why` for that one".to_owned(),
     };

@@ -12,6 +12,7 @@ mod credential;
 mod error;
 mod peer;
 mod seal;
+pub mod site;
 mod tls;
 mod token;
 mod vault;

@@ -46,11 +46,23 @@ impl Acks {
 
     /// The newest version that every node has programmed, except those that are down.
     pub(crate) fn of_all(&self, view: &View) -> u64 {
+        self.lowest(self.lagging(view, u64::MAX))
+    }
+
+    /// The same without the nodes that have stopped answering.
+    pub fn of_reachable(&self, view: &View) -> u64 {
+        self.lowest(
+            self.lagging(view, u64::MAX)
+                .filter(|node| node.status.gets_traffic()),
+        )
+    }
+
+    fn lowest<'v>(&self, nodes: impl Iterator<Item = &'v Node>) -> u64 {
         let version = |node: &Node| self.covered.as_ref()?.get(&node.id).copied();
-        let versions = self
-            .lagging(view, u64::MAX)
-            .map(|it| version(it).unwrap_or(0));
-        versions.min().unwrap_or(u64::MAX)
+        nodes
+            .map(|it| version(it).unwrap_or(0))
+            .min()
+            .unwrap_or(u64::MAX)
     }
 
     fn lagging<'v>(&self, view: &'v View, version: u64) -> impl Iterator<Item = &'v Node> {

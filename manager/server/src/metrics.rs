@@ -12,6 +12,8 @@
 //! | `mini_tasks` | gauge | `state` | tasks, by the state they are in |
 //! | `mini_tasks_pending` | gauge | | tasks that are wanted and have no node |
 //! | `mini_tasks_waiting_for_data` | gauge | | tasks that wait because the node with their data can't run them |
+//! | `mini_alerts` | gauge | `kind`, `name` | on the leader: the problems of each node and service that `doctor` shows |
+//! | `mini_certificate_end_seconds` | gauge | `service` | when the certificate that the ingress serves for it ends: seconds since 1970 (UTC) |
 //! | `mini_scheduler_placements_total` | counter | | tasks that were given a node |
 //! | `mini_scheduler_seconds_total` | counter | | time spent on that |
 //! | `mini_dispatcher_sessions` | gauge | | nodes that have a session with this manager |
@@ -35,6 +37,7 @@ use model::{NodeState, TaskState};
 use store::View;
 
 use crate::manager::Manager;
+use crate::services::{alert_counts, certificates};
 
 /// A number under a name.
 #[derive(Clone, Debug, PartialEq)]
@@ -66,6 +69,7 @@ impl Manager {
         let mut metrics = Vec::new();
         self.add_raft(&mut metrics);
         add_state(&self.replica().view(), &mut metrics);
+        self.add_alerts(&mut metrics);
         self.add_work(&mut metrics);
         metrics
     }
@@ -73,6 +77,39 @@ impl Manager {
     /// Returns the metrics in the text format of Prometheus, version 0.0.4.
     pub fn metrics_text(&self) -> String {
         metrics_text(&self.metrics())
+    }
+
+    fn add_alerts(&self, metrics: &mut Vec<Metric>) {
+        let view = self.replica().view();
+        // A host that has joined twice has two nodes of one name.
+        let mut counts = BTreeMap::<_, usize>::new();
+        if self.status().leadership.is_self {
+            for (kind, name, count) in alert_counts(self, &view) {
+                *counts.entry((kind, name)).or_default() += count;
+            }
+        }
+        metrics.extend(counts.into_iter().map(|((kind, name), count)| Metric {
+            labels: vec![("kind", kind.to_owned()), ("name", name)],
+            ..plain(
+                "mini_alerts",
+                "Problems that need a person.",
+                MetricKind::Gauge,
+                float(count as u64),
+            )
+        }));
+        for service in view.services().iter() {
+            metrics.extend(
+                certificates::validity(&view, &service.spec).map(|valid| Metric {
+                    labels: vec![("service", service.spec.name.clone())],
+                    ..plain(
+                        "mini_certificate_end_seconds",
+                        "When the certificate of a service ends.",
+                        MetricKind::Gauge,
+                        float(valid.end.unsigned_abs()),
+                    )
+                }),
+            );
+        }
     }
 
     fn add_raft(&self, metrics: &mut Vec<Metric>) {

@@ -21,6 +21,8 @@ use crate::{lock, now_ms};
 
 /// How often usage is measured.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(3);
+/// How often the disk, the networks and the records are checked.
+const ALERTS_INTERVAL: Duration = Duration::from_secs(15);
 /// The minimum pause between two lists of the containers. Events of that time are shown together.
 const MIN_PAUSE: Duration = Duration::from_millis(50);
 
@@ -43,6 +45,8 @@ struct Meters {
     host: HostMeter,
     usage: Option<NodeUsage>,
     containers: HashMap<String, Stats>,
+    alerts: Vec<String>,
+    alerts_at: Option<Instant>,
 }
 
 impl Host {
@@ -102,8 +106,20 @@ impl Host {
         if should_measure {
             self.measure(&containers);
         }
-        let usage = lock(&self.0.meters).usage;
-        let overview = summaries::overview(&engine::system::name(), usage, &containers, now_ms());
+        let mut meters = lock(&self.0.meters);
+        if meters
+            .alerts_at
+            .is_none_or(|at| at.elapsed() >= ALERTS_INTERVAL)
+        {
+            (meters.alerts, meters.alerts_at) = (self.0.engine.alerts()?, Some(Instant::now()));
+        }
+        let overview = summaries::overview(
+            &engine::system::name(),
+            meters.usage,
+            &meters.alerts,
+            &containers,
+            now_ms(),
+        );
         self.0.containers.send_replace(containers);
         Ok(overview)
     }

@@ -9,7 +9,6 @@ use api::v1::{
 };
 use engine::{
     COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, Container, HealthStatus, State, Status,
-    TASK_LABEL,
 };
 
 /// The ID of the only node.
@@ -45,6 +44,7 @@ pub(super) fn subjects(container: &Container) -> impl Iterator<Item = Subject> +
 pub(super) fn overview(
     hostname: &str,
     usage: Option<NodeUsage>,
+    alerts: &[String],
     containers: &[Container],
     now_ms: i64,
 ) -> Overview {
@@ -68,6 +68,7 @@ pub(super) fn overview(
         reachable: true,
         availability: "active".to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        problem: alerts.join("; "),
         usage,
         ..NodeSummary::default()
     };
@@ -83,12 +84,10 @@ pub(super) fn overview(
 
 fn summary(container: &Container) -> TaskSummary {
     let (record, state) = (&container.record, &container.state);
-    let (mut phase, detail) = phase(state);
-    // The managers replace a task, and keep its container for its log.
-    let is_task = record.spec.container.labels.contains_key(TASK_LABEL);
-    if is_task && phase == Phase::Failed && state.status != Status::Running {
-        phase = Phase::Stopped;
-    }
+    let (phase, detail) = match container.alert(jiff::Timestamp::now()) {
+        Some(alert) => (Phase::Failed, alert),
+        None => phase(state),
+    };
     let since = state
         .finished_at
         .max(state.started_at)
@@ -105,38 +104,25 @@ fn summary(container: &Container) -> TaskSummary {
     }
 }
 
+/// The phase of a container that has no alert.
 fn phase(state: &State) -> (Phase, String) {
-    let exit = || {
-        let cause = state
-            .error
-            .as_deref()
-            .or(state.oom_killed.then_some("out of memory"));
-        let code = state
-            .exit_code
-            .map_or_else(|| "unknown".to_owned(), |it| it.to_string());
-        format!(
-            "exit code {code}{}",
-            cause.map(|it| format!(": {it}")).unwrap_or_default()
-        )
-    };
     match (
         state.status,
         state.health.as_ref().map(|health| health.status),
     ) {
         (Status::Running, Some(HealthStatus::Starting)) => (Phase::Starting, String::new()),
-        (Status::Running, Some(HealthStatus::Unhealthy)) => (Phase::Failed, "unhealthy".to_owned()),
+        (Status::Running, Some(HealthStatus::Unhealthy)) => {
+            (Phase::Draining, "unhealthy".to_owned())
+        }
         (Status::Running, _) => (Phase::Running, String::new()),
         (Status::Paused, _) => (Phase::Waiting, "paused".to_owned()),
-        (Status::Restarting, _) if state.exit_code == Some(0) => {
-            (Phase::Waiting, "waits to restart".to_owned())
-        }
-        (Status::Restarting, _) => (Phase::Failed, format!("restarting after {}", exit())),
-        (Status::Created, _) if state.error.is_none() => {
-            (Phase::Stopped, "never started".to_owned())
-        }
-        (Status::Exited, _) if state.stopped => (Phase::Stopped, String::new()),
-        (Status::Exited, _) if state.exit_code == Some(0) => (Phase::Done, String::new()),
-        (Status::Created | Status::Exited, _) => (Phase::Failed, exit()),
+        (Status::Restarting, _) => (Phase::Waiting, "waits to restart".to_owned()),
+        (Status::Created, _) => (Phase::Stopped, "never started".to_owned()),
+        (Status::Exited, _) => match state.exit_code.filter(|_| !state.stopped) {
+            None => (Phase::Stopped, String::new()),
+            Some(0) => (Phase::Done, String::new()),
+            Some(code) => (Phase::Stopped, format!("exit code {code}")),
+        },
     }
 }
 

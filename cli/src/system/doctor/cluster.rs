@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use api::overview::NODE_IS_SILENT;
 use api::v1::host_reply::State;
 use api::v1::{GetStatusRequest, HostReply, ListNodesRequest, NodeView};
-use model::{Node, NodeRole, NodeState, NodeStatus};
+use model::{NodeRole, NodeState, NodeStatus};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -114,8 +115,11 @@ async fn suspect_silent(nodes: &mut [NodeView], port: u16) {
             });
         }
         while let Some(result) = checks.join_next().await {
-            if let Ok((at, false)) = result {
+            if let Ok((at, false)) = result
+                && !some[at].alerts.iter().any(|it| it == NODE_IS_SILENT)
+            {
                 some[at].suspected = true;
+                some[at].alerts.push(NODE_IS_SILENT.to_owned());
             }
         }
     }
@@ -146,7 +150,7 @@ fn part(host: &HostReply) -> Option<String> {
 }
 
 fn of_nodes(nodes: &[NodeView]) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let mut findings: Vec<Finding> = Vec::new();
     let known = || {
         nodes
             .iter()
@@ -157,38 +161,12 @@ fn of_nodes(nodes: &[NodeView]) -> Vec<Finding> {
             "" => &node.id,
             name => name,
         };
-        let mut find = |problem: String| findings.push(Finding::of(name, problem));
-        for problem in &view.problems {
-            find(problem.text.clone());
-        }
-        if view.suspected {
-            find(format!(
-                "does not answer other nodes: start its minid, or open port {GOSSIP_PORT} (tcp and udp) between all nodes"
-            ));
-        }
-        if node.status.state() == NodeState::Disconnected {
-            find(format!(
-                "has left the cluster: remove it with `minictl node rm {}`",
-                node.id
-            ));
-        } else if node.status.state() == NodeState::Down {
-            let again = known().find(|(_, other)| joined_again(node, other));
-            find(match again {
-                Some((_, other)) => format!(
-                    "is down, and its host has joined again as node {}: remove this entry with `minictl node rm {}`",
-                    other.id, node.id
-                ),
-                None => format!(
-                    "is down ({}): start its minid, or remove it with `minictl node rm {}` if it is gone for good",
-                    node.status.message, node.id
-                ),
-            });
-        } else if node.member.is_some() && !view.leader && !view.reachable {
-            let place = node.member.clone().unwrap_or_default();
-            find(format!(
-                "is a manager that the leader does not reach at {}: open that port, or demote it with `minictl node demote {}`",
-                place.address, node.id
-            ));
+        for alert in &view.alerts {
+            // Many nodes may have the same problem with one service.
+            match findings.iter_mut().find(|known| known.problem == *alert) {
+                Some(known) => known.subject += &format!(", {name}"),
+                None => findings.push(Finding::of(name, alert)),
+            }
         }
     }
     let managers = || known().filter(|(_, node)| node.member.is_some());
@@ -200,16 +178,9 @@ fn of_nodes(nodes: &[NodeView]) -> Vec<Finding> {
     findings
 }
 
-fn joined_again(node: &Node, other: &Node) -> bool {
-    other.id != node.id
-        && other.status.address == node.status.address
-        && other.status.state() == NodeState::Ready
-}
-
 #[cfg(test)]
 mod tests {
-    use api::v1::Problem;
-    use model::ManagerMember;
+    use model::{ManagerMember, Node};
 
     use super::*;
 
@@ -228,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn each_thing_that_is_wrong_is_found_with_what_to_do() {
+    fn an_alert_of_many_nodes_is_shown_once_and_a_lost_quorum_is_found() {
         let check = |change: &dyn Fn(&mut Vec<NodeView>), expected: &[(&str, &str)]| {
             let mut nodes = vec![
                 view("a", "x", NodeState::Ready),
@@ -249,32 +220,14 @@ mod tests {
             }
         };
         check(&|_| {}, &[]);
-        check(
-            &|all| all[0].suspected = true,
-            &[("host-a", "open port 7946")],
-        );
-        let told = |all: &mut Vec<NodeView>| {
-            all[1].problems.push(Problem {
-                text: "port 80 is taken".to_owned(),
-                ..Problem::default()
-            });
+        let taken = |all: &mut Vec<NodeView>| {
+            all.iter_mut()
+                .for_each(|node| node.alerts.push("port 80 is taken".to_owned()))
         };
-        check(&told, &[("host-b", "port 80 is taken")]);
-        check(
-            &|all| all.push(view("c", "z", NodeState::Down)),
-            &[("host-c", "if it is gone")],
-        );
-        check(
-            &|all| all.push(view("c", "z", NodeState::Disconnected)),
-            &[("host-c", "has left the cluster")],
-        );
-        check(
-            &|all| all.push(view("c", "y", NodeState::Down)),
-            &[("host-c", "joined again as node b")],
-        );
+        check(&taken, &[("host-a, host-b", "port 80 is taken")]);
         check(
             &|all| all[1].reachable = false,
-            &[("host-b", "demote"), ("the cluster", "has lost its quorum")],
+            &[("the cluster", "has lost its quorum")],
         );
     }
 

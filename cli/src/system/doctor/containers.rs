@@ -3,14 +3,11 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use engine::{Container, Engine, HealthStatus, Status};
+use engine::{Container, Engine};
 use project::labels;
 use spec::restart::RestartPolicy;
 
 use super::finding::Finding;
-
-/// After so many restarts, a container that is down again counts as failing.
-const MANY_RESTARTS: u32 = 3;
 
 /// Whether anything starts containers at boot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,18 +86,8 @@ pub(super) fn unfinished_updates(engine: &Engine, containers: &[Container]) -> V
     unfinished.map(finding).collect()
 }
 
-/// Tasks are reported with their services.
 fn of_container(container: &Container) -> Option<Finding> {
-    let (name, state) = (container.name(), &container.state);
-    let restarts = state.restart_count();
-    let problem = match (state.status, state.health.as_ref().map(|it| it.status)) {
-        _ if container.record.spec.of_cluster => return None,
-        (Status::Restarting, _) if restarts >= MANY_RESTARTS => {
-            format!("keeps exiting, {restarts} times so far")
-        }
-        (Status::Running, Some(HealthStatus::Unhealthy)) => "is unhealthy".to_owned(),
-        _ => return None,
-    };
+    let (name, problem) = (container.name(), container.alert(jiff::Timestamp::now())?);
     Some(Finding::of(
         &format!("container {name}"),
         format!("{problem}; see `minictl why {name}`"),

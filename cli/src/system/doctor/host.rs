@@ -2,18 +2,12 @@
 
 use std::path::Path;
 
-use engine::apparmor_problem;
 use engine::system::minirun_version;
-use nix::sys::statvfs::statvfs;
-use spec::units::binary;
 
 use super::containers::{self, BootUnit};
 use super::finding::Finding;
 use crate::context::Context;
 use crate::failure::Failure;
-
-/// Less room than this, and images cannot be pulled any more.
-const ROOM: u64 = 512 * 1024 * 1024;
 
 pub(super) fn check(context: &Context) -> Vec<Finding> {
     examine(context)
@@ -23,15 +17,7 @@ pub(super) fn check(context: &Context) -> Vec<Finding> {
 fn examine(context: &Context) -> Result<Vec<Finding>, Failure> {
     let engine = context.engine_without_heal()?;
     let mut found = engine.heal()?.problems;
-    found.extend(engine.network_problems());
-    found.extend(apparmor_problem());
-    let damaged = [
-        engine.damaged_containers()?,
-        engine.damaged_volumes()?,
-        engine.damaged_networks()?,
-    ];
-    let damaged = damaged.into_iter().flatten();
-    found.extend(damaged.map(|error| Failure::from(error).into_message()));
+    found.extend(engine.alerts()?);
     let config = engine.config();
     if let Err(error) = minirun_version(&config.minirun) {
         found.push(format!(
@@ -39,7 +25,7 @@ fn examine(context: &Context) -> Result<Vec<Finding>, Failure> {
         ));
     }
     found.extend(engine::rootless::problems(config));
-    found.extend(room(&config.data_root));
+
     found.extend(memory_controller());
     let found = found.into_iter().map(|it| Finding::of("this host", it));
     let mut findings: Vec<Finding> = found.collect();
@@ -62,19 +48,5 @@ fn memory_controller() -> Option<String> {
     (!has_it).then(|| {
         "the memory controller of cgroups is missing, so memory can't be limited or measured: boot the kernel with cgroup_enable=memory"
             .to_owned()
-    })
-}
-
-fn room(directory: &Path) -> Option<String> {
-    let disk = statvfs(directory).ok()?;
-    let left = disk.blocks_available() * disk.fragment_size();
-    let inodes = disk.files() == 0 || disk.files_available() > 0;
-    (left < ROOM || !inodes).then(|| {
-        format!(
-            "{} has {} left{}: make room; `minictl system prune` deletes all stopped containers, unused networks and images without a name",
-            directory.display(),
-            binary(left),
-            if inodes { "" } else { " and no free inodes" }
-        )
     })
 }

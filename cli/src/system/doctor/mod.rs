@@ -33,9 +33,11 @@ pub(crate) fn doctor(args: &Args, context: &Context) -> Outcome {
         true => ("this host", host::check(context)),
         false => ("the daemon of the other host", Vec::new()),
     };
-    let (notes, mut findings): (Vec<_>, Vec<_>) = of_host.into_iter().partition(|it| it.is_note);
     let (of_cluster, checked) = cluster::check(context, subject);
-    findings.extend(of_cluster);
+    let (notes, findings): (Vec<_>, Vec<_>) = of_host
+        .into_iter()
+        .chain(of_cluster)
+        .partition(|it| it.is_note);
     let code = i32::from(!findings.is_empty());
     if args.format.is_some() {
         let objects = findings

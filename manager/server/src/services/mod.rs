@@ -1,6 +1,8 @@
 //! The gRPC services: one file for each, and one for each noun of the control API.
 
+mod alerts;
 mod authority;
+pub(crate) mod certificates;
 mod cluster;
 mod configs;
 mod control;
@@ -46,6 +48,7 @@ use crate::unauthenticated::MAX_UNAUTHENTICATED_BYTES;
 
 pub(crate) use cluster::trust;
 pub use cluster::{check_pools, check_spec, refuse_beside_majority};
+pub(crate) use overview::alert_counts;
 
 /// All services of a manager.
 pub(crate) fn routes(manager: &Manager) -> Routes {

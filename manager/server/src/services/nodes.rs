@@ -220,13 +220,22 @@ pub(super) fn show(node: &Node, problems: &Problems, manager: &Manager) -> NodeV
                 .silent_for
                 .is_some_and(|silent| silent < UNREACHABLE_AFTER)
     });
-    NodeView {
+    let live = NodeView {
         node: Some(node.clone()),
         leader,
         reachable,
         suspected: is_suspected(node, manager),
         problems: problems.of_node(&node.id),
         data: Vec::new(),
+        alerts: Vec::new(),
+    };
+    let usage = manager
+        .dispatcher()
+        .usages()
+        .of_node(&node.id, std::time::Instant::now());
+    NodeView {
+        alerts: super::alerts::of_node(&manager.replica().view(), node, &live, usage),
+        ..live
     }
 }
 

@@ -2,7 +2,7 @@
 
 mod details;
 mod summaries;
-mod tasks;
+pub(super) mod tasks;
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, Hash, RandomState};
@@ -17,7 +17,7 @@ use tonic::Status;
 pub(super) use details::details;
 
 use super::problems::Problems;
-use super::{nodes, services};
+use super::{alerts, nodes, services};
 use crate::clock::now_ms;
 use crate::manager::Manager;
 
@@ -37,6 +37,28 @@ pub(super) async fn watch(
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move { send_changes(&manager, &sender).await });
     Ok(ReceiverStream::new(receiver))
+}
+
+/// For each node and each service: its kind, its name, and the number of its alerts.
+pub(crate) fn alert_counts(manager: &Manager, view: &View) -> Vec<(&'static str, String, usize)> {
+    let (problems, now) = (Problems::of(view, manager), now_ms());
+    let of_nodes = view.nodes().iter().map(|node| {
+        (
+            "node",
+            node.description.hostname.clone(),
+            nodes::show(node, &problems, manager).alerts.len(),
+        )
+    });
+    let of_services = view.services().iter().map(|service| {
+        let status = services::status_of(view, service, now, &problems);
+        let of_slot = tasks::shown(view, service, now).problem;
+        (
+            "service",
+            service.spec.name.clone(),
+            alerts::of_service(view, service, &status, of_slot, &problems, now).len(),
+        )
+    });
+    of_nodes.chain(of_services).collect()
 }
 
 /// Returns when the client is gone, or the manager stops or loses its quorum.
@@ -67,7 +89,7 @@ async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, 
             let before = std::mem::replace(&mut problems, Problems::of(&view, manager));
             sent.add_nodes(manager, &view, &problems, &mut message);
             changed = changed
-                .filter(|_| before == problems)
+                .filter(|_| before.is_same(&problems))
                 .map(|ids| &ids | &sent.unsettled);
         }
         let services = changed.unwrap_or_else(|| {
@@ -152,14 +174,15 @@ impl Sent {
         let status = services::status_of(view, service, message.now_ms, problems);
         let requests = manager.dispatcher().requests().of_update(service);
         let shown = tasks::shown(view, service, message.now_ms);
-        let summary = summaries::service(
+        let alerts = alerts::of_service(
             view,
             service,
             &status,
             shown.problem,
-            requests,
+            problems,
             message.now_ms,
         );
+        let summary = summaries::service(view, service, &status, &alerts, requests, message.now_ms);
         if !summaries::is_settled(&status, &summary, &shown.tasks) {
             self.unsettled.insert(id.clone());
         }

@@ -1,19 +1,29 @@
 //! Problems of nodes: what they report themselves, and what only the leader knows. They include nodes that are being removed, wait for
 //! approval, were refused or can't be drained, so that people know what to do.
 
+use std::collections::BTreeMap;
 use std::sync::PoisonError;
+use std::time::Instant;
 
 use api::v1::Problem;
-use model::{NodeState, Service};
+use model::{Availability, NodeState, Service};
 use orchestrator::{allocator, data};
 use store::View;
 
-use super::nodes;
+use super::{certificates, nodes};
+use crate::clock::now_ms;
+use crate::dispatcher::{ACK_DEADLINE, covered};
 use crate::manager::Manager;
 
 /// The problems of all nodes. Only the leader knows them, because nodes report them again in every session.
-#[derive(Default, PartialEq)]
-pub(super) struct Problems(Vec<OfNode>);
+#[derive(Default)]
+pub(super) struct Problems {
+    of_nodes: Vec<OfNode>,
+    /// By service ID.
+    of_certificates: BTreeMap<String, String>,
+    /// The version up to which all nodes that answer have reported their problems.
+    reported_up_to: u64,
+}
 
 #[derive(PartialEq)]
 struct OfNode {
@@ -25,7 +35,20 @@ struct OfNode {
 impl Problems {
     /// As they are now.
     pub(super) fn of(view: &View, manager: &Manager) -> Problems {
+        // This comes first, because a node reports its problems before its version.
+        let reported_up_to = covered(manager, view).of_reachable(view);
         let mut found = manager.sessions().problems();
+        found.extend(manager.sessions().laggards().overdue(Instant::now()).map(|id| own(id, format!(
+"has not applied changes to services for over {} s, so updates no longer wait for it, and requests through it may fail: see the log of its minid", ACK_DEADLINE.as_secs()))));
+        found.extend(view.nodes().iter().filter_map(|node| {
+            Some(own(
+                &node.id,
+                format!(
+                    "its disk is {}, so it gets no new tasks: run `minictl doctor` there",
+                    node.disk_fault()?
+                ),
+            ))
+        }));
         {
             let topology = manager.dispatcher().topology().read();
             let topology = topology.unwrap_or_else(PoisonError::into_inner);
@@ -64,26 +87,81 @@ impl Problems {
                     },
                 })
         });
-        Problems(known.chain(standing).collect())
+        let of_certificates = view.services().iter().filter_map(|service| {
+            let valid = certificates::validity(view, &service.spec)?;
+            Some((service.id.clone(), certificates::problem(&valid, now_ms())?))
+        });
+        Problems {
+            of_nodes: known.chain(standing).collect(),
+            of_certificates: of_certificates.collect(),
+            reported_up_to,
+        }
+    }
+
+    /// Whether both name the same problems.
+    pub(super) fn is_same(&self, other: &Problems) -> bool {
+        self.of_nodes == other.of_nodes && self.of_certificates == other.of_certificates
+    }
+
+    pub(super) fn of_certificate(&self, service: &Service) -> Option<String> {
+        self.of_certificates.get(&service.id).cloned()
+    }
+
+    /// Whether the nodes have tried to publish the ports of a service as it is now.
+    pub(super) fn are_current(&self, service: &Service) -> bool {
+        !allocator::publishes(&service.spec) || service.meta.version <= self.reported_up_to
     }
 
     /// Those of a node.
     pub(super) fn of_node(&self, node_id: &str) -> Vec<Problem> {
-        let own = self.0.iter().filter(|known| known.node_id == node_id);
+        let own = self
+            .of_nodes
+            .iter()
+            .filter(|known| known.node_id == node_id);
         own.map(|known| known.problem.clone()).collect()
     }
 
     /// The problems that affect a service, one line each; none if it is being removed.
-    pub(super) fn of_service(&self, service: &Service) -> Vec<String> {
+    pub(super) fn of_service(&self, view: &View, service: &Service) -> Vec<String> {
         let concerns = |known: &&OfNode| {
-            let problem = &known.problem;
-            !service.removing
-                && (problem.about.is_empty() || problem.services.contains(&service.spec.name))
+            let is_general = known.problem.about.is_empty();
+            if service.removing
+                || !(is_general || known.problem.services.contains(&service.spec.name))
+            {
+                return false;
+            }
+            let node = view.nodes().get(&known.node_id);
+            let is_drained =
+                node.is_some_and(|node| node.spec.availability() == Availability::Drain);
+            let mut tasks = view.tasks_on(&known.node_id);
+            (!is_drained && (!is_general || allocator::publishes(&service.spec)))
+                || tasks.any(|task| task.service_id == service.id && task.is_wanted())
         };
-        let own = self.0.iter().filter(concerns);
-        own.map(|known| format!("{}: {}", known.hostname, known.problem.text))
+        let mut nodes = BTreeMap::<&str, Vec<&str>>::new();
+        for known in self.of_nodes.iter().filter(concerns) {
+            nodes
+                .entry(&known.problem.text)
+                .or_default()
+                .push(&known.hostname);
+        }
+        nodes
+            .into_iter()
+            .map(|(text, nodes)| format!("{}: {text}", nodes.join(", ")))
             .collect()
     }
+}
+
+/// A problem that concerns only the node itself.
+fn own(node: &str, text: String) -> (String, Problem) {
+    let about = vec![node.to_owned()];
+    (
+        node.to_owned(),
+        Problem {
+            about,
+            text,
+            ..Problem::default()
+        },
+    )
 }
 
 fn displaced_by(view: &View, node: &str, other: &str) -> Option<Problem> {

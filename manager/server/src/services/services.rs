@@ -12,9 +12,12 @@ use tonic::Status;
 use super::find::find;
 use super::problems::Problems;
 use super::request::check_size;
-use super::{nodes, storage, strip};
+use super::{alerts, certificates, nodes, overview, storage, strip};
 use crate::clock::now_ms;
 use crate::manager::{Manager, SERVICES_LEVEL};
+
+/// When clients should look again while nodes have yet to report on a change, in milliseconds.
+const REPORT_MS: i64 = 60;
 
 pub(crate) async fn create(
     manager: &Manager,
@@ -30,6 +33,7 @@ pub(crate) async fn create(
         .change(request_id, |view| {
             Manager::require_level(view, SERVICES_LEVEL)?;
             warnings = check::service(view, &spec).map_err(Status::invalid_argument)?;
+warnings.extend(certificates::check(view, &spec, &[], now_ms())?);
             if view.services().named(&spec.name).is_some() {
                 let name = &spec.name;
                 return Err(Status::already_exists(format!(
@@ -68,6 +72,7 @@ pub(crate) async fn update(
             // A specification that was read and sent back may contain the network `ingress`, which was added automatically.
             let spec = allocator::attach_ingress(view, spec);
             warnings = check::service(view, &spec).map_err(Status::invalid_argument)?;
+            warnings.extend(certificates::check(view, &spec, &[], now_ms())?);
             specify(view, Some(known), spec)
         })
         .await?;
@@ -162,15 +167,26 @@ pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<ServiceRe
 pub(crate) async fn list(manager: &Manager, stack: &str) -> Result<ListServicesReply, Status> {
     let view = manager.read().await?;
     let (now, problems) = (now_ms(), Problems::of(&view, manager));
+    let show = |service: &Service| {
+        let status = status_of(&view, service, now, &problems);
+        ServiceView {
+            alerts: alerts::of_service(
+                &view,
+                service,
+                &status,
+                overview::tasks::shown(&view, service, now).problem,
+                &problems,
+                now,
+            ),
+            ..with_status(&view, service, status, &problems)
+        }
+    };
     let services = if stack.is_empty() {
         let all = view.services().iter();
-        all.map(|service| show(&view, service, now, &problems))
-            .collect()
+        all.map(|service| show(service)).collect()
     } else {
         let of_stack = view.services_of(&find(view.stacks(), stack)?.id);
-        of_stack
-            .map(|service| show(&view, service, now, &problems))
-            .collect()
+        of_stack.map(|service| show(service)).collect()
     };
     Ok(ListServicesReply {
         services,
@@ -212,10 +228,14 @@ pub(super) fn status_of(
     problems: &Problems,
 ) -> status::ServiceStatus {
     let mut status = status::of(view, service, now_ms);
-    let problems = problems.of_service(service);
+    let are_current = problems.are_current(service);
+    if !are_current {
+        status.unproven_ms = status.unproven_ms.max(REPORT_MS);
+    }
+    let problems = problems.of_service(view, service);
     if !problems.is_empty() {
         // Nothing else is missing, so a person has to repair the node.
-        status.failed |= status.converged;
+        status.failed |= status.converged && are_current;
         status.converged = false;
         status.reasons.extend(problems);
     }
@@ -229,7 +249,20 @@ pub(super) fn show(
     now_ms: i64,
     problems: &Problems,
 ) -> ServiceView {
-    let status = status_of(view, service, now_ms, problems);
+    with_status(
+        view,
+        service,
+        status_of(view, service, now_ms, problems),
+        problems,
+    )
+}
+
+fn with_status(
+    view: &View,
+    service: &Service,
+    status: status::ServiceStatus,
+    problems: &Problems,
+) -> ServiceView {
     ServiceView {
         service: Some(strip::service(service)),
         running: status.running,
@@ -240,7 +273,9 @@ pub(super) fn show(
         reasons: status.reasons,
         failed: status.failed,
         node_names: node_names(view, service),
-        problems: problems.of_service(service),
+        problems: problems.of_service(view, service),
+        alerts: Vec::new(),
+        run_failed: status.run_failed,
         failing: status.failing,
         unproven_ms: status.unproven_ms,
         progress: status.progress,

@@ -36,8 +36,17 @@ pub(crate) async fn deploy(
     super::storage::refresh_for(manager, &spec.services).await?;
     carry_out(manager, request_id, request.plan, &spec.name, |view| {
         let spec = with_auth(view, spec.clone());
-        stack::deploy(view, &spec, "stack up", now_ms(), &mut identity::new_id)
-            .map_err(|error| Status::invalid_argument(error.to_string()))
+        let mut plan = stack::deploy(view, &spec, "stack up", now_ms(), &mut identity::new_id)
+            .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        for service in &spec.services {
+            plan.warnings.extend(super::certificates::check(
+                view,
+                service,
+                &spec.secrets,
+                now_ms(),
+            )?);
+        }
+        Ok(plan)
     })
     .await
 }

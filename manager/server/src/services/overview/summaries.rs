@@ -1,12 +1,10 @@
-//! Summarizes nodes and services, and decides what needs a person. Pure.
+//! Summarizes nodes and services. Pure.
 
 use api::overview::Phase;
 use api::v1::{
     NodeSummary, NodeUsage, NodeView, RequestCount, ServiceSummary, TaskSummary, UpdateSummary,
 };
-use model::{
-    Availability, Node, NodeRole, NodeState, PortProtocol, PublishMode, Service, ServiceMode,
-};
+use model::{Availability, Node, NodeRole, PortProtocol, PublishMode, Service, ServiceMode};
 use orchestrator::service::{holding, unfinished};
 use orchestrator::status::{ServiceStatus, progress_of};
 use store::View;
@@ -30,18 +28,6 @@ pub(super) fn node(
         Availability::Pause => "paused",
         Availability::Active => "",
     };
-    let problem = match live.problems.first() {
-        Some(problem) => problem.text.clone(),
-        // A drained worker may be switched off for maintenance. A manager is still missing from the quorum.
-        None if !is_manager && node.spec.availability() == Availability::Drain => String::new(),
-        None if state == NodeState::Down => "the node is down".to_owned(),
-        None if state == NodeState::Disconnected => "the node is disconnected".to_owned(),
-        None if node.status.unreachable => "the node doesn't answer".to_owned(),
-        None if is_manager && !live.reachable && node.member.is_some() => {
-            "the manager doesn't answer the leader".to_owned()
-        }
-        None => String::new(),
-    };
     NodeSummary {
         id: node.id.clone(),
         name: node.description.hostname.clone(),
@@ -54,7 +40,7 @@ pub(super) fn node(
         availability: node.spec.availability().to_string(),
         version: node.description.version.clone(),
         usage: usage.filter(|_| !state.is_away()),
-        problem,
+        problem: live.alerts.join("; "),
     }
 }
 
@@ -62,12 +48,13 @@ pub(super) fn service(
     view: &View,
     service: &Service,
     status: &ServiceStatus,
-    problem_of_task: Option<String>,
+    alerts: &[String],
     requests: Option<RequestCount>,
     now_ms: i64,
 ) -> ServiceSummary {
     let stack = view.stacks().get(&service.stack_id);
-    let is_job = service.spec.is_job();
+    // A migration is often a service that is never restarted.
+    let is_job = service.spec.is_job() || (status.completed > 0 && status.running == 0);
     let replicas = match &service.spec.mode {
         Some(ServiceMode::Replicated(mode)) => Some(mode.replicas),
         _ => None,
@@ -101,14 +88,7 @@ pub(super) fn service(
         deployment: stack.map_or(0, |stack| stack.deployment),
         update,
         ports: ports(service),
-        problem: match problem_of_task {
-            _ if service.removing || replicas == Some(0) => String::new(),
-            Some(problem) if !status.failed => problem,
-            _ if status.failed || status.failing || !service.trouble.is_empty() => {
-                status.reasons.join("; ")
-            }
-            _ => String::new(),
-        },
+        problem: alerts.join("; "),
     }
 }
 

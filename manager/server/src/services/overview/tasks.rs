@@ -17,14 +17,14 @@ const UNPLACED_MS: i64 = 10_000;
 
 /// The tasks of a service, as the dashboard shows them.
 #[derive(Default)]
-pub(super) struct Shown {
+pub(crate) struct Shown {
     /// Those that have not ended, and the last ended one of each slot while it matters.
     pub(super) tasks: Vec<TaskSummary>,
     /// Why a slot needs a person. Unlike the status of the service, this stays while the next attempt runs.
-    pub(super) problem: Option<String>,
+    pub(crate) problem: Option<String>,
 }
 
-pub(super) fn shown(view: &View, service: &Service, now_ms: i64) -> Shown {
+pub(crate) fn shown(view: &View, service: &Service, now_ms: i64) -> Shown {
     let mut slots: BTreeMap<(u64, &str), Vec<&Task>> = BTreeMap::new();
     for task in view.tasks_of(&service.id) {
         slots.entry(slot_of(task)).or_default().push(task);

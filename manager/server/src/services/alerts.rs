@@ -1,0 +1,171 @@
+//! Decides which nodes and services need a person. `doctor`, `why`, the dashboard and the metrics all
+//! show these alerts, so none of them can miss what another knows. Pure.
+
+use api::v1::{NodeUsage, NodeView};
+use model::{Availability, Node, NodeState, Service, Task, TaskState};
+use orchestrator::rollout::SLOW_MS;
+use orchestrator::status::{self, ServiceStatus};
+use store::View;
+
+use super::problems::Problems;
+
+/// The alerts of a node, each with what to do. `live` is the leader's knowledge of it.
+pub(super) fn of_node(
+    view: &View,
+    node: &Node,
+    live: &NodeView,
+    usage: Option<NodeUsage>,
+) -> Vec<String> {
+    let mut alerts = Vec::from_iter(absence(view, node, live));
+    alerts.extend(live.problems.iter().map(|problem| problem.text.clone()));
+    let is_nearly_full =
+        |usage: &NodeUsage| spec::disk::is_nearly_full(usage.disk_bytes, usage.disk_total_bytes);
+    if node.disk_fault().is_none() && usage.as_ref().is_some_and(is_nearly_full) {
+        alerts.push(format!(
+            "its disk is nearly full: {}",
+            spec::disk::MAKE_ROOM
+        ));
+    }
+    alerts
+}
+
+fn absence(view: &View, node: &Node, live: &NodeView) -> Option<String> {
+    let (id, status) = (&node.id, &node.status);
+    let is_successor = |other: &Node| {
+        other.status.address == status.address && other.status.state() == NodeState::Ready
+    };
+    Some(match status.state() {
+        NodeState::Disconnected => {
+            format!("has left the cluster: remove it with `minictl node rm {id}`")
+        }
+        // A drained worker may be switched off for maintenance. A manager is missing from the quorum.
+        _ if node.member.is_none() && node.spec.availability() == Availability::Drain => {
+            return None;
+        }
+        NodeState::Down => match view.nodes().iter().find(|other| is_successor(other)) {
+            Some(other) => format!(
+                "is down, and its host has joined again as node {}: remove this entry with `minictl node rm {id}`",
+                other.id
+            ),
+            None => format!(
+                "is down ({}): start its minid, or remove it with `minictl node rm {id}` if it is gone for good",
+                status.message
+            ),
+        },
+        _ if live.suspected || status.unreachable => api::overview::NODE_IS_SILENT.to_owned(),
+        _ => format!(
+            "is a manager that the leader does not reach at {}: open that port, or demote it with `minictl node demote {id}`",
+            node.member.as_ref().filter(|_| !live.reachable)?.address
+        ),
+    })
+}
+
+/// The alerts of a service, without those of its nodes. `of_slot` is a crash loop or a task without a node.
+pub(super) fn of_service(
+    view: &View,
+    service: &Service,
+    status: &ServiceStatus,
+    of_slot: Option<String>,
+    problems: &Problems,
+    now_ms: i64,
+) -> Vec<String> {
+    if service.removing {
+        return Vec::new();
+    }
+    let of_nodes = problems.of_service(view, service);
+    let own = status.reasons.iter().filter(|it| !of_nodes.contains(it));
+    let reasons = Vec::from_iter(own.map(String::as_str)).join("; ");
+    let lacks_tasks = !service.spec.is_job() && status.running + status.completed < status.wanted;
+    let is_wrong = status.failed
+        || status.failing
+        || status.run_failed
+        || !service.trouble.is_empty()
+        || !service.holdup.is_empty()
+        || (!status.converged && !is_on_its_way(view, service, lacks_tasks, now_ms));
+    let alert = match of_slot.filter(|_| status.wanted > 0) {
+        Some(looping) if !status.failed && (status.converged || !is_wrong) => Some(looping),
+        _ => Some(reasons).filter(|reasons| is_wrong && !reasons.is_empty()),
+    };
+    alert
+        .into_iter()
+        .chain(problems.of_certificate(service))
+        .collect()
+}
+
+/// Whether the tasks that don't run yet are starting normally, as in every deployment.
+fn is_on_its_way(view: &View, service: &Service, lacks_tasks: bool, now_ms: i64) -> bool {
+    let is_recent = |time_ms: i64| now_ms - time_ms < SLOW_MS;
+    let is_normal = |task: &Task| {
+        let has_no_node =
+            task.status.state() == TaskState::Pending && !task.status.message.is_empty();
+        let is_in_time = is_recent(task.meta.updated_ms) || status::gate_wait(view, task).is_some();
+        is_in_time && !(lacks_tasks && (task.attempt > 0 || has_no_node))
+    };
+    let mut starting = view
+        .tasks_of(&service.id)
+        .filter(|task| task.is_wanted() && task.status.state() < TaskState::Running)
+        .peekable();
+    match starting.peek() {
+        Some(_) => starting.all(|task| is_normal(task)),
+        None => !lacks_tasks || is_recent(service.meta.updated_ms),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_thing_that_is_wrong_with_a_node_is_an_alert_with_what_to_do() {
+        let mut other = Node {
+            id: "b".to_owned(),
+            ..Node::default()
+        };
+        other.status.set_state(NodeState::Ready);
+        other.status.address = "taken".to_owned();
+        let mut view = View::default();
+        view.apply(store::Transaction {
+            changes: vec![store::Change::create(other)],
+            ..Default::default()
+        });
+        let check = |state, change: fn(&mut Node, &mut NodeUsage), words: &str| {
+            let (mut node, mut usage) = (Node::default(), NodeUsage::default());
+            node.status.set_state(state);
+            change(&mut node, &mut usage);
+            let found = of_node(&view, &node, &NodeView::default(), Some(usage)).concat();
+            assert!(
+                found.contains(words) && found.is_empty() == words.is_empty(),
+                "{found}"
+            );
+        };
+        use NodeState::{Disconnected, Down, Ready};
+        check(Ready, |_, _| {}, "");
+        check(
+            Ready,
+            |node, _| node.status.unreachable = true,
+            "open port 7946",
+        );
+        check(
+            Ready,
+            |node, _| node.member = Some(Default::default()),
+            "demote",
+        );
+        check(
+            Ready,
+            |_, usage| (usage.disk_bytes, usage.disk_total_bytes) = (96, 100),
+            "nearly full",
+        );
+        check(Disconnected, |_, _| {}, "has left the cluster");
+        check(Down, |_, _| {}, "if it is gone");
+        check(
+            Down,
+            |node, _| node.status.address = "taken".to_owned(),
+            "joined again as node b",
+        );
+        check(
+            Down,
+            |node, _| node.spec.set_availability(Availability::Drain),
+            "",
+        );
+    }
+}
