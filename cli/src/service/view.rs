@@ -118,6 +118,7 @@ pub(crate) fn replicas(view: &ServiceView, service: &Service) -> String {
     let mut notes = match &service.spec.mode {
         Some(ServiceMode::ReplicatedJob(job)) => vec![completed(job.completions)],
         Some(ServiceMode::GlobalJob(_)) => vec![completed(view.wanted)],
+        _ if view.completed > 0 && view.running == 0 => vec![completed(view.wanted)],
         _ if most > 0 => vec![format!("max {most} per node")],
         _ => Vec::new(),
     };
@@ -135,6 +136,7 @@ fn stopped(view: &ServiceView, service: &Service) -> Option<&'static str> {
         Some(RolloutState::RollbackPaused) => Some("rollback paused"),
         Some(RolloutState::RolledBack) if view.failed => Some("rolled back"),
         _ if view.failed => Some("failed"),
+        _ if view.run_failed => Some("last run failed"),
         _ if view.failing => Some("failing"),
         _ => None,
     }

@@ -12,7 +12,7 @@ use crate::context::Context;
 use crate::failure::{Outcome, print};
 use crate::output::age::parse_age;
 use crate::remote::Client;
-use crate::wait::{Target, WaitOptions, report_stack, wait_for};
+use crate::wait::{Target, WaitOptions, WaitOutcome, report_stack, wait_for};
 
 /// Deploy or update a stack from compose files
 #[derive(Debug, clap::Args)]
@@ -77,14 +77,17 @@ pub(super) fn follow(
     args: WaitArgs,
 ) -> Outcome {
     let nothing = reply.changes.is_empty();
-    let done = match nothing {
-        true => "nothing to change",
-        false => "deployed",
+    let tell = |state: &str| {
+        print(&format!(
+            "stack {stack}: {state} (deployment {})\n",
+            reply.deployment
+        ))
     };
-    print(&format!(
-        "stack {stack}: {done} (deployment {})\n",
-        reply.deployment
-    ))?;
+    tell(if nothing {
+        "nothing to change"
+    } else {
+        "deploying"
+    })?;
     if args.detach {
         return Ok(0);
     }
@@ -97,6 +100,9 @@ pub(super) fn follow(
         quiet: args.quiet,
     };
     let ended = wait_for(client, &target, options)?;
+    if !nothing && ended == WaitOutcome::Converged {
+        tell("deployed")?;
+    }
     report_stack(&format!("stack {stack}"), "the deployment", &ended)
 }
 

@@ -94,6 +94,7 @@ pub(crate) fn wait_for(
             };
             match found {
                 Ok(None) if target.is_removal() => {
+                    view.show(&Progress::default(), begun.elapsed());
                     view.end();
                     return Ok(WaitOutcome::Converged);
                 }

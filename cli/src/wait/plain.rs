@@ -21,8 +21,12 @@ impl PlainOutput {
         let mut lines = Vec::new();
         for service in &now.services {
             let name = &service.name;
-            // Problems of a service that has converged are over.
-            for problem in service.problems.iter().filter(|_| !service.converged) {
+            // Problems of a service that has converged or is being removed are over.
+            for problem in service
+                .problems
+                .iter()
+                .filter(|_| !service.converged && !service.leaving)
+            {
                 if self
                     .problems
                     .insert((name.clone(), without_numbers(problem)))

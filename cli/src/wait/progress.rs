@@ -76,6 +76,7 @@ pub(super) fn of_stack(
         .iter()
         .map(|service| {
             let mut progress = of_view(service, tasks, &prefix);
+            progress.leaving |= stack.removing;
             let full = service.service.as_ref().map(|service| &service.spec.name);
             progress.concerned =
                 changed.is_none_or(|changed| full.is_some_and(|name| changed.contains(name)));
@@ -113,10 +114,11 @@ pub(super) fn of_service(view: &ServiceView, tasks: &[TaskView], before: Option<
 
 fn of_view(view: &ServiceView, tasks: &[TaskView], prefix: &str) -> ServiceProgress {
     let service = view.service.clone().unwrap_or_default();
-    let job = matches!(
-        service.spec.mode,
-        Some(ServiceMode::ReplicatedJob(_) | ServiceMode::GlobalJob(_))
-    );
+    let job = (view.completed > 0 && view.running == 0)
+        || matches!(
+            service.spec.mode,
+            Some(ServiceMode::ReplicatedJob(_) | ServiceMode::GlobalJob(_))
+        );
     let own: Vec<&TaskView> = tasks
         .iter()
         .filter(|task| of(task).is_some_and(|task| task.service_id == service.id))
@@ -125,6 +127,10 @@ fn of_view(view: &ServiceView, tasks: &[TaskView], prefix: &str) -> ServiceProgr
     let short = |name: &str| name.strip_prefix(prefix).unwrap_or(name).to_owned();
     let rollout = service.rollout.clone();
     let reasons = reasons(view, &service.trouble);
+    let explain = |reason: &String| match *reason == view.progress {
+        true => format!("not all tasks are ready ({reason})"),
+        false => reason.clone(),
+    };
     ServiceProgress {
         name: short(&service.spec.name),
         full: service.spec.name.clone(),
@@ -147,7 +153,7 @@ fn of_view(view: &ServiceView, tasks: &[TaskView], prefix: &str) -> ServiceProgr
         held: rollout.as_ref().is_some_and(Rollout::waits_to_be_promoted),
         problems: problems(&reasons, view, rollout.as_ref()),
         message: rollout.map_or_else(String::new, |rollout| rollout.message),
-        reasons,
+        reasons: reasons.iter().map(explain).collect(),
         slots: slots(own.into_iter(), &short),
     }
 }

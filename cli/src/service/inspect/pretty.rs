@@ -21,10 +21,11 @@ pub(super) fn text(service: &Service, view: &ServiceView, networks: &[Network]) 
     page.line("Service Mode", mode(spec.mode.as_ref()));
     page.under("Replicas", &replicas(service, view));
     page.line("Revision", &service.revision.to_string());
-    if view.converged {
+    if view.converged && !view.run_failed {
         page.line("State", "converged");
     } else {
         let state = match (view.failed, view.failing) {
+            _ if view.run_failed => "last run failed",
             (true, _) => "failed",
             (_, true) => "failing",
             _ => "converging",
