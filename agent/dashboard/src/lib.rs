@@ -41,6 +41,8 @@ pub use logs::LogLine;
 pub use panel::{Panel, Plot};
 pub use protocol::{Reply, Request};
 pub use session::{Access, Session};
+#[cfg(any(test, feature = "fuzz"))]
+pub use shell::fuzz_terminal;
 pub use text::printable;
 
 fn now_ms() -> i64 {

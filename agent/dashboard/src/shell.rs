@@ -146,6 +146,18 @@ fn decode(bytes: &mut Vec<u8>) -> String {
     String::from_utf8_lossy(&std::mem::replace(bytes, rest)).into_owned()
 }
 
+/// Entry point for `tests/fuzz`: whatever a container prints, the screen keeps its size.
+#[cfg(any(test, feature = "fuzz"))]
+pub fn fuzz_terminal(output: &[u8]) {
+    use futures_util::FutureExt;
+    let mut terminal = Terminal::new(40, 10).expect("a valid size");
+    let text = decode(&mut output.to_vec());
+    feed(&mut Parser::new(), &mut terminal, &text)
+        .now_or_never()
+        .expect("it only yields inside a runtime");
+    assert_eq!(screen(&terminal, false).rows.len(), 10);
+}
+
 fn screen(terminal: &Terminal, ended: bool) -> Screen {
     let cursor = terminal.cursor();
     let rows = terminal
@@ -231,5 +243,10 @@ mod tests {
             spans,
             [("no", "red bold"), (" $", ""), (" ", "inverse"), (" ", "")]
         );
+    }
+
+    #[test]
+    fn the_seed_for_fuzzing_fits_the_screen() {
+        fuzz_terminal(include_bytes!("../../../tests/fuzz/seeds/terminal/prompt"));
     }
 }

@@ -22,6 +22,8 @@ mod exec;
 mod exec_table;
 mod fields;
 mod filters;
+#[cfg(any(test, feature = "fuzz"))]
+pub mod fuzz;
 mod http;
 mod image;
 mod listeners;

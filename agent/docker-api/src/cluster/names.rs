@@ -8,10 +8,10 @@ use crate::error::Result;
 
 /// The objects that services refer to.
 #[derive(Debug, Default)]
-pub(super) struct Names {
-    pub(super) networks: Vec<Network>,
+pub(crate) struct Names {
+    pub(crate) networks: Vec<Network>,
     /// The kind, ID and name of each secret and config.
-    pub(super) files: Vec<(FileKind, String, String)>,
+    pub(crate) files: Vec<(FileKind, String, String)>,
 }
 
 impl Names {

@@ -6,7 +6,7 @@ mod create;
 mod lifecycle;
 mod list;
 mod logs;
-mod request;
+pub(crate) mod request;
 mod stats;
 mod wait;
 

@@ -1,0 +1,17 @@
+#![no_main]
+//! Dockerfiles, from the text to the plan, and ignore files.
+
+use std::collections::BTreeMap;
+
+use dockerfile::{Config, Dockerfile, Ignore, Options, Planned};
+
+libfuzzer_sys::fuzz_target!(|data: &str| {
+    let _ = Ignore::parse(data);
+    let Ok(file) = Dockerfile::parse(data) else {
+        return;
+    };
+    let (options, mut images) = (Options::default(), BTreeMap::new());
+    while let Ok(Planned::NeedsImages(missing)) = dockerfile::plan(&file, &options, &images) {
+        images.extend(missing.into_keys().map(|name| (name, Config::default())));
+    }
+});
