@@ -21,7 +21,10 @@ Examples:
   minictl lab down
 
   minictl lab up --no-cluster --managers 3 --workers 0
-  minictl lab exec node1 -- minictl cluster init")]
+  minictl lab exec node1 -- minictl cluster init
+
+The hosts have no route to a registry: use `minictl load` and `minictl push --cluster` there. A lab's \
+cgroups are named after it, whatever --root and --cgroup-parent say, so its name must be unique on this machine.")]
 pub(crate) struct Args {
     #[command(flatten)]
     lab: LabArgs,

@@ -197,9 +197,14 @@ fn logging(view: &View<'_>) -> Result<BTreeMap<String, String>> {
         return Ok(BTreeMap::new());
     }
     for (name, value) in &options {
-        ContainerConfig::default()
+        let is_supported = ContainerConfig::default()
             .set_log_option(name, value)
             .map_err(|error| view.fault(format!("`{name}`: {error}")))?;
+        if !is_supported {
+            view.warn(format!(
+                "log option `{name}` is ignored: only `max-size` and `max-file` are supported"
+            ));
+        }
     }
     Ok(options)
 }

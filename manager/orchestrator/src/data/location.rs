@@ -386,7 +386,10 @@ impl Location {
                 NodeCondition::Gone => "has left the cluster",
                 NodeCondition::Leaving => "is leaving the cluster",
                 NodeCondition::Draining => "is drained",
-                NodeCondition::Paused => "is paused",
+                NodeCondition::Paused => match node.and_then(|node| node.disk_fault()) {
+                    Some(fault) => return Some(format!("has a {fault} disk")),
+                    None => "is paused",
+                },
                 NodeCondition::Active if node.is_some_and(|node| suits(task, node)) => return None,
                 NodeCondition::Active => "does not satisfy its constraints",
             };
