@@ -198,3 +198,27 @@ fn a_container_and_its_monitor_inherit_nothing_from_the_caller() {
     }
     host.minictl("rm -f odd plain").ok();
 }
+
+#[test]
+fn ignored_and_blocked_signals_and_non_blocking_pipes_change_nothing() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let odd = "env --ignore-signal=CHLD,TERM --block-signal minictl";
+    host.script(&format!("{odd} run --rm {image} sh -c 'exit 7'"))
+        .code(7);
+    let running = host.spawn_script(&format!(
+        "exec {odd} run --rm --init --name c {image} sh -c 'seq 99999; exec sleep 999'"
+    ));
+    tests::eventually("it has started", || {
+        running.stdout().contains("99999").then_some(())
+    });
+    host.script(&format!("{odd} exec c sh -c 'exit 8'")).code(8);
+    let non_blocking = "perl -MFcntl -e 'fcntl(STDOUT, F_SETFL, O_NONBLOCK); exec @ARGV'";
+    host.script(&format!(
+        "{non_blocking} minictl logs c | (sleep 0.5; wc -l)"
+    ))
+    .ok()
+    .prints("99999");
+    running.signal(libc::SIGTERM);
+    running.wait().code(143);
+}

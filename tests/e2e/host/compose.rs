@@ -1,6 +1,7 @@
 //! `minictl up` and `minictl compose`: the services of compose files on one host.
 
 mod faults;
+mod restarts;
 mod scope;
 mod verbs;
 
@@ -141,7 +142,8 @@ fn a_project_comes_up_from_nothing_and_goes_down_to_nothing() {
     shop.host.write_file("shop/web.env", "COLOUR=green\n");
     shop.host.write_file("shop/key", "first");
     let up = shop.run("up -d --wait").ok();
-    assert!(!up.stderr.contains("warning"), "{up}");
+    assert_eq!(up.stderr.matches("warning").count(), 1, "{up}");
+    assert!(up.stderr.contains("gets a copy of the file"), "{up}");
     let all = "shop-db-1 running, shop-migrate-1 exited, shop-web-1 running, side running";
     assert_eq!(shop.containers(), all);
     assert_eq!(shop.version(), "shop");

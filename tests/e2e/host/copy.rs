@@ -146,3 +146,22 @@ fn links_in_a_container_never_lead_to_the_host() {
         .prints(&expected);
     host.minictl("rm web").ok();
 }
+
+#[test]
+fn a_copy_never_replaces_a_mount_or_disappears_below_one() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    host.script(&format!("echo old >conf; echo new >new; minictl run -d --name app -v $PWD/conf:/conf:ro --tmpfs /t {image} sleep 999")).ok();
+    let copy = |target: &str| host.script(&format!("minictl cp new app:{target}"));
+    for target in ["/conf", "/etc/hosts"] {
+        copy(target).refused(1, &["mount point"]);
+    }
+    host.script("echo edited >conf; minictl exec app cat /conf")
+        .ok()
+        .prints("edited");
+    host.minictl("stop -t 0 app").ok();
+    copy("/conf").refused(1, &["mount point"]);
+    host.script("tar -c new | minictl cp - app:/t")
+        .refused(1, &["tmpfs"]);
+    host.minictl("rm app").ok();
+}

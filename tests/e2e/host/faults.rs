@@ -299,3 +299,52 @@ fn damaged_records_are_reported_and_can_be_removed() {
     host.minictl("volume rm -f hurt fine").ok();
     host.minictl("network rm hurt fine").ok();
 }
+
+#[test]
+fn directories_of_any_depth_are_measured_and_removed() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    host.script(&format!(r#"minictl create --name c -v /v {image} true
+        for top in $MINI_DATA_ROOT/volumes/*/_data $MINI_DATA_ROOT/images/active/*/upper; do
+            perl -e 'chdir shift; mkdir "d" and chdir "d" for 1..3000; open F, ">f"; print F "12345"' $top
+        done"#)).ok();
+    host.script("ulimit -n 256; minictl ps -a --size --format {{.Size}}")
+        .ok()
+        .has("5B");
+    host.script("ulimit -n 256; minictl system df; minictl rm -v c")
+        .ok();
+    host.script("ls -A $MINI_DATA_ROOT/volumes").ok().prints("");
+}
+
+#[test]
+fn a_container_whose_run_directory_is_gone_is_not_started_twice() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    host.minictl(format!("run -d --name db --network none {image} sleep 999"))
+        .ok();
+    for ending in ["restart -t 0 db", "rm -f db"] {
+        let process = format!("/proc/{}", host.inspect("db", "/State/Pid"));
+        host.script("rm -r $MINI_RUN_ROOT/*; minictl ps --format {{.State}}")
+            .ok()
+            .prints("running");
+        host.minictl("start db").code(1);
+        host.minictl("why db").code(1).has("run root");
+        host.minictl(ending).ok();
+        assert!(!std::path::Path::new(&process).exists());
+    }
+}
+
+#[test]
+fn doctor_names_a_container_that_has_used_up_its_restarts() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    host.minictl(format!(
+        "run -d --name job --restart on-failure:1 {image} false"
+    ))
+    .ok();
+    host.wait_for_status("job", "exited");
+    host.minictl("doctor")
+        .code(1)
+        .has("container job: is down after exit code 1");
+    host.minictl("rm job").ok();
+}

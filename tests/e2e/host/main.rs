@@ -28,6 +28,7 @@ mod networks;
 mod options;
 mod ports;
 mod ports_ipv6;
+mod power_cuts;
 mod process;
 mod pull;
 mod push;

@@ -228,3 +228,36 @@ fn sigkill_ends_all_processes_without_a_pid_namespace() {
         bundle.delete();
     }
 }
+
+#[test]
+fn events_report_a_process_that_has_run_out_of_memory() {
+    let host = tests::host!();
+    let bundle = Bundle::new(&host, "c1", "sleep 999").set(
+        "/linux/resources",
+        json!({"memory": {"limit": 16 << 20, "swap": 16 << 20}}),
+    );
+    bundle.start();
+    let root = tests::bundle::runtime_root(&host);
+    let events = host.spawn_script(&format!(
+        "exec minirun --root {} events --interval 1m c1",
+        root.display()
+    ));
+    let wait_for = |kind: &str| {
+        tests::eventually(kind, || {
+            events
+                .stdout()
+                .contains(&format!(r#""type":"{kind}""#))
+                .then_some(())
+        })
+    };
+    wait_for("stats");
+    bundle
+        .verb(
+            "exec",
+            &["dd", "if=/dev/zero", "of=/dev/null", "bs=64M", "count=1"],
+        )
+        .code(137);
+    wait_for("oom");
+    events.kill9();
+    bundle.delete();
+}

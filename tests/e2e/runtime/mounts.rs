@@ -333,3 +333,15 @@ fn bind_mounts_can_map_owners() {
     bundle.run().ok().prints("65534\n5\n65534\n5\n25");
     host.sh(&format!("umount {source}/below")).ok();
 }
+
+#[test]
+fn the_source_of_a_bind_may_be_in_an_earlier_mount() {
+    let host = tests::host!();
+    let bind = |from: &str, to: &str| json!({"destination": to, "type": "bind", "source": from, "options": ["bind"]});
+    Bundle::new(&host, "c1", "cat /again")
+        .mount(bind(&outside(&host), "/in"))
+        .mount(bind("rootfs/in/file", "/again"))
+        .run()
+        .ok()
+        .prints("outside");
+}

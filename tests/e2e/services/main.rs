@@ -2,6 +2,8 @@
 //!
 //! Every test has its own lab and fails if it leaves anything behind.
 
+mod alerts;
+mod bad_nodes;
 mod contexts;
 mod data;
 mod docker_api;

@@ -103,9 +103,7 @@ fn a_published_port_that_a_process_uses_is_reported(cluster: &Cluster) {
         listening.text().contains("8090").then_some(())
     });
     let taken = ["node1: port 8090/tcp is taken by process", "python3"];
-    // The command only learns of the node's report while it monitors the task.
-    let flags = "-p 8090:80 --update-monitor 1h";
-    create(cluster, "web", flags, &crate::kit::SLEEP).refused(1, &taken);
+    create(cluster, "web", "-p 8090:80", &crate::kit::SLEEP).refused(1, &taken);
     let listed = on("service ps web").ok();
     assert!(
         taken.iter().all(|words| listed.stderr.contains(words)),

@@ -248,6 +248,7 @@ fn command<A: AsRef<str>>(host: &Host, arguments: impl IntoIterator<Item = A>) -
     command
 }
 
-fn runtime_root(host: &Host) -> PathBuf {
+/// The `--root` of `minirun` on a host.
+pub fn runtime_root(host: &Host) -> PathBuf {
     host.run_root().join("runtime")
 }

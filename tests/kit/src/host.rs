@@ -129,6 +129,25 @@ impl Host {
         command
     }
 
+    /// Runs a shell script in the host's directory, with our programs in its `PATH`.
+    #[track_caller]
+    pub fn script(&self, script: &str) -> Output {
+        self.spawn_script(script).wait()
+    }
+
+    /// Starts such a script.
+    pub fn spawn_script(&self, script: &str) -> Running {
+        let programs = binary("minictl").with_file_name("");
+        let start = format!(
+            "cd '{}'; PATH='{}':$PATH",
+            self.directory().display(),
+            programs.display()
+        );
+        let mut command = self.command("/bin/sh");
+        command.args(["-ec", &format!("{start}\n{script}")]);
+        Running::start(command)
+    }
+
     /// Runs a shell script on this host.
     #[track_caller]
     pub fn sh(&self, script: &str) -> Output {

@@ -206,3 +206,26 @@ fn a_build_may_be_killed_at_any_moment() {
     host.minictl("system prune -af").ok();
     inside(&host, pushed, "cmp copy /l/Dockerfile");
 }
+
+#[test]
+fn a_step_that_leaves_an_empty_layer_invalidates_the_next() {
+    let mut host = tests::host!();
+    let path = context(
+        &mut host,
+        "FROM BASE AS compile
+RUN --mount=type=bind,source=src,target=/src --mount=type=cache,target=/t cp /src/main /t/app
+FROM compile
+RUN --mount=type=cache,target=/t cp /t/app /app
+",
+    );
+    let build = |flags: &str| {
+        host.minictl(format!("build --network none -t app {flags} {path}"))
+            .ok()
+    };
+    for (version, steps) in [("v1", 2), ("v2", 2), ("v1", 0)] {
+        host.write_file("context/src/main", version);
+        assert_eq!(executed(&build("")).len(), steps);
+        super::inside(&host, "app", "cat /app").prints(version);
+    }
+    assert_eq!(executed(&build("--no-cache-filter compile")).len(), 2);
+}

@@ -27,16 +27,6 @@ fn serve(host: &Host, content: Vec<u8>) {
     });
 }
 
-/// Runs a script in the host's directory, with `minictl` as a command.
-fn shell(host: &Host, script: &str) -> tests::command::Output {
-    let minictl = tests::host::binary("minictl");
-    host.sh(&format!(
-        "cd {}; minictl() {{ {} \"$@\"; }}; {script}",
-        host.directory().display(),
-        minictl.display()
-    ))
-}
-
 #[test]
 fn a_context_is_a_directory_an_archive_a_url_or_a_repository() {
     let host = tests::host!();
@@ -46,8 +36,7 @@ fn a_context_is_a_directory_an_archive_a_url_or_a_repository() {
     host.write_file("context/other.Dockerfile.dockerignore", "a");
     host.write_file("context/a", "a");
     host.write_file("context/b", "b");
-    shell(
-        &host,
+    host.script(
         "tar -C context -czf context.tgz .; mkdir repository; cp -r context repository/sub; cd repository
         git init -q -b work; git add .; git -c user.name=a -c user.email=a@b commit -qm first",
     )
@@ -64,10 +53,12 @@ fn a_context_is_a_directory_an_archive_a_url_or_a_repository() {
         ("file://$PWD/repository#work:sub", "a"),
     ] {
         let script = format!("minictl build -q -o type=tar,dest=out.tar {source}; tar -tf out.tar");
-        shell(&host, &script).ok().prints(expected);
+        host.script(&script).ok().prints(expected);
     }
-    shell(&host, "minictl build repository").refused(1, &["has no Dockerfile"]);
-    shell(&host, "minictl build context/Dockerfile").refused(1, &["use -f"]);
+    host.script("minictl build repository")
+        .refused(1, &["has no Dockerfile"]);
+    host.script("minictl build context/Dockerfile")
+        .refused(1, &["use -f"]);
     host.minictl("images -q").ok().prints("");
 
     host.minictl("import http://127.0.0.1:8000/absent")
@@ -75,7 +66,7 @@ fn a_context_is_a_directory_an_archive_a_url_or_a_repository() {
     host.minictl("import http://127.0.0.1:8000/context.tgz files")
         .ok();
     let read = "printf 'FROM files' | minictl build -qo - - | tar -xO b";
-    shell(&host, read).ok().prints("b");
+    host.script(read).ok().prints("b");
     host.minictl("rmi files")
         .ok()
         .has("Untagged: files:latest\n");
@@ -105,8 +96,7 @@ COPY --from=BASE /srv/data/seed /o/
     serve(&host, b"remote".to_vec());
     host.write_file("docs/page", "page");
     host.write_file("repository.git/tracked", "tracked");
-    shell(
-        &host,
+    host.script(
         "cd repository.git; git init -q; git add .; git -c user.name=a -c user.email=a@b commit -qm first",
     )
     .ok();
@@ -137,22 +127,23 @@ fn the_result_is_written_to_a_directory_an_archive_or_a_registry() {
         "FROM scratch\nCOPY f /d/\nCMD [\"x\"]\n",
     );
     host.write_file("context/f", "content");
-    shell(&host, "minictl build -o out context; cat out/d/f")
+    host.script("minictl build -o out context; cat out/d/f")
         .ok()
         .prints("content");
-    shell(&host, "minictl build -qo - context | tar -xO d/f")
+    host.script("minictl build -qo - context | tar -xO d/f")
         .ok()
         .prints("content");
     for (kind, transport) in [("oci", "oci-archive"), ("docker", "docker-archive")] {
         let script = format!(
             "minictl build -t app:1 -o type={kind},dest=image.tar context; skopeo inspect --config {transport}:image.tar"
         );
-        assert_eq!(shell(&host, &script).ok().json()["config"]["Cmd"][0], "x");
+        assert_eq!(host.script(&script).ok().json()["config"]["Cmd"][0], "x");
     }
     host.minictl("images -q").ok().prints("");
 
     let name = format!("{}/app:1", host.registry().address());
-    shell(&host, &format!("minictl build --push -t {name} context")).ok();
+    host.script(&format!("minictl build --push -t {name} context"))
+        .ok();
     let manifest = host.minictl(["manifest", "inspect", &name]).ok().json();
     assert_eq!(
         manifest["mediaType"],
@@ -179,7 +170,66 @@ COPY --link Dockerfile /srv/data/
     let script = format!(
         "{buildah} run --isolation chroot $({buildah} from -q --tls-verify=false {name}) sh -ec '{look}'"
     );
-    shell(&host, &script)
+    host.script(&script)
         .ok()
         .prints("Dockerfile\nholes\nlink\n1048576");
+}
+
+#[test]
+fn an_archive_stays_in_its_destination_and_the_dockerfile_may_set_the_time() {
+    let host = tests::host!();
+    let archive = tests::image::Layer::new()
+        .symlink("up", "..")
+        .file("up/etc/f", 0o644, "f");
+    host.write_file("context/a.tar", archive.bytes());
+    host.write_file(
+        "context/Dockerfile",
+        "ARG SOURCE_DATE_EPOCH=1000000000\nFROM scratch\nADD a.tar /d\n",
+    );
+    host.script("minictl build -qo - context | tar -t | grep /f")
+        .ok()
+        .prints("d/etc/f");
+    host.script("minictl build -t app context; minictl image inspect -f {{.Created}} app")
+        .ok()
+        .has("2001-09-09");
+    host.script("minictl build --build-arg SOURCE_DATE_EPOCH=stage context")
+        .refused(1, &["SOURCE_DATE_EPOCH"]);
+}
+
+#[test]
+fn a_git_url_may_have_a_query_and_its_password_is_stored_nowhere() {
+    let host = tests::host!();
+    host.write_file(
+        "server.py",
+        r#"
+import base64, http.server as h
+class Files(h.SimpleHTTPRequestHandler):
+    def do_GET(self):
+        if self.headers['Authorization'] == 'Basic ' + base64.b64encode(b'ci:s3cret').decode():
+            return super().do_GET()
+        self.send_response(401); self.send_header('WWW-Authenticate', 'Basic'); self.end_headers()
+h.test(Files, port=8000, bind='127.0.0.1')
+"#,
+    );
+    host.script("git() { command git -c user.name=a -c user.email=a@b -c protocol.file.allow=always \"$@\"; }
+        publish() { git clone -q --bare $1 $1.git; git -C $1.git update-server-info; }
+        git init -q sub; echo inner >sub/f; git -C sub add f; git -C sub commit -qm 1; publish sub
+        git init -q top; cd top; git submodule -q add ../sub.git; echo tagged >f; git add f; git commit -qm 1; git tag v1
+        echo later >f; git commit -qam 2; cd ..; publish top").ok();
+    let server = host.spawn_script("exec python3 -u server.py");
+    tests::eventually("the server listens", || {
+        server.stdout().contains("Serving").then_some(())
+    });
+    host.write_file(
+        "context/Dockerfile",
+        "FROM scratch\nADD http://ci:s3cret@127.0.0.1:8000/top.git?tag=v1&keep-git-dir /\n",
+    );
+    host.script(
+        "minictl build -o out context 2>log; test -d out/.git/modules; cat out/f out/sub/f",
+    )
+    .ok()
+    .prints("tagged\ninner");
+    host.script("grep -rl s3cret out log $MINI_DATA_ROOT")
+        .code(1);
+    server.kill9();
 }

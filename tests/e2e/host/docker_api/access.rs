@@ -1,6 +1,7 @@
 //! Who may use the API, and how its server is started and ends.
 
 use std::fs;
+use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixStream;
 
@@ -82,9 +83,16 @@ fn tcp_answers_only_clients_with_a_certificate() {
             .docker(format!("{stranger} volume create stolen"))
             .code(1);
     }
+    let connect = |_| std::net::TcpStream::connect("127.0.0.1:2376").unwrap();
+    let silent = host
+        .namespaces()
+        .enter(|| Vec::from_iter((0..200).map(connect)));
     socket
         .docker(format!("{} volume create data", as_user("ada")))
         .ok();
+    // Strangers are closed to make room, and don't each use up their time.
+    assert!(socket.server.stderr().matches("timed out").count() <= 64);
+    drop(silent);
     socket.docker("volume ls -q").ok().prints("data");
     eventually("the log names the client", || {
         socket.server.stderr().contains("CN=ada").then_some(())
@@ -165,4 +173,38 @@ fn an_ordinary_user_serves_their_own_containers() {
     user.minictl("rm mine").ok();
     server.signal(libc::SIGTERM);
     server.wait().ok();
+}
+
+#[test]
+fn the_secret_of_a_build_step_reaches_no_client_and_no_disk() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let step = "RUN --mount=type=secret,id=t,env=TOKEN echo length ${#TOKEN}; sleep 999";
+    host.write_file("context/Dockerfile", format!("FROM {image}\n{step}\n"));
+    let socket = DockerSocket::start(&host);
+    let build = host.spawn_script("t=s3cret exec minictl build --secret id=t,env=t context");
+    eventually("the step runs", || {
+        build.stderr().contains("length 6").then_some(())
+    });
+    let id = host.script("ls $MINI_DATA_ROOT/containers").ok().text();
+    for part in ["json", "top", "logs?stdout=1"] {
+        socket.get(&format!("/containers/{id}/{part}")).is(404);
+    }
+    host.script("grep -rl s3cret $MINI_DATA_ROOT").code(1);
+    build.signal(libc::SIGINT);
+    build.wait();
+}
+
+#[test]
+fn a_client_with_too_many_connections_loses_its_oldest() {
+    let host = tests::host!();
+    let path = host.path("read-only.sock").display().to_string();
+    let socket = DockerSocket::start_with(&host, &["--read-only-socket", &path]);
+    socket.get("/_ping").is(200);
+    let mut silent = Vec::from_iter((0..520).map(|_| UnixStream::connect(&path).unwrap()));
+    silent[0]
+        .set_read_timeout(Some(tests::wait::timeout()))
+        .unwrap();
+    assert_eq!(silent[0].read(&mut [0]).unwrap(), 0);
+    socket.docker(format!("-H unix://{path} ps")).ok();
 }

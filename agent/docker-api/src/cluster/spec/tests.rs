@@ -164,3 +164,11 @@ fn errors_name_the_field() {
         assert!(error.message.contains(expected), "{error}");
     }
 }
+
+#[test]
+fn fields_are_read_in_any_letter_case() {
+    let lower = json!({"name": "w", "Mode": {"replicated": {"replicas": 3}}, "taskTemplate": {"containerSpec": {"image": "i", "readonly": true}}});
+    let shown = show(&read(lower, &names()).unwrap(), &names());
+    assert_eq!(shown["Mode"]["Replicated"]["Replicas"], 3);
+    assert_eq!(shown["TaskTemplate"]["ContainerSpec"]["ReadOnly"], true);
+}
