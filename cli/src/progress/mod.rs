@@ -198,8 +198,11 @@ impl Layers {
 impl Layer {
     /// The line for plain output, if the state is worth one.
     fn plain_line(&self) -> Option<String> {
-        let worth_telling =
-            self.view.state.is_settled() || matches!(self.view.state, LayerState::Retrying { .. });
+        let worth_telling = self.view.state.is_settled()
+            || matches!(
+                self.view.state,
+                LayerState::Retrying { .. } | LayerState::Shared
+            );
         worth_telling.then(|| format!("{}: {}", self.view.name, self.view.state.words()))
     }
 }

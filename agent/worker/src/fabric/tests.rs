@@ -43,6 +43,7 @@ fn endpoint(task: &str, node: &str, address: &str, state: EndpointState) -> Endp
         address: address.to_owned(),
     };
     Endpoint {
+        hostname: String::new(),
         task_id: task.to_owned(),
         name: format!("web.{task}"),
         node_id: node.to_owned(),

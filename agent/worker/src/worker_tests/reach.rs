@@ -107,7 +107,10 @@ async fn a_node_that_is_not_heard_is_avoided() {
         let fabric = programmed.fabric.as_ref()?;
         Some(fabric.silent.iter().copied().collect::<Vec<_>>())
     };
-    bench.worker.avoid([OWN.to_owned()].into());
+    bench.worker.avoid(crate::AvoidedNodes {
+        suspected: [OWN.to_owned()].into(),
+        ..Default::default()
+    });
     tokio::time::sleep(Duration::from_millis(50)).await;
     assert_eq!(bench.count("program "), 0, "the managers have not spoken");
     bench.connect().await;
