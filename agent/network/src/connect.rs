@@ -13,6 +13,7 @@ use crate::networks::Networks;
 use crate::nft::Ruleset;
 use crate::nft::table::Table;
 use crate::overlay;
+use crate::owner;
 use crate::protocol::Protocol;
 use crate::resolver;
 use crate::sysctl;
@@ -136,10 +137,11 @@ impl Networks {
             return Ok(settled);
         }
         // A bridge of a former life may have another subnet's address.
-        if route
+        if let Some(link) = route
             .link(names::DEFAULT_BRIDGE)?
-            .is_some_and(|link| names::is_our_bridge(&link))
+            .filter(names::is_our_bridge)
         {
+            owner::check(&[link], &self.state)?;
             route.delete_link(names::DEFAULT_BRIDGE)?;
         }
         let network = self.choose_default()?;
@@ -152,7 +154,10 @@ impl Networks {
         let name = &network.bridge;
         let mut found = route.link(name)?;
         match &found {
-            Some(link) if link.kind == "bridge" && link.up => return Ok(link.clone()),
+            Some(link) if link.kind == "bridge" && link.up => {
+                owner::check(found.as_slice(), &self.state)?;
+                return Ok(link.clone());
+            }
             Some(link) if link.kind != "bridge" => {
                 let reason = format!("a link of this name exists and is a {}", link.kind);
                 return Err(Error::Invalid {
@@ -163,6 +168,7 @@ impl Networks {
             }
             Some(_) => {}
             None => {
+                owner::check(&route.links()?, &self.state)?;
                 let mtu = match (network.driver, network.mtu) {
                     (Driver::Overlay, _) => overlay::mtu(network, route)?,
                     (Driver::Bridge, Some(mtu)) => mtu,
@@ -180,14 +186,15 @@ impl Networks {
             Driver::Bridge => {
                 sysctl::without_ipv6(name)?;
                 route.add_address(&link, network.gateway, network.subnet.prefix_len())?;
-                route.set_up(name)?;
+                let alias = format!("mini: network {}", network.name);
+                route.set_up_as(name, &owner::alias(&alias, &self.state))?;
             }
             Driver::Overlay => {
                 sysctl::routed(name)?;
                 overlay::set_addresses(route, network, &[], &link)?;
                 overlay::allow_ipv6(network, &link)?;
                 let alias = format!("mini: network {} of the cluster", network.name);
-                route.set_up_as(name, &alias)?;
+                route.set_up_as(name, &owner::alias(&alias, &self.state))?;
                 overlay::set_ipv6(route, network, &link)?;
             }
         }

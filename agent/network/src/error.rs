@@ -30,6 +30,11 @@ pub enum Error {
     #[error("{0}")]
     Rootless(String),
 
+    /// The networks of this host are managed from another run root.
+    #[error(
+        "the networks of this host are in use by containers with the run root {0}; use that --run-root, or --network none or host"
+    )]
+    OtherRunRoot(String),
     /// No network has this name or id.
     #[error("no such network: {0}")]
     NetworkNotFound(String),
@@ -284,6 +289,7 @@ impl Error {
             Error::System { .. }
             | Error::Resolver { .. }
             | Error::Rootless(_)
+            | Error::OtherRunRoot(_)
             | Error::Corrupt { .. }
             | Error::DamagedNetwork { .. } => ErrorKind::System,
         }

@@ -35,6 +35,7 @@ mod netns;
 mod networks;
 pub mod nft;
 mod overlay;
+mod owner;
 mod ports;
 mod protocol;
 mod release;

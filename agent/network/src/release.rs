@@ -10,6 +10,7 @@ use crate::names;
 use crate::netlink::Route;
 use crate::networks::Networks;
 use crate::nft::ruleset::{PortElements, Ruleset};
+use crate::owner;
 use crate::protocol::Protocol;
 use crate::{sysctl, transport};
 
@@ -150,6 +151,9 @@ impl Networks {
 
     fn sweep_locked(&self, route: &mut Route) -> Result<()> {
         let _lock = self.state.lock()?;
+        if owner::check(&route.links()?, &self.state).is_err() {
+            return Ok(());
+        }
         let idle = self.idle_bridges(route)?;
         for bridge in &idle {
             route.delete_link(bridge)?;
@@ -187,6 +191,9 @@ impl Networks {
     pub(crate) fn delete_stray_links(&self) -> Result<()> {
         let mut route = Route::open()?;
         let links = route.links()?;
+        if owner::check(&links, &self.state).is_err() {
+            return Ok(());
+        }
         let (_, endpoints) = self.occupied()?;
         for link in links.iter().filter(|link| names::is_our_veth(link)) {
             if !endpoints.iter().any(|e| e.host_ifname == link.name) {
