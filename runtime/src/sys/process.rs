@@ -344,8 +344,21 @@ pub(crate) fn set_personality(domain: u32) -> Result<(), Errno> {
 /// Resets all signal actions, and unblocks all signals.
 pub(crate) fn reset_signals() -> Result<(), Errno> {
     for signal in 1..=64 {
-        // SAFETY: SIG_DFL installs no code. Numbers whose action can't be set are refused, and are at their default.
+        // SAFETY: SIG_DFL installs no code. Numbers whose action can't be set are refused.
         unsafe { libc::signal(signal, libc::SIG_DFL) };
+    }
+    // The C library refuses the signals that it reserves, and its posix_spawn(3) leaves them ignored.
+    for signal in 32..libc::SIGRTMIN() {
+        // The kernel's `struct sigaction`, which starts with the handler. Zeros mean SIG_DFL.
+        let (mut action, default) = ([0usize; 4], [0usize; 4]);
+        let (call, mask_size) = (libc::SYS_rt_sigaction, size_of::<u64>());
+        // SAFETY: both arrays have the size of that structure, and SIG_DFL installs no code.
+        unsafe {
+            libc::syscall(call, signal, 0usize, &raw mut action, mask_size);
+            if action[0] == libc::SIG_IGN {
+                libc::syscall(call, signal, &raw const default, 0usize, mask_size);
+            }
+        }
     }
     nix::sys::signal::SigSet::empty().thread_set_mask()
 }

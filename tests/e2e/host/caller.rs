@@ -207,15 +207,21 @@ fn ignored_and_blocked_signals_and_non_blocking_pipes_change_nothing() {
     host.script(&format!("{odd} run --rm {image} sh -c 'exit 7'"))
         .code(7);
     let running = host.spawn_script(&format!(
-        "exec {odd} run --rm --init --name c {image} sh -c 'seq 99999; exec sleep 999'"
+        "exec {odd} run --rm --init --name app {image} sh -c 'seq 99999; exec sleep 999'"
     ));
     tests::eventually("it has started", || {
         running.stdout().contains("99999").then_some(())
     });
-    host.script(&format!("{odd} exec c sh -c 'exit 8'")).code(8);
+    host.script(&format!("{odd} exec app sh -c 'exit 8'"))
+        .code(8);
+    host.script(&format!(
+        "{odd} run --rm {image} grep SigIgn /proc/self/status"
+    ))
+    .ok()
+    .has("0000000000000000");
     let non_blocking = "perl -MFcntl -e 'fcntl(STDOUT, F_SETFL, O_NONBLOCK); exec @ARGV'";
     host.script(&format!(
-        "{non_blocking} minictl logs c | (sleep 0.5; wc -l)"
+        "{non_blocking} minictl logs app | (sleep 0.5; wc -l)"
     ))
     .ok()
     .prints("99999");
