@@ -1,6 +1,22 @@
 //! The mounts of a mount namespace, as `/proc/self/mountinfo` lists them (proc(5)).
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+/// A mount point at or below `directory`, if there is one.
+///
+/// # Errors
+/// If the directory doesn't exist, or the mounts can't be read.
+pub fn mount_below(directory: &Path) -> io::Result<Option<PathBuf>> {
+    let directory = fs::canonicalize(directory)?;
+    let table = fs::read("/proc/thread-self/mountinfo")?;
+    let table = String::from_utf8_lossy(&table);
+    let mut targets = table
+        .lines()
+        .filter_map(Mount::parse)
+        .map(|mount| mount.target);
+    Ok(targets.find(|target| target.starts_with(&directory)))
+}
 
 /// The fields of a line that we use.
 #[derive(Debug, PartialEq, Eq)]

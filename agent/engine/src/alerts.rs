@@ -86,6 +86,9 @@ impl Container {
             return false;
         }
         let listening = self.listeners().ports;
+        // A process that has just ended has no sockets either.
+        let exists = |pid| sys::process::pidfd(pid).is_ok();
         !ports().any(|port| listening.contains(&port.container_port))
+            && self.state.pid.is_some_and(exists)
     }
 }

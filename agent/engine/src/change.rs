@@ -39,6 +39,7 @@ pub(crate) fn lock(engine: &Engine, name: &str) -> Result<(Lock, Record)> {
     let lock = Lock::wait(&layout.container(&id))?.ok_or_else(|| Error::container(name))?;
     resume(engine, &id)?;
     let record = records::read(layout, &id)?.ok_or_else(|| Error::container(name))?;
+    crate::orphan::refuse(layout, &record, "change")?;
     Ok((lock, record))
 }
 

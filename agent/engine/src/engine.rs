@@ -42,6 +42,7 @@ impl Engine {
         check_root("data root", &config.data_root)?;
         check_root("run root", &config.run_root)?;
         let layout = Layout::new(&config);
+        crate::heal::check_roots_match(&layout, &config.data_root)?;
         if !config.run_root.is_dir() {
             // Members of the socket's group have to get past it.
             DirBuilder::new()

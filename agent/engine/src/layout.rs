@@ -215,7 +215,7 @@ impl Layout {
         self.run.join("runtime")
     }
 
-    /// Exists if `heal` has run completely since the last boot.
+    /// Exists if `heal` has run completely since the last boot. Two lines: the boot ID and the data root.
     pub(crate) fn boot_mark(&self) -> PathBuf {
         self.run.join("checked-since-boot")
     }

@@ -49,7 +49,14 @@ pub(crate) fn find(layout: &Layout, id: &str) -> Option<Orphan> {
     (start == noted).then_some(Orphan { pid, monitor })
 }
 
-/// Refuses an operation that needs a container which doesn't run.
+/// Whether a container was started since the last boot, and has lost its files since.
+pub(crate) fn has_lost_its_files(layout: &Layout, id: &str) -> bool {
+    !layout.run_container(id).exists()
+        && fs::read_to_string(layout.started_mark(id))
+            .is_ok_and(|mark| mark.starts_with(&*host::boot_id()))
+}
+
+/// Refuses an operation that would take the container for one that doesn't run.
 pub(crate) fn refuse(layout: &Layout, record: &Record, operation: &'static str) -> Result<()> {
     match find(layout, &record.id) {
         None => Ok(()),

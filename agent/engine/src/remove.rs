@@ -15,6 +15,7 @@ use crate::events::Event;
 use crate::id;
 use crate::json;
 use crate::lock::{self, Lock};
+use crate::orphan;
 use crate::records;
 use crate::restart::{self, StoppedBy};
 use crate::run;
@@ -134,6 +135,10 @@ pub(crate) fn end_run(engine: &Engine, record: &Record) -> Result<()> {
         true => records::exit(layout, &record.id)?,
         false => None,
     };
+    if orphan::has_lost_its_files(layout, &record.id) {
+        runtime::cgroup::destroy(&record.cgroup_path())
+            .map_err(run::failed("clean up", &record.name))?;
+    }
     tear_down(engine, &record.id)?;
     if let Some(exit) = exit {
         engine.record_mounts("unmount", record);

@@ -148,6 +148,7 @@ pub(crate) fn kill(engine: &Engine, name: &str, signal: i32) -> Result<()> {
 /// Waits for the next exit of a container that runs or is restarting, as Docker does.
 pub(crate) fn wait(engine: &Engine, name: &str) -> Result<ExitStatus> {
     let record = records::find(&engine.layout, name)?;
+    orphan::refuse(&engine.layout, &record, "wait for")?;
     restart::wait_while_pending(engine, &record.id)?;
     wait_for(engine, &record)
 }
@@ -321,7 +322,9 @@ fn send(engine: &Engine, record: &Record, signal: i32) -> Result<()> {
     if let Some(orphan) = orphan::find(&engine.layout, &record.id) {
         let sent = Signal::try_from(signal)
             .and_then(|signal| nix::sys::signal::kill(Pid::from_raw(orphan.pid), signal));
-        return sent.map_err(Error::errno("signal", "the container's process"));
+        sent.map_err(Error::errno("signal", "the container's process"))?;
+        return runtime::cgroup::thaw(&record.cgroup_path())
+            .map_err(run::failed("unpause", &record.name));
     }
     match run::kill(engine, record, signal) {
         // It has exited meanwhile.

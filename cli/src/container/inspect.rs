@@ -136,7 +136,7 @@ mod tests {
         check("{{.Name}}", "/web");
         check(
             "{{.State.Status}} {{.State.Running}} {{.State.Pid}} {{.State.ExitCode}}",
-            "running true 4711 0",
+            "running true 4711000 0",
         );
         check(
             "{{.State.StartedAt}} {{.State.FinishedAt}}",

@@ -40,7 +40,8 @@ pub(crate) fn container() -> Container {
         },
         state: State {
             status: Status::Running,
-            pid: Some(4711),
+            // Above the limit of the kernel, so that no process has it.
+            pid: Some(4_711_000),
             exit_code: None,
             signal: None,
             oom_killed: false,

@@ -45,6 +45,22 @@ pub fn is_usable(parent: &str) -> bool {
     layout.is_ok_and(|layout| layout != Layout::default())
 }
 
+/// Kills the processes of the cgroup at `path` and removes it, if it exists. For a container whose state was lost.
+///
+/// # Errors
+/// If the path is invalid, or processes are left.
+pub fn destroy(path: &str) -> Result<()> {
+    Cgroups::plan(path, None)?.destroy()
+}
+
+/// Thaws the cgroup at `path`, if it exists. For a container whose state was lost.
+///
+/// # Errors
+/// If the path is invalid, or the kernel refuses.
+pub fn thaw(path: &str) -> Result<()> {
+    Cgroups::plan(path, None)?.thaw()
+}
+
 /// The cgroups of a container, one in each hierarchy.
 #[derive(Debug)]
 pub(crate) struct Cgroups {

@@ -304,14 +304,14 @@ fn damaged_records_are_reported_and_can_be_removed() {
 fn directories_of_any_depth_are_measured_and_removed() {
     let mut host = tests::host!();
     let image = host.busybox();
-    host.script(&format!(r#"minictl create --name c -v /v {image} true
+    host.script(&format!(r#"minictl create --name app -v /v {image} true
         for top in $MINI_DATA_ROOT/volumes/*/_data $MINI_DATA_ROOT/images/active/*/upper; do
             perl -e 'chdir shift; mkdir "d" and chdir "d" for 1..3000; open F, ">f"; print F "12345"' $top
         done"#)).ok();
     host.script("ulimit -n 256; minictl ps -a --size --format {{.Size}}")
         .ok()
         .has("5B");
-    host.script("ulimit -n 256; minictl system df; minictl rm -v c")
+    host.script("ulimit -n 256; minictl system df; minictl rm -v app")
         .ok();
     host.script("ls -A $MINI_DATA_ROOT/volumes").ok().prints("");
 }
@@ -324,10 +324,13 @@ fn a_container_whose_run_directory_is_gone_is_not_started_twice() {
         .ok();
     for ending in ["restart -t 0 db", "rm -f db"] {
         let process = format!("/proc/{}", host.inspect("db", "/State/Pid"));
+        host.minictl("pause db").ok();
         host.script("rm -r $MINI_RUN_ROOT/*; minictl ps --format {{.State}}")
             .ok()
             .prints("running");
-        host.minictl("start db").code(1);
+        for refused in ["start db", "wait db", "update --pids-limit 50 db"] {
+            host.minictl(refused).refused(1, &["run root"]);
+        }
         host.minictl("why db").code(1).has("run root");
         host.minictl(ending).ok();
         assert!(!std::path::Path::new(&process).exists());
@@ -347,4 +350,30 @@ fn doctor_names_a_container_that_has_used_up_its_restarts() {
         .code(1)
         .has("container job: is down after exit code 1");
     host.minictl("rm job").ok();
+}
+
+#[test]
+fn commands_with_other_roots_leave_running_containers_alone() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    host.minictl(format!("run -d --name db {image} sleep 999"))
+        .ok();
+    let other = "minictl --data-root $PWD/data2 --run-root $PWD/run2";
+    host.script(&format!("minictl save {image} | {other} load"))
+        .ok();
+    host.script(&format!("{other} run --rm {image} true"))
+        .refused(125, &["use that --run-root"]);
+    host.script("minictl --run-root $PWD/run3 ps").ok();
+    host.script("minictl --data-root $PWD/data3 ps")
+        .refused(1, &["use that --data-root"]);
+    host.minictl("exec db ip route").ok().has("default via");
+    host.minictl("rm -f db").ok();
+}
+
+#[test]
+fn a_volume_with_a_mounted_disk_is_not_removed() {
+    let host = tests::host!();
+    host.minictl("volume create disk").ok();
+    host.script("unshare -m sh -c 'mount -t tmpfs disk $MINI_DATA_ROOT/volumes/disk/_data; minictl volume rm disk'").refused(1, &["unmount it first"]);
+    host.minictl("volume rm disk").ok();
 }

@@ -207,6 +207,18 @@ pub(crate) fn remove(
     if is_reserved || is_used()? {
         return Ok(false);
     }
+    let mounted = sys::files::if_there(runtime::mount_below(&path))
+        .map_err(Error::io("look for mounts in", &path))?;
+    if let Some(target) = mounted.flatten() {
+        return Err(Error::State {
+            operation: "remove",
+            object: format!("volume {name}"),
+            why: format!(
+                "a file system is mounted at {}; unmount it first",
+                target.display()
+            ),
+        });
+    }
     // It keeps `sweep` away.
     let _lock = Lock::attempt(&path)?;
     // First the name, in one step; then the files, which may take long and may be broken off: `sweep` finishes.
