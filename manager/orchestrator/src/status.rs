@@ -131,7 +131,9 @@ pub fn of(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
     status.reasons = reasons(view, service, &remaining_slots, &status, now_ms);
     status.reasons.splice(0..0, data_waits);
     status.reasons.extend(unreachable);
-    for reason in given_up.into_iter().collect::<BTreeSet<_>>() {
+    // A scheduled job will run again.
+    let given_up = given_up.into_iter().filter(|_| !is_scheduled(service));
+    for reason in given_up.collect::<BTreeSet<_>>() {
         status.reasons.push(format!("given up: {reason}"));
     }
     if is_scheduled(service) {

@@ -47,6 +47,20 @@ fn jobs_run_until_they_complete_or_fail() {
     let well = again.filter(|row| row.state.starts_with("Complete"));
     assert_eq!(well.count(), 5, "{after:#?}");
 
+    // A scheduled job can be run ahead of its time.
+    create(
+        &cluster,
+        "yearly",
+        "--mode replicated-job --schedule @yearly",
+        &[BUSYBOX, "true"],
+    )
+    .ok();
+    on("service update -q --force yearly").ok();
+    cluster.eventually("yearly has run", || {
+        (states("yearly", "Complete") == 1).then_some(())
+    });
+    on("service rm yearly").ok();
+
     // A failed task is restarted until the maximum of attempts.
     let flags = "--mode replicated-job --restart-delay 50ms --restart-max-attempts 2";
     create(&cluster, "fails", flags, &[BUSYBOX, "sh", "-c", "exit 3"])

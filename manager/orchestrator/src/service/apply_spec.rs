@@ -249,7 +249,9 @@ fn revise(view: &View, known: &Service, service: &mut Service, now_ms: i64) -> O
 fn run_again(known: &Service, service: &mut Service, revises: bool) -> bool {
     let is_once = service.spec.is_job() && service.spec.schedule.is_empty();
     let was_once = known.spec.is_job() && known.spec.schedule.is_empty();
-    let runs = is_once && (revises || !was_once || service.spec.mode != known.spec.mode);
+    let is_forced = service.spec.is_job() && service.spec.task.force > known.spec.task.force;
+    let runs =
+        is_forced || (is_once && (revises || !was_once || service.spec.mode != known.spec.mode));
     if runs {
         service.job_iteration += 1;
     }

@@ -435,7 +435,7 @@ fn jobs_converge_when_they_have_ended() {
             scene.edit("web", |web| web.spec.schedule = "@daily".into());
         },
         (0, 2, "converged"),
-        &given_up,
+        &["its last run did not succeed (failed: exit code 2)"],
     );
 }
 
