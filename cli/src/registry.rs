@@ -1,7 +1,7 @@
 //! Registry lookups before services are deployed: resolves an image's name, so that all nodes run the same image, and finds
 //! the credentials that nodes need to pull it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -82,6 +82,7 @@ impl RegistryArgs {
         }
         let options = options(context)?;
         let answers = look_up_all(&lookups, &options);
+        let mut warned = BTreeSet::new();
         for spec in specs {
             let image = spec.task.container.image.clone();
             match answers.get(&image) {
@@ -89,7 +90,8 @@ impl RegistryArgs {
                 Some(Ok(found)) => pin(spec, &image, found),
                 Some(Err(why)) => {
                     let now = running.iter().find(|known| known.name == spec.name);
-                    match now.filter(|known| runs(known, &image)) {
+                    let is_pinned = |known: &&ServiceSpec| known.task.container.image.contains('@');
+                    match now.filter(|known| runs(known, &image)).filter(is_pinned) {
                         Some(known) => {
                             keep_image(spec, known);
                             warn(&format!(
@@ -98,6 +100,7 @@ impl RegistryArgs {
                         }
                         None if pin_in_cluster(spec, &lookups[&image], context)
                             .unwrap_or(false) => {}
+                        None if !warned.insert(image.clone()) => {}
                         None => warn(&format!(
                             "can't look up image {image}; nodes may run different versions of it: {why}\n\
                              If you have built it, send it to the nodes with `minictl push --cluster {image}`."

@@ -31,9 +31,18 @@ pub(super) struct Facts {
 /// The task whose log explains most: the one that has failed last, or else the newest.
 pub(super) fn telling_task(tasks: &[TaskView]) -> Option<&Task> {
     let mut all = tasks.iter().filter_map(|view| view.task.as_ref());
-    all.clone()
-        .find(|task| has_failed(task))
-        .or_else(|| all.next())
+    // A failure is history once the slot has another revision.
+    let is_outdated = |task: &Task| {
+        all.clone().any(|other| {
+            other.slot == task.slot
+                && other.revision != task.revision
+                && other.meta.created_ms > task.meta.created_ms
+        })
+    };
+    let failed = all
+        .clone()
+        .find(|task| has_failed(task) && !is_outdated(task));
+    failed.or_else(|| all.next())
 }
 
 fn has_failed(task: &Task) -> bool {
@@ -142,7 +151,12 @@ fn of_service(view: &ServiceView, name: &str, found: &[Finding]) -> Vec<Finding>
         );
         return Vec::from_iter(has_no_tasks.then(|| Finding::note(note)));
     }
+    let is_first = view
+        .service
+        .as_ref()
+        .is_some_and(|service| service.revision == 1);
     let advice = match view.failed {
+        true if is_first => "when the cause is gone, repeat the deployment".to_owned(),
         true => format!(
             "when the cause is gone, repeat the deployment or run `minictl service update --force {name}`; or go back with `minictl service rollback {name}`"
         ),
@@ -244,6 +258,9 @@ fn of_task(service: &str, view: &TaskView) -> Option<Finding> {
             "watch the download with `minictl pull {}` on {}",
             view.image, view.node_name
         ),
+        false if waiting.starts_with("starts in ") => {
+            format!("see why the last one ended with `minictl service logs {service}`")
+        }
         false => "if it waits for another service, run `minictl why` for that one".to_owned(),
     };
     Some(Finding::problem(
