@@ -58,6 +58,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "identity",
             "model",
             "orchestrator",
+            "spec",
             "store",
             "wal",
         ],
@@ -66,6 +67,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "minid",
         &[
             "api",
+            "connections",
             "dashboard",
             "engine",
             "gossip",
@@ -80,7 +82,14 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "docker-api",
         &[
-            "api", "builder", "engine", "identity", "images", "model", "spec",
+            "api",
+            "builder",
+            "connections",
+            "engine",
+            "identity",
+            "images",
+            "model",
+            "spec",
         ],
     ),
     ("compose", &["model", "spec"]),

@@ -63,13 +63,18 @@ pub(crate) async fn check(
     an_end(executor, &assigned_task("t2", "exit 3", change)).await;
     a_removal(executor, &assigned_task("t3", SLEEPS, change)).await;
 
-    let refused = executor.prepare(spoiled).await.unwrap_err().to_string();
+    let attempt = async {
+        executor.pull(spoiled).await?;
+        executor.prepare(spoiled).await
+    };
+    let refused = attempt.await.unwrap_err().to_string();
     assert!(refused.contains("image"), "{refused}");
     executor.remove(&spoiled.task.id, None).await.unwrap();
     assert!(executor.find().await.unwrap().is_empty());
 }
 
 async fn a_life(executor: &dyn Executor, assigned: &AssignedTask) {
+    executor.pull(assigned).await.unwrap();
     let made = executor.prepare(assigned).await.unwrap();
     assert_eq!(made.observed, Observed::Created);
     assert_eq!(executor.prepare(assigned).await.unwrap(), made, "made once");
@@ -133,6 +138,7 @@ async fn a_life(executor: &dyn Executor, assigned: &AssignedTask) {
 }
 
 async fn an_end(executor: &dyn Executor, assigned: &AssignedTask) {
+    executor.pull(assigned).await.unwrap();
     let id = executor.prepare(assigned).await.unwrap().id;
     executor.start(assigned, &id).await.unwrap();
     let end = next(executor, &id, &Observed::Running(Health::Unprobed)).await;
@@ -141,6 +147,7 @@ async fn an_end(executor: &dyn Executor, assigned: &AssignedTask) {
 }
 
 async fn a_removal(executor: &dyn Executor, assigned: &AssignedTask) {
+    executor.pull(assigned).await.unwrap();
     let id = executor.prepare(assigned).await.unwrap().id;
     let live = executor.start(assigned, &id).await.unwrap();
     let (end, removed) = tokio::join!(

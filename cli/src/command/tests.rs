@@ -244,7 +244,7 @@ fn what_docker_refuses_is_refused() {
     check("minictl frobnicate", ErrorKind::InvalidSubcommand);
     check(
         "minictl network create -d macvlan n",
-        ErrorKind::InvalidValue,
+        ErrorKind::ValueValidation,
     );
     check("minictl service create", ErrorKind::MissingRequiredArgument);
     check(

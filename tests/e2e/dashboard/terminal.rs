@@ -125,7 +125,7 @@ services:
     small.press("Escape").shows(&[">◐ db.1"]);
     small
         .press("Enter")
-        .shows(&["Task shop_db.1", "[Shell]", "health check failed"]);
+        .shows(&["Task shop_db.1", "[Shell]", "not healthy yet"]);
 
     // A command in a shell opens the gate.
     small.press("s").shows(&["/ #"]);

@@ -201,7 +201,7 @@ async fn real_containers_keep_the_contract() {
     let spoiled = bench.assigned_task("spoiled", "true", &|revision| {
         revision.task.container.registry_auth = None;
     });
-    let refused = executor.prepare(&spoiled).await.unwrap_err().to_string();
+    let refused = executor.pull(&spoiled).await.unwrap_err().to_string();
     assert!(!refused.is_empty(), "without a password nothing is pulled");
     let missing = bench.assigned_task("missing", "true", &|revision| {
         revision.task.container.image = "127.0.0.1:1/image:1".to_owned();
@@ -233,6 +233,7 @@ async fn a_secret_is_read_in_the_container_and_lies_in_memory() {
     secret.spec.name = "password".to_owned();
     secret.spec.data = "hush-hush".into();
     assigned.secrets.push(secret.into());
+    executor.pull(&assigned).await.unwrap();
     let id = executor.prepare(&assigned).await.unwrap().id;
     executor.start(&assigned, &id).await.unwrap();
     executor
@@ -273,6 +274,7 @@ async fn another_executor_finds_what_one_has_left() {
     let Some(bench) = Bench::new() else { return };
     let assigned = bench.assigned_task("t1", "exec sleep 300", &|_| {});
     let first = bench.open();
+    first.pull(&assigned).await.unwrap();
     let id = first.prepare(&assigned).await.unwrap().id;
     let live = first.start(&assigned, &id).await.unwrap();
     drop(first);

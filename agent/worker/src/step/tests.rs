@@ -247,7 +247,7 @@ fn what_a_failed_health_check_printed_is_told_and_kept() {
     };
     let mut status = at(Starting);
     settle(RUN, &mut status, &failed(Health::Starting, "no route"));
-    assert_eq!(status.message, "health check failed: no route");
+    assert_eq!(status.message, "not healthy yet: no route");
     assert_eq!((status.state(), status.error.as_str()), (Starting, ""));
     settle(RUN, &mut status, &Observed::Running(Healthy));
     assert_eq!((status.state(), status.error.as_str()), (Running, ""));

@@ -60,7 +60,7 @@ fn what_replaces_tasks_and_what_does_not() {
     type Edit<'a> = &'a dyn Fn(&mut ServiceSpec);
     let table: [(Edit<'_>, usize, bool, &[&str]); 15] = [
         (&|_| {}, 0, false, &[]),
-        (&auth, 0, false, &[]),
+        (&auth, 2, false, &["registry credentials: changed"]),
         (
             &|spec| spec.mode = web("", 10).mode,
             1,
@@ -175,7 +175,7 @@ fn what_replaces_tasks_and_what_does_not() {
             (replaces, 1 + u64::from(replaces)),
             "row {row}"
         );
-        if changes > 0 {
+        if changes > 0 && !specified.only_credentials {
             let exposed = allocator::attach_ingress(&world.state, spec);
             assert_eq!(specified.service.spec, exposed, "row {row}");
             assert_eq!(
