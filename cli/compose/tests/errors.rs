@@ -104,7 +104,7 @@ stdin:1:1: a compose file must be a mapping with `services`, but this is a list
 stdin:1:1: services: the file has no services: add at least one under `services`
   |
 1 | services:
-  | ^",
+  | ^^^^^^^^",
     );
     check(
         "services:\n  a: {image: a}\n  a: {image: b}\n",

@@ -13,8 +13,17 @@ use crate::tree::{Key, Map, Mark, Node, Value};
 /// Sections of a file with named entries.
 pub(crate) const SECTIONS: [&str; 5] = ["services", "networks", "volumes", "secrets", "configs"];
 
+pub(crate) const NO_SERVICES: &str = "the file has no services: add at least one under `services`";
+
 /// Makes everything in a document long.
 pub(crate) fn canonical(document: &mut Map, notes: &Notes) -> Result<()> {
+    // The file may be cut off. Beside other files, its services would be removed as orphans.
+    if let Some((key, services)) = document.0.iter().find(|(key, _)| key.text == "services")
+        && services.is_null()
+        && services.mark != Mark::Reset
+    {
+        return Err(Fault::new(key.at, &Path::of("services"), NO_SERVICES));
+    }
     for section in SECTIONS {
         let path = Path::of(section);
         each(document, section, &path, |entries, _| {

@@ -118,7 +118,7 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
         return Err(Fault::new(
             at,
             &Path::of("services"),
-            "the file has no services: add at least one under `services`",
+            crate::canonical::NO_SERVICES,
         ));
     }
     let mut made = Vec::new();
