@@ -88,7 +88,7 @@ withPage(async (page, step) => {
     // On a busy machine, node1 may have won an election. It serves the page.
     const leader = (await eventually("a leader", () => leaderFor("node1"))).replace("node1", "node2");
     lab("kill", leader);
-    await shows(page, "#problems", `${leader}: the`);
+    await shows(page, "#problems", new RegExp(`${leader}: (is down|does not answer)`));
     await shows(page, "#headline", "2 of 3 managers");
     lab("start", leader);
     await shows(page, "#headline", "3 of 3 managers");

@@ -78,7 +78,7 @@ withPage(async (page, step) => {
 
   await step("a crash is a problem until the container is removed, unless it is a task of a cluster", async () => {
     minictl("run -d --name crash", IMAGE, "sh", "-c", "exit 7");
-    await shows(page, "#problems", "crash: exit code 7");
+    await shows(page, "#problems", "crash: is down after exit code 7");
     minictl("run -d --name task --label mini.task.id=1", IMAGE, "sh", "-c", "exit 8");
     await shows(page, ".box.stopped", "exit code 8");
     minictl("rm crash");
