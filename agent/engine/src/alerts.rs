@@ -55,7 +55,7 @@ impl Container {
         let health = state.health.as_ref().map(|health| health.status);
         let is_unsettled = state.status == Status::Restarting || age < SETTLED_SECONDS;
         Some(match state.status {
-            _ if spec.of_cluster => return None,
+            _ if spec.container.labels.contains_key(crate::TASK_LABEL) => return None,
             Status::Running | Status::Restarting if restarts >= MANY_RESTARTS && is_unsettled => {
                 format!("keeps exiting, {restarts} times so far{cause}")
             }

@@ -69,7 +69,9 @@ pub(super) fn of_service(
     problems: &Problems,
     now_ms: i64,
 ) -> Vec<String> {
-    if service.removing {
+    // A service that was scaled to 0 is switched off, however its last update has ended.
+    let is_off = status.failed && status.wanted == 0 && status.running == 0;
+    if service.removing || is_off {
         return Vec::new();
     }
     let of_nodes = problems.of_service(view, service);
