@@ -1,9 +1,9 @@
 //! The engine: configuration, directories, and access to images, networks and the runtime.
 
 use std::ffi::OsString;
-use std::fs::DirBuilder;
+use std::fs::{self, DirBuilder};
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -14,6 +14,7 @@ use runtime::Runtime;
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::host::Host;
+use crate::json;
 use crate::layout::Layout;
 use crate::private::{self, private_directory};
 use crate::rootless;
@@ -42,7 +43,7 @@ impl Engine {
         check_root("data root", &config.data_root)?;
         check_root("run root", &config.run_root)?;
         let layout = Layout::new(&config);
-        crate::heal::check_roots_match(&layout, &config.data_root)?;
+        check_roots_match(&layout, &config.data_root)?;
         if !config.run_root.is_dir() {
             // Members of the socket's group have to get past it.
             DirBuilder::new()
@@ -169,6 +170,23 @@ fn check_root(what: &str, path: &Path) -> Result<()> {
             "invalid {what} \"{text}\": use an absolute path without : , and \\"
         ))),
     }
+}
+
+/// Refuses a run root with running containers of another data root. They have no records in this
+/// one, so they would be killed as leftovers.
+fn check_roots_match(layout: &Layout, data_root: &Path) -> Result<()> {
+    let identity = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
+    let mark = fs::read_to_string(layout.boot_mark()).unwrap_or_default();
+    if let Some((_, other)) = mark.split_once('\n')
+        && Path::new(other) != data_root
+        && identity(Path::new(other)).is_some_and(|other| Some(other) != identity(data_root))
+        && !json::names(&layout.run_containers())?.is_empty()
+    {
+        return Err(Error::Environment(format!(
+            "the run root is in use by containers of the data root {other}; use that --data-root, or another --run-root too"
+        )));
+    }
+    Ok(())
 }
 
 fn launcher(config: &Config) -> Vec<OsString> {

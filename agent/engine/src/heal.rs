@@ -1,8 +1,6 @@
 //! Cleans up after killed processes and reboots. If there is nothing to do, this only lists a few directories.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
 
 use sys::error::chain;
 use sys::files::Durable;
@@ -15,7 +13,6 @@ use crate::error::{Error, Result};
 use crate::host;
 use crate::id;
 use crate::json;
-use crate::layout::Layout;
 use crate::lock::{self, Lock};
 use crate::orphan;
 use crate::records::{self, UNKNOWN_EXIT_CODE};
@@ -62,23 +59,6 @@ pub(crate) fn heal(engine: &Engine) -> Result<HealReport> {
     }
     restarts(engine, &mut report)?;
     Ok(report)
-}
-
-/// Refuses a run root with running containers of another data root. They have no records in this
-/// one, so they would be killed as leftovers.
-pub(crate) fn check_roots_match(layout: &Layout, data_root: &Path) -> Result<()> {
-    let identity = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
-    let mark = fs::read_to_string(layout.boot_mark()).unwrap_or_default();
-    if let Some((_, other)) = mark.split_once('\n')
-        && Path::new(other) != data_root
-        && identity(Path::new(other)).is_some_and(|other| Some(other) != identity(data_root))
-        && !json::names(&layout.run_containers())?.is_empty()
-    {
-        return Err(Error::Environment(format!(
-            "the run root is in use by containers of the data root {other}; use that --data-root, or another --run-root too"
-        )));
-    }
-    Ok(())
 }
 
 /// Starts a process for each pending restart that has none.
