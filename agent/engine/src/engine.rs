@@ -176,7 +176,7 @@ fn check_root(what: &str, path: &Path) -> Result<()> {
 /// one, so they would be killed as leftovers.
 fn check_roots_match(layout: &Layout, data_root: &Path) -> Result<()> {
     let identity = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
-    let mark = fs::read_to_string(layout.boot_mark()).unwrap_or_default();
+    let mark = json::read_text(&layout.boot_mark())?.unwrap_or_default();
     if let Some((_, other)) = mark.split_once('\n')
         && Path::new(other) != data_root
         && identity(Path::new(other)).is_some_and(|other| Some(other) != identity(data_root))

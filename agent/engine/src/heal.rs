@@ -113,6 +113,13 @@ fn dead(engine: &Engine, report: &mut HealReport) -> Result<()> {
         match Lock::attempt(&directory)? {
             // Being started or cleaned up right now.
             None if directory.exists() => {}
+            None if lock::is_held(&layout.monitor_lock(&id))? => {
+                report.problems.push(format!(
+                    "container {} runs, but has no files in this data root; use its --data-root, or if that was deleted, end it with `minirun --root {} kill {id} KILL`",
+                    crate::container::short(&id),
+                    layout.runtime().display(),
+                ));
+            }
             None => {
                 let result = remove::tear_down(engine, &id);
                 note(report, id, result);
@@ -176,12 +183,12 @@ fn full_check(engine: &Engine, after_boot: bool, report: &mut HealReport) -> Res
             if !layout.started_mark(&id).exists() || layout.run_container(&id).exists() {
                 continue;
             }
-            if orphan::find(layout, &id).is_some() {
-                note(
-                    report,
-                    id,
-                    Err(Error::Environment(orphan::PROBLEM.to_owned())),
-                );
+            let refusal = match orphan::find(layout, &id) {
+                Ok(found) => found.map(|_| Error::Environment(orphan::PROBLEM.to_owned())),
+                Err(error) => Some(error),
+            };
+            if let Some(refusal) = refusal {
+                note(report, id, Err(refusal));
                 continue;
             }
             if let Some(_lock) = Lock::attempt(&layout.container(&id))?

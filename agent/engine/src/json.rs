@@ -21,6 +21,12 @@ pub(crate) fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
     Ok(Some(value))
 }
 
+/// Reads a text file; `None` if it doesn't exist.
+pub(crate) fn read_text(path: &Path) -> Result<Option<String>> {
+    let bytes = if_there(fs::read(path)).map_err(Error::io("read", path))?;
+    Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+}
+
 /// Writes a value in one step.
 pub(crate) fn write<T: Serialize>(path: &Path, value: &T, durable: Durable) -> Result<()> {
     let bytes = serde_json::to_vec(value).map_err(|source| Error::Damaged {

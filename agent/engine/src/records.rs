@@ -160,7 +160,7 @@ pub(crate) fn observe(layout: &Layout, runtime: &Runtime, id: &str) -> Result<St
     }
     Ok(match exit(layout, id)? {
         Some(exit) => ended(exit),
-        None => match orphan::find(layout, id) {
+        None => match orphan::find(layout, id)? {
             Some(orphan) => State {
                 error: Some(orphan::PROBLEM.to_owned()),
                 ..alive(layout, id, orphan.pid, Status::Running)

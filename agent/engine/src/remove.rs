@@ -135,7 +135,7 @@ pub(crate) fn end_run(engine: &Engine, record: &Record) -> Result<()> {
         true => records::exit(layout, &record.id)?,
         false => None,
     };
-    if orphan::has_lost_its_files(layout, &record.id) {
+    if orphan::has_lost_its_files(layout, &record.id)? {
         runtime::cgroup::destroy(&record.cgroup_path())
             .map_err(run::failed("clean up", &record.name))?;
     }
@@ -306,18 +306,26 @@ fn after_exit(engine: &Engine, record: &Record, exit: &ExitStatus) -> Result<()>
     if record.spec.remove && !lock::is_held(&engine.layout.keep_lock(&record.id))? {
         return locked(engine, record, true);
     }
-    if !record.spec.is_temporary() {
-        // A job that has succeeded must not run again after a power failure. The cleanup goes on
-        // even if the disk fails.
-        let path = engine.layout.exit(&record.id);
-        let _ = fs::File::open(&path).and_then(|file| file.sync_all());
-        let _ = json::sync_parent(&path);
-    }
+    // The cleanup goes on even if the disk fails.
+    let synced = sync_exit(engine, record);
     // Without the directory, the exit was handled already, or the host has booted since: then `start_at_boot` decides.
     if engine.layout.run_container(&record.id).exists() {
         restart::schedule(&engine.layout, record, exit, exit.run_time())?;
     }
-    end_run(engine, record)
+    end_run(engine, record).and(synced)
+}
+
+/// Makes the exit status durable: a job that has succeeded must not run again after a power failure.
+fn sync_exit(engine: &Engine, record: &Record) -> Result<()> {
+    if record.spec.is_temporary() {
+        return Ok(());
+    }
+    let path = engine.layout.exit(&record.id);
+    // There is no file if the disk was full.
+    let synced = if_there(fs::File::open(&path).and_then(|file| file.sync_all()));
+    synced
+        .map_err(Error::io("sync", &path))?
+        .map_or(Ok(()), |()| json::sync_parent(&path))
 }
 
 /// Writes the exit status to the monitor's lock file. Clients that wait for the exit keep it open, and can read it even if the container is

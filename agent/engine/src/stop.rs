@@ -288,16 +288,17 @@ impl Process {
 
 /// `None` when the container doesn't run.
 pub(crate) fn process(engine: &Engine, record: &Record) -> Result<Option<Process>> {
-    let look = || {
-        run::status(&engine.runtime, &record.id).or_else(|| {
-            let pid = orphan::find(&engine.layout, &record.id)?.pid;
-            Some(run::RunStatus {
-                pid,
-                status: Status::Running,
-            })
-        })
+    let look = || -> Result<_> {
+        if let Some(status) = run::status(&engine.runtime, &record.id) {
+            return Ok(Some(status));
+        }
+        let orphan = orphan::find(&engine.layout, &record.id)?;
+        Ok(orphan.map(|orphan| run::RunStatus {
+            pid: orphan.pid,
+            status: Status::Running,
+        }))
     };
-    let Some(status) = look() else {
+    let Some(status) = look()? else {
         return Ok(None);
     };
     let descriptor = match pidfd(status.pid) {
@@ -306,11 +307,11 @@ pub(crate) fn process(engine: &Engine, record: &Record) -> Result<Option<Process
         Err(error) => return Err(Error::io("open", "the container's process")(error)),
     };
     // The same still, so the descriptor is not that of a later process with the same number.
-    let same = look().is_some_and(|again| again.pid == status.pid);
+    let same = look()?.is_some_and(|again| again.pid == status.pid);
     Ok(same.then_some(Process {
         descriptor,
         paused: status.status == Status::Paused,
-        monitor: orphan::find(&engine.layout, &record.id)
+        monitor: orphan::find(&engine.layout, &record.id)?
             .and_then(|orphan| pidfd(orphan.monitor).ok()),
     }))
 }
@@ -319,7 +320,7 @@ pub(crate) fn process(engine: &Engine, record: &Record) -> Result<Option<Process
 fn send(engine: &Engine, record: &Record, signal: i32) -> Result<()> {
     // First, so that it comes before the event of the exit.
     engine.record_event(Event::container("kill", record).with("signal", signal));
-    if let Some(orphan) = orphan::find(&engine.layout, &record.id) {
+    if let Some(orphan) = orphan::find(&engine.layout, &record.id)? {
         let sent = Signal::try_from(signal)
             .and_then(|signal| nix::sys::signal::kill(Pid::from_raw(orphan.pid), signal));
         sent.map_err(Error::errno("signal", "the container's process"))?;

@@ -366,6 +366,9 @@ fn commands_with_other_roots_leave_running_containers_alone() {
     host.script("minictl --run-root $PWD/run3 ps").ok();
     host.script("minictl --data-root $PWD/data3 ps")
         .refused(1, &["use that --data-root"]);
+    host.script("rm $MINI_RUN_ROOT/checked-since-boot").ok();
+    host.script("minictl --data-root $PWD/data3 ps 2>&1")
+        .has("runs, but has no files in this data root");
     host.minictl("exec db ip route").ok().has("default via");
     host.minictl("rm -f db").ok();
 }
