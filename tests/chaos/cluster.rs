@@ -283,9 +283,10 @@ impl ChaosCluster {
     fn power_off(&self, node: &str) {
         self.cluster.lab("partition", [node]).ok();
         self.cluster.lab("kill", [node]).ok();
-        // Some may just have ended by themselves.
+        // The monitors die first, so that no exit is recorded. Some may just have ended by themselves.
+        let containers = "for pid in $(minictl ps -q | xargs -r minictl inspect -f '{{.State.Pid}}'); do sed -n 's/^PPid://p' /proc/$pid/status; done | xargs -r kill -9";
         let processes = format!(
-            "minictl ps -q | xargs -r minictl kill -s KILL || true; ss -Hltnp sport = :{} | sed -n 's/.*pid=\\([0-9]*\\).*/\\1/p' | xargs -r kill -9",
+            "{containers} || true; ss -Hltnp sport = :{} | sed -n 's/.*pid=\\([0-9]*\\).*/\\1/p' | xargs -r kill -9",
             Service::Http.port()
         );
         self.cluster.sh(node, &processes).ok();

@@ -66,14 +66,14 @@ impl Ledger {
     pub(super) fn fault(&self, cluster: &Cluster) -> Option<String> {
         let (name, acknowledged) = (self.name, self.acknowledged());
         let read = cluster.on("node1", ["service", "exec", name, "cat", "/data/rows"]);
+        if read.code != 0 {
+            return Some(format!("the rows of {name} can't be read: {}", read.stderr));
+        }
         let stored = BTreeSet::from_iter(read.lines());
         let missing = acknowledged.difference(&stored).count();
         if missing > 0 || acknowledged.is_empty() {
             let all = acknowledged.len();
-            return Some(format!(
-                "{name} lacks {missing} of {all} rows {}",
-                read.stderr
-            ));
+            return Some(format!("{name} lacks {missing} of {all} rows"));
         }
         let why = cluster.on("node1", ["why", name]).stdout;
         (!why.contains("no problem")).then(|| format!("{name} works, but: {why}"))
