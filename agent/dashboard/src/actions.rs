@@ -160,10 +160,7 @@ pub fn shell_arguments(objects: &Objects, subject: &Subject) -> Option<Vec<Strin
         &["service", "exec"]
     };
     let words = [verb, &["-it", &task.id, "sh"]].concat();
-    let runs = matches!(
-        task.phase(),
-        Phase::Running | Phase::Starting | Phase::Draining
-    ) || task.detail == "unhealthy";
+    let runs = task.has_process && task.phase() != Phase::Unknown;
     runs.then(|| words.into_iter().map(str::to_owned).collect())
 }
 
@@ -297,9 +294,7 @@ fn of_node(objects: &Objects, node: &NodeSummary, action: Action) -> Option<Step
 }
 
 fn of_container(container: &TaskSummary, action: Action) -> Option<Step> {
-    let has_ended = matches!(container.phase(), Phase::Done | Phase::Stopped)
-        || container.detail.starts_with("exit code");
-    let name = &container.name;
+    let (name, has_ended) = (&container.name, container.has_ended);
     match action {
         Action::Restart if !has_ended => step(
             "restart",

@@ -216,7 +216,7 @@ impl Actor {
             }
             Err(failure) => {
                 tracing::warn!(task, ?action, %failure, "a task can't go on");
-                entry.observed = Observed::Failed(failure.to_string());
+                entry.observed = Observed::Failed(failure.task_cause(), failure.to_string());
             }
         }
         self.drive(task);

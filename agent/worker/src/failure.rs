@@ -2,7 +2,8 @@
 
 use std::io;
 
-use sys::error::chain;
+use model::Cause;
+use sys::error::{chain, root};
 
 /// A failed container operation. The message is for users, and includes all causes.
 #[derive(Debug, thiserror::Error)]
@@ -42,6 +43,15 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// The cause to report for a task that fails with this.
+    pub(crate) fn task_cause(&self) -> Cause {
+        use io::ErrorKind::{QuotaExceeded, ReadOnlyFilesystem, StorageFull};
+        match root(self).downcast_ref().map(io::Error::kind) {
+            Some(StorageFull | QuotaExceeded | ReadOnlyFilesystem) => Cause::Disk,
+            _ => Cause::Unspecified,
+        }
+    }
+
     pub(crate) fn io(
         operation: &'static str,
         object: impl std::fmt::Display,
@@ -52,5 +62,19 @@ impl Failure {
             object,
             source,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bad_disk_is_recognised_by_the_kernels_error() {
+        let cause = |kind: io::ErrorKind| {
+            Failure::io("write", "the disk is full")(kind.into()).task_cause()
+        };
+        assert_eq!(cause(io::ErrorKind::StorageFull), Cause::Disk);
+        assert_eq!(cause(io::ErrorKind::NotFound), Cause::Unspecified);
     }
 }

@@ -4,7 +4,7 @@
 #[cfg(test)]
 mod tests;
 
-use model::{HEALTH_CHECK_FAILED, Health, TaskState, TaskStatus};
+use model::{Cause, Health, TaskState, TaskStatus};
 
 /// The desired state of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,11 +39,11 @@ pub enum Observed {
         exit_code: i32,
         /// Whether it was OOM-killed.
         out_of_memory: bool,
-        /// Why it could not be started, or its end was not seen; empty otherwise.
+        /// Why its end was not seen; empty otherwise.
         error: String,
     },
     /// Why it can't be created or started.
-    Failed(String),
+    Failed(Cause, String),
 }
 
 impl Observed {
@@ -142,7 +142,7 @@ fn towards_the_end(next: &mut TaskStatus, observed: &Observed) {
             next.exit_code = Some(*exit_code);
             become_state(next, TaskState::Shutdown, "shut down");
         }
-        Observed::Missing | Observed::Created | Observed::Failed(_) => {
+        Observed::Missing | Observed::Created | Observed::Failed(..) => {
             become_state(next, TaskState::Shutdown, "shut down before it ran");
         }
     }
@@ -155,7 +155,9 @@ fn onwards(next: &mut TaskStatus, observed: &Observed) {
         }
         (TaskState::Accepted, _) => become_state(next, TaskState::Preparing, "preparing"),
         (TaskState::Preparing, Observed::Missing) => {}
-        (TaskState::Preparing, Observed::Failed(why)) => fail(next, TaskState::Rejected, why),
+        (TaskState::Preparing, Observed::Failed(cause, why)) => {
+            fail(next, TaskState::Rejected, *cause, why)
+        }
         (TaskState::Preparing, _) => become_state(next, TaskState::Ready, "ready to start"),
         (TaskState::Ready, Observed::Created) => {}
         (
@@ -164,8 +166,10 @@ fn onwards(next: &mut TaskStatus, observed: &Observed) {
         ) => {
             become_state(next, TaskState::Starting, "starting");
         }
-        (_, Observed::Failed(why)) => fail(next, TaskState::Failed, why),
-        (_, Observed::Missing | Observed::Created) => fail(next, TaskState::Failed, GONE),
+        (_, Observed::Failed(cause, why)) => fail(next, TaskState::Failed, *cause, why),
+        (_, Observed::Missing | Observed::Created) => {
+            fail(next, TaskState::Failed, Cause::Unspecified, GONE)
+        }
         (_, Observed::Exited { .. }) => ended(next, observed),
         (_, Observed::Running(_) | Observed::CheckFailed { .. }) => live(next, observed),
     }
@@ -180,6 +184,7 @@ fn live(next: &mut TaskStatus, observed: &Observed) {
     match (next.state(), next.health()) {
         // Keep the check that made it unhealthy: later ones see a container that is being stopped.
         (_, Health::Unhealthy) if next.error.is_empty() => {
+            next.set_cause(Cause::HealthCheck);
             next.error = told(UNHEALTHY, output);
             UNHEALTHY.clone_into(&mut next.message);
         }
@@ -187,7 +192,8 @@ fn live(next: &mut TaskStatus, observed: &Observed) {
             become_state(next, TaskState::Running, "started");
         }
         (TaskState::Starting, Health::Starting) if !output.is_empty() => {
-            next.message = told(HEALTH_CHECK_FAILED, output);
+            next.set_cause(Cause::HealthCheck);
+            next.message = told("not healthy yet", output);
         }
         _ => {}
     }
@@ -216,29 +222,31 @@ fn ended(next: &mut TaskStatus, observed: &Observed) {
             "" => UNHEALTHY.to_owned(),
             known => known.to_owned(),
         };
-        fail(next, TaskState::Failed, &why);
+        fail(next, TaskState::Failed, Cause::HealthCheck, &why);
     } else if !error.is_empty() {
-        fail(next, TaskState::Failed, error);
+        fail(next, TaskState::Failed, Cause::Interrupted, error);
     } else if *exit_code == 0 {
         become_state(next, TaskState::Complete, "finished");
     } else {
-        let memory = if *out_of_memory {
-            ": out of memory"
+        let (cause, memory) = if *out_of_memory {
+            (Cause::OutOfMemory, ": out of memory")
         } else {
-            ""
+            (Cause::ExitCode, "")
         };
         let why = format!("task: non-zero exit ({exit_code}){memory}");
-        fail(next, TaskState::Failed, &why);
+        fail(next, TaskState::Failed, cause, &why);
     }
 }
 
 fn become_state(next: &mut TaskStatus, state: TaskState, message: &str) {
     next.set_state(state);
+    next.set_cause(Cause::Unspecified);
     message.clone_into(&mut next.message);
 }
 
-fn fail(next: &mut TaskStatus, state: TaskState, why: &str) {
+fn fail(next: &mut TaskStatus, state: TaskState, cause: Cause, why: &str) {
     become_state(next, state, &state.to_string());
+    next.set_cause(cause);
     why.clone_into(&mut next.error);
 }
 
@@ -255,6 +263,6 @@ fn action(wanted: Desired, status: &TaskStatus, observed: &Observed) -> Option<A
             let starts = state == TaskState::Ready && wanted.desired == TaskState::Running;
             starts.then_some(Action::Start)
         }
-        Observed::Exited { .. } | Observed::Failed(_) => None,
+        Observed::Exited { .. } | Observed::Failed(..) => None,
     }
 }

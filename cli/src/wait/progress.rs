@@ -383,9 +383,11 @@ pub(super) mod tests {
 
     #[test]
     fn how_far_it_has_come_is_no_trouble() {
-        fn check(message: &str, reasons: &[&str], expected: &[&str]) {
+        use model::rollout::RolloutWait::{self, Other, Tasks};
+
+        fn check(wait: RolloutWait, message: &str, reasons: &[&str], expected: &[&str]) {
             let rollout = Rollout {
-                to: 2,
+                waits_for: wait.into(),
                 message: message.to_owned(),
                 ..Rollout::default()
             };
@@ -396,12 +398,18 @@ pub(super) mod tests {
             let reasons: Vec<String> = reasons.iter().map(|text| (*text).to_owned()).collect();
             assert_eq!(problems(&reasons, &view, Some(&rollout)), expected);
         }
-        check("", &["updating", "1 preparing", "rejected"], &["rejected"]);
+        check(
+            Other,
+            "",
+            &["updating", "1 preparing", "rejected"],
+            &["rejected"],
+        );
         let told = "1 of 3 tasks are of revision 2";
-        check(told, &[&format!("updating: {told}")], &[]);
+        check(Tasks, told, &[&format!("updating: {told}")], &[]);
         let late = "slot 1 is not running yet: it is preparing";
         let late = format!("updating: {late}");
         check(
+            Other,
             "slot 1 is not running yet: it is preparing",
             &[&late],
             &[&late],

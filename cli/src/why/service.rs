@@ -3,7 +3,7 @@
 use api::v1::{ServiceView, TaskView};
 use engine::Protocol;
 use jiff::Timestamp;
-use model::{Health, PortProtocol, Service, Task, TaskState};
+use model::{Cause, Health, PortProtocol, Service, Task, TaskState};
 
 use super::container;
 use super::listeners::check_port;
@@ -59,13 +59,14 @@ pub(super) fn diagnose(facts: &Facts, now: Timestamp) -> Report {
             findings.push(finding);
         }
     };
+    let failed = telling_task(&facts.tasks).filter(|task| has_failed(task));
     // An old failure doesn't matter for a service that runs as it should.
     let crashes = facts
         .tasks
         .first()
-        .is_some_and(|task| is_retried(task, now));
+        .is_some_and(|task| is_retried(task, now))
+        && !failed.is_some_and(|task| task.status.was_interrupted());
     if facts.only.is_some() || !view.converged || view.run_failed || crashes {
-        let failed = telling_task(&facts.tasks).filter(|task| has_failed(task));
         let is_replaced = !crashes && facts.only.is_some() && facts.tasks.first().is_some_and(runs);
         if let Some(finding) = failed.map(|task| failure(name, task)) {
             add(if is_replaced {
@@ -78,7 +79,7 @@ pub(super) fn diagnose(facts: &Facts, now: Timestamp) -> Report {
     facts
         .tasks
         .iter()
-        .filter_map(|task| of_task(name, task))
+        .filter_map(|task| of_task(name, task, now))
         .for_each(&mut add);
     for local in &facts.containers {
         container::health(&local.container)
@@ -185,24 +186,19 @@ fn of_service(view: &ServiceView, name: &str, found: &[Finding]) -> Vec<Finding>
 fn failure(service: &str, task: &Task) -> Finding {
     let error = &task.status.error;
     let text = format!("a task has failed: {error}");
-    match task.status.exit_code {
-        _ if error.ends_with("out of memory") => Finding::problem(
+    match (task.status.cause(), task.status.exit_code) {
+        (Cause::OutOfMemory, _) => Finding::problem(
             text,
             format!("raise the limit with `minictl service update --limit-memory SIZE {service}`"),
         ),
-        Some(code) if error.contains("non-zero exit") => Finding::problem(
+        (Cause::ExitCode, Some(code)) => Finding::problem(
             format!("{text}: {}", exit_meaning(code)),
             format!("read its log with `minictl service logs {service}`"),
         ),
-        _ if ["no space left", "is full", "read-only file system"]
-            .iter()
-            .any(|words| error.to_lowercase().contains(words)) =>
-        {
-            Finding::problem(
-                text,
-                "check the disk of its node with `minictl doctor` there",
-            )
-        }
+        (Cause::Disk, _) => Finding::problem(
+            text,
+            "check the disk of its node with `minictl doctor` there",
+        ),
         _ if task.status.state() == TaskState::Rejected => Finding::problem(
             text,
             format!(
@@ -217,7 +213,7 @@ fn failure(service: &str, task: &Task) -> Finding {
 }
 
 /// What keeps a task that should run from running or answering.
-fn of_task(service: &str, view: &TaskView) -> Option<Finding> {
+fn of_task(service: &str, view: &TaskView, now: Timestamp) -> Option<Finding> {
     let task = view.task.as_ref().filter(|task| task.is_wanted())?;
     let waiting = view
         .waiting
@@ -258,7 +254,7 @@ fn of_task(service: &str, view: &TaskView) -> Option<Finding> {
             "watch the download with `minictl pull {}` on {}",
             view.image, view.node_name
         ),
-        false if waiting.starts_with("starts in ") => {
+        false if task.not_before_ms > now.as_millisecond() => {
             format!("see why the last one ended with `minictl service logs {service}`")
         }
         false => "if it waits for another service, run `minictl why` for that one".to_owned(),
@@ -321,6 +317,8 @@ mod tests {
     fn fail(task: &mut Task, state: TaskState, code: Option<i32>, error: &str) {
         task.status.set_state(state);
         (task.status.exit_code, task.status.error) = (code, error.to_owned());
+        task.status
+            .set_cause(code.map_or(Cause::Unspecified, |_| Cause::ExitCode));
     }
 
     #[test]
@@ -377,7 +375,8 @@ mod tests {
                     TaskState::Failed,
                     Some(137),
                     "task: non-zero exit (137): out of memory",
-                )
+                );
+                task.status.set_cause(Cause::OutOfMemory);
             },
             true,
             &["--limit-memory"],

@@ -88,6 +88,8 @@ fn proto_files_and_model_say_the_same() {
         "Availability" => model::Availability::is_valid(number),
         "NodeState" => model::NodeState::is_valid(number),
         "TaskState" => model::TaskState::is_valid(number),
+        "Cause" => model::Cause::is_valid(number),
+        "RolloutWait" => model::rollout::RolloutWait::is_valid(number),
         "Health" => model::Health::is_valid(number),
         "RestartCondition" => model::RestartCondition::is_valid(number),
         "FailureAction" => model::FailureAction::is_valid(number),

@@ -55,7 +55,7 @@ pub use service::{
 };
 pub use stack::{Deployment, STACK_LABEL, Stack, StackSpec};
 pub use storage::NodeStorage;
-pub use task::{HEALTH_CHECK_FAILED, Health, Task, TaskAddress, TaskState, TaskStatus};
+pub use task::{Cause, Health, Task, TaskAddress, TaskState, TaskStatus};
 
 /// The feature level of this program. The cluster's level is raised when every manager supports it, and a manager refuses to start if the
 /// cluster's level is higher than its own.

@@ -33,28 +33,34 @@ pub struct Rollout {
     /// Whether it has continued after its canaries.
     #[prost(bool, tag = "10")]
     pub promoted: bool,
+    /// What `message` is about.
+    #[prost(enumeration = "RolloutWait", tag = "11")]
+    pub waits_for: i32,
 }
 
-/// The end of a rollout's message while it waits for a person to promote its canaries.
-pub const WAITS_TO_BE_PROMOTED: &str = "it waits to be promoted or aborted";
-
-/// The end of a rollout's message if nothing holds it up: `tasks are of revision 2`.
-pub fn of_revision(revision: u64) -> String {
-    format!("tasks are of revision {revision}")
+/// What a rollout waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
+#[repr(i32)]
+pub enum RolloutWait {
+    /// Nothing, or something that its message explains, such as a gate or a slow task.
+    Other = 0,
+    /// Only for its tasks, which are replaced at the usual pace.
+    Tasks = 1,
+    /// For a person to promote its canaries.
+    Promotion = 2,
 }
 
 impl Rollout {
     /// Whether nothing holds it up.
     pub fn goes_well(&self) -> bool {
-        self.state().moves()
-            && (self.message.is_empty() || self.message.ends_with(&of_revision(self.to)))
+        self.state().moves() && (self.message.is_empty() || self.waits_for() == RolloutWait::Tasks)
     }
 
     /// Whether its canaries are running and a person has to promote them.
     pub fn waits_to_be_promoted(&self) -> bool {
         self.state() == RolloutState::Updating
             && !self.promoted
-            && self.message.ends_with(WAITS_TO_BE_PROMOTED)
+            && self.waits_for() == RolloutWait::Promotion
     }
 }
 

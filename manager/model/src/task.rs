@@ -93,6 +93,9 @@ pub struct TaskStatus {
     /// that the image declares. See [`crate::anonymous_volume`].
     #[prost(string, repeated, tag = "11")]
     pub anonymous_volumes: Vec<String>,
+    /// The kind of problem that `error` or `message` describes.
+    #[prost(enumeration = "Cause", tag = "12")]
+    pub cause: i32,
 }
 
 impl TaskStatus {
@@ -107,6 +110,13 @@ impl TaskStatus {
         self
     }
 
+    /// Whether it ended through no fault of its own. A task that is interrupted right after its start
+    /// may well be the reason.
+    pub fn was_interrupted(&self) -> bool {
+        const STARTUP_MS: i64 = 5_000;
+        self.cause() == Cause::Interrupted && self.ran_ms() >= STARTUP_MS
+    }
+
     /// How long an ended task ran, in milliseconds, as far as is known.
     pub fn ran_ms(&self) -> i64 {
         match self.running_ms {
@@ -116,8 +126,23 @@ impl TaskStatus {
     }
 }
 
-/// The beginning of the message of a starting task whose last health check failed. The output of the check follows.
-pub const HEALTH_CHECK_FAILED: &str = "not healthy yet";
+/// Why a task has failed, or is not running yet. Code decides by this, and people read the text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
+#[repr(i32)]
+pub enum Cause {
+    /// There is no problem, or it is none of these.
+    Unspecified = 0,
+    /// Its process exited with a code other than 0.
+    ExitCode = 1,
+    /// The kernel killed its process for lack of memory.
+    OutOfMemory = 2,
+    /// Its health check fails.
+    HealthCheck = 3,
+    /// Its host went down, or its monitor was killed.
+    Interrupted = 4,
+    /// The disk of its node is full or read-only.
+    Disk = 5,
+}
 
 /// The address of a task on a network.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]

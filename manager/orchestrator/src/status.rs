@@ -2,9 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{
-    HEALTH_CHECK_FAILED, Health, Rollout, RolloutState, Service, ServiceMode, Task, TaskState,
-};
+use model::{Cause, Health, Rollout, RolloutState, Service, ServiceMode, Task, TaskState};
 use store::View;
 
 use crate::gate::condition;
@@ -458,9 +456,7 @@ fn what_is_wrong(task: &Task) -> Option<String> {
                 error => error.to_owned(),
             })
         }
-        TaskState::Starting if status.message.starts_with(HEALTH_CHECK_FAILED) => {
-            Some(status.message.clone())
-        }
+        TaskState::Starting if status.cause() == Cause::HealthCheck => Some(status.message.clone()),
         TaskState::Failed | TaskState::Rejected | TaskState::Orphaned => failure(task),
         _ => None,
     }

@@ -100,6 +100,8 @@ fn summary(container: &Container) -> TaskSummary {
         phase: phase.into(),
         detail,
         since_ms: since.as_millisecond(),
+        has_process: state.status == Status::Running,
+        has_ended: matches!(state.status, Status::Created | Status::Exited),
         ..TaskSummary::default()
     }
 }

@@ -1,4 +1,4 @@
-use model::{Health, TaskState, TaskStatus};
+use model::{Cause, Health, TaskState, TaskStatus};
 use proptest::prelude::*;
 
 use super::{Action, Desired, Observed, Step, step};
@@ -70,7 +70,7 @@ fn one_step_follows_another() {
         assert_eq!(found, expected, "{wanted:?} {state} {observed:?}");
     }
     let live = |health| Observed::Running(health);
-    let refused = Observed::Failed("no such image: app".to_owned());
+    let refused = Observed::Failed(Cause::Unspecified, "no such image: app".to_owned());
     check(HOLD, Assigned, &Observed::Missing, "accepted");
     check(HOLD, Accepted, &Observed::Missing, "preparing");
     check(HOLD, Preparing, &Observed::Missing, "Prepare");
@@ -129,8 +129,10 @@ fn one_step_follows_another() {
 
 #[test]
 fn what_the_kernel_killed_and_what_was_lost_is_told() {
-    fn check(observed: &Observed, expected: &str) {
-        assert_eq!(told(step(RUN, &at(Running), observed)), expected);
+    fn check(observed: &Observed, cause: Cause, expected: &str) {
+        let step = step(RUN, &at(Running), observed);
+        assert!(matches!(&step, Step::Become(status) if status.cause() == cause));
+        assert_eq!(told(step), expected);
     }
     check(
         &Observed::Exited {
@@ -138,6 +140,7 @@ fn what_the_kernel_killed_and_what_was_lost_is_told() {
             out_of_memory: true,
             error: String::new(),
         },
+        Cause::OutOfMemory,
         "failed exit 137 [task: non-zero exit (137): out of memory]",
     );
     check(
@@ -146,6 +149,7 @@ fn what_the_kernel_killed_and_what_was_lost_is_told() {
             out_of_memory: false,
             error: "the host went down while the container was running".to_owned(),
         },
+        Cause::Interrupted,
         "failed exit 255 [the host went down while the container was running]",
     );
 }
@@ -315,7 +319,7 @@ fn any_seen() -> impl Strategy<Value = Observed> {
             output: "no".to_owned(),
         }),
         (0..3).prop_map(ended),
-        Just(Observed::Failed("no".to_owned())),
+        Just(Observed::Failed(Cause::Unspecified, "no".to_owned())),
     ]
 }
 

@@ -13,7 +13,7 @@
 #[cfg(test)]
 mod tests;
 
-use model::rollout::WAITS_TO_BE_PROMOTED;
+use model::rollout::RolloutWait;
 use model::{Canary, FailureAction, Rollout, RolloutState, UpdateConfig};
 
 use crate::drain::SLOW_ACK_MS;
@@ -90,6 +90,8 @@ pub enum RolloutStep {
     Start(Vec<usize>),
     /// Nothing yet.
     Wait {
+        /// What it waits for.
+        kind: RolloutWait,
         /// For what, for people.
         reason: String,
         /// When to check again even if nothing has changed: milliseconds since 1970 (UTC).
@@ -121,6 +123,7 @@ pub fn advance(context: &RolloutContext<'_>) -> RolloutStep {
         return RolloutStep::Done;
     }
     let wait = |reason: String| RolloutStep::Wait {
+        kind: RolloutWait::Other,
         reason,
         until_ms: tally.until_ms,
     };
@@ -140,7 +143,11 @@ pub fn advance(context: &RolloutContext<'_>) -> RolloutStep {
         Gate::Closed(what) | Gate::Expired(what) if !tally.old.is_empty() => {
             wait(format!("{}; waits for {what}", progress(context)))
         }
-        _ => wait(progress(context)),
+        _ => RolloutStep::Wait {
+            kind: RolloutWait::Tasks,
+            reason: progress(context),
+            until_ms: tally.until_ms,
+        },
     })
 }
 
@@ -152,7 +159,7 @@ fn try_canaries(context: &RolloutContext<'_>, tally: &Tally<'_>, canary: Canary)
     if let Some(step) = start(context, tally, free) {
         return step;
     }
-    let mut until_ms = tally.until_ms;
+    let (mut kind, mut until_ms) = (RolloutWait::Other, tally.until_ms);
     let is_watched = started >= most && tally.unready == 0;
     let reason = match (context.gate, tally.slow) {
         (Gate::Closed(what) | Gate::Expired(what), _) if started < most => {
@@ -160,10 +167,13 @@ fn try_canaries(context: &RolloutContext<'_>, tally: &Tally<'_>, canary: Canary)
         }
         (_, Some(slow)) => slow.to_owned(),
         _ if !is_watched => format!("{}, which are canaries", progress(context)),
-        _ if canary.for_ms == 0 => format!(
-            "{}, which are canaries: {WAITS_TO_BE_PROMOTED}",
-            progress(context)
-        ),
+        _ if canary.for_ms == 0 => {
+            kind = RolloutWait::Promotion;
+            format!(
+                "{}, which are canaries: it waits to be promoted or aborted",
+                progress(context)
+            )
+        }
         _ => {
             let for_ms = i64::try_from(canary.for_ms).unwrap_or(i64::MAX / 4);
             let since_ms = tally.running_since_ms.max(context.rollout.last_batch_ms);
@@ -179,7 +189,11 @@ fn try_canaries(context: &RolloutContext<'_>, tally: &Tally<'_>, canary: Canary)
             )
         }
     };
-    RolloutStep::Wait { reason, until_ms }
+    RolloutStep::Wait {
+        kind,
+        reason,
+        until_ms,
+    }
 }
 
 /// The progress of a rollout, for people: `2 of 5 tasks are of revision 3`.
@@ -195,7 +209,7 @@ pub fn progress(context: &RolloutContext<'_>) -> String {
 
 /// The same in numbers.
 pub fn progress_message(done: usize, all: usize, revision: u64) -> String {
-    format!("{done} of {all} {}", model::rollout::of_revision(revision))
+    format!("{done} of {all} tasks are of revision {revision}")
 }
 
 /// The time for which a new task is monitored, in milliseconds.

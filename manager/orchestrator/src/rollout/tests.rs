@@ -1,5 +1,6 @@
 //! SwarmKit's cases of the updater: parallelism, delay, failure action, timeout, rollback.
 
+use model::rollout::RolloutWait;
 use model::{Canary, FailureAction, Rollout, RolloutState, UpdateConfig};
 
 use super::{
@@ -117,7 +118,13 @@ fn situation<'a>(
 }
 
 fn wait(reason: &str, until_ms: Option<i64>) -> RolloutStep {
+    let kind = match reason {
+        _ if reason.ends_with("of revision 2") => RolloutWait::Tasks,
+        _ if reason.ends_with("promoted or aborted") => RolloutWait::Promotion,
+        _ => RolloutWait::Other,
+    };
     RolloutStep::Wait {
+        kind,
         reason: reason.to_owned(),
         until_ms,
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use model::rollout::RolloutWait;
 use model::{RestartCondition, Rollout, RolloutState, Task, TaskState};
 
 use super::draft::Draft;
@@ -87,6 +88,11 @@ pub(super) fn continue_rollout<'a>(
         rollout.promoted = true;
         step = decide(&rollout, None).0;
     }
+    rollout.set_waits_for(match step {
+        RolloutStep::Start(_) => RolloutWait::Tasks,
+        RolloutStep::Wait { kind, .. } => kind,
+        _ => RolloutWait::Other,
+    });
     match step {
         RolloutStep::Start(batch) => {
             for place in &batch {
@@ -99,7 +105,9 @@ pub(super) fn continue_rollout<'a>(
         }
         // Nothing is left to be promoted.
         RolloutStep::Promote => {}
-        RolloutStep::Wait { reason, until_ms } => {
+        RolloutStep::Wait {
+            reason, until_ms, ..
+        } => {
             rollout.message = reason;
             if let Some(until_ms) = until_ms {
                 draft.recheck_at(until_ms);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api::overview::Phase;
 use api::v1::TaskSummary;
-use model::{HEALTH_CHECK_FAILED, Health, Service, Task, TaskState};
+use model::{Cause, Health, Service, Task, TaskState};
 use orchestrator::status;
 use store::View;
 
@@ -94,6 +94,7 @@ fn is_crash_loop(service: &Service, ended: &[&Task], open: &[&Task], now_ms: i64
             && task.status.ran_ms() < RECOVERY_MS;
         (matches!(state, TaskState::Failed | TaskState::Rejected) || has_quit)
             && task.revision == service.revision
+            && !task.status.was_interrupted()
     };
     let has_recovered = |task: &&Task| {
         task.status.state() == TaskState::Running && now_ms - task.status.at_ms >= RECOVERY_MS
@@ -127,17 +128,12 @@ pub(super) fn summary(view: &View, service: &Service, task: &Task, now_ms: i64) 
     let (phase, detail) = match status.state() {
         TaskState::Complete => (Phase::Done, String::new()),
         TaskState::Failed | TaskState::Rejected => {
-            match (status.error.as_str(), status.exit_code) {
-                ("", Some(code)) => (Phase::Failed, format!("exit code {code}")),
-                (error, Some(code)) => (
-                    Phase::Failed,
-                    error.replace(
-                        &format!("task: non-zero exit ({code})"),
-                        &format!("exit code {code}"),
-                    ),
-                ),
-                (error, None) => (Phase::Failed, error.to_owned()),
-            }
+            let detail = match (status.cause(), status.exit_code) {
+                (Cause::ExitCode, Some(code)) => format!("exit code {code}"),
+                (Cause::OutOfMemory, Some(code)) => format!("exit code {code}: out of memory"),
+                _ => status.error.clone(),
+            };
+            (Phase::Failed, detail)
         }
         state if state.is_final() => (Phase::Stopped, task.reason.clone()),
         _ if node.is_some_and(|node| !node.status.gets_traffic()) => {
@@ -149,7 +145,7 @@ pub(super) fn summary(view: &View, service: &Service, task: &Task, now_ms: i64) 
         }
         _ if status.health() == Health::Unhealthy => (Phase::Failed, "unhealthy".to_owned()),
         TaskState::Running => (Phase::Running, String::new()),
-        TaskState::Starting if status.message.starts_with(HEALTH_CHECK_FAILED) => {
+        TaskState::Starting if status.cause() == Cause::HealthCheck => {
             (Phase::Starting, status.message.clone())
         }
         TaskState::Starting => (Phase::Starting, String::new()),
@@ -189,6 +185,8 @@ pub(super) fn summary(view: &View, service: &Service, task: &Task, now_ms: i64) 
         since_ms,
         until_ms,
         outdated: task.revision != service.revision,
+        has_ended: status.state().is_final(),
+        has_process: matches!(status.state(), TaskState::Starting | TaskState::Running),
     }
 }
 
@@ -248,6 +246,7 @@ mod tests {
                 };
                 task.status.set_state(*state);
                 task.status.exit_code = Some(3);
+                task.status.set_cause(Cause::ExitCode);
                 task.status.error = "task: non-zero exit (3)".to_owned();
                 task.status.message = "no room".to_owned();
                 Change::create(task)
@@ -332,5 +331,19 @@ mod tests {
             11,
             &["running", "waiting no room", "web.1 has no node: no room"],
         );
+    }
+
+    #[test]
+    fn losing_a_host_twice_is_no_crash_loop() {
+        let loops = |cause, ran_ms: i64| {
+            let mut task = Task::default();
+            task.status.set_state(Failed);
+            task.status.set_cause(cause);
+            (task.status.running_ms, task.status.at_ms) = (1, 1 + ran_ms);
+            is_crash_loop(&Service::default(), &[&task, &task], &[&Task::default()], 0)
+        };
+        assert!(loops(Cause::ExitCode, 30_000));
+        assert!(!loops(Cause::Interrupted, 30_000));
+        assert!(loops(Cause::Interrupted, 500));
     }
 }
