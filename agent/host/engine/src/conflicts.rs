@@ -2,10 +2,10 @@
 
 use std::net::SocketAddr;
 
+use crate::container::records;
 use crate::container::short;
 use crate::engine::Engine;
 use crate::error::Error;
-use crate::records;
 
 /// An error of the network, with the names of containers.
 pub(crate) fn of_network(engine: &Engine, error: network::Error) -> Error {

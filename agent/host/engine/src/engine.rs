@@ -14,10 +14,10 @@ use runtime::Runtime;
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::host::Host;
-use crate::json;
-use crate::layout::Layout;
-use crate::private::{self, private_directory};
 use crate::rootless;
+use crate::state::json;
+use crate::state::layout::Layout;
+use crate::state::private::{self, private_directory};
 
 /// The containers of this host.
 #[derive(Debug)]

@@ -11,101 +11,54 @@
 //! The engine never mounts anything on the host, never pins a namespace, keeps no process of its own, and holds no
 //! lock over slow work that another container could wait for.
 
-mod addresses;
-mod alerts;
-mod apparmor;
-mod attach;
-mod boot;
-mod build;
-mod cdi;
-mod change;
-mod commit;
 mod config;
 mod conflicts;
-mod connect;
 mod container;
-mod container_network;
-mod create;
-mod disk;
 pub mod docker;
 mod engine;
-mod env_file;
 mod error;
 mod events;
-mod exec;
-mod external_runtime;
 mod files;
-mod handover;
-mod heal;
-mod health;
 mod host;
-mod id;
 mod image;
-mod image_config;
-mod image_copy;
-mod image_history;
-mod image_transfer;
-mod image_upkeep;
-mod in_root;
-mod json;
-mod launch;
-mod layout;
-#[cfg(test)]
-mod lifecycle_tests;
-mod lock;
-mod logs;
-mod mount_points;
-mod namespaces;
-mod network_files;
-mod network_plan;
+mod isolation;
+mod lifecycle;
+mod networking;
 mod oci;
 mod operations;
-mod orphan;
-pub mod predefined;
-mod private;
 mod prune;
-mod records;
-mod remove;
-mod request;
-mod restart;
-mod rootfs;
 pub mod rootless;
-mod run;
-pub mod socket;
-mod start;
-mod stats;
-mod stop;
-pub mod system;
-pub mod terminal;
-mod update;
-mod userns;
-mod users;
+mod state;
 mod volume;
-mod volumes;
-mod writable_layer;
 
-pub use apparmor::apparmor_problem;
-pub use attach::AttachClient;
-pub use build::{BuildWorkspace, user_in};
-pub use commit::NewImage;
 pub use config::Config;
+pub use container::attach::AttachClient;
+pub use container::env_file::read_env_file;
+pub use container::exec::TrackedExec;
+pub use container::health::{Health, HealthLog, HealthStatus};
+pub use container::id::random_id;
+pub use container::logs::{LogCursor, LogEntry, LogProgress, LogStream};
+pub use container::request::{DockerOptions, ExecSpec, LogOptions, RunSpec, Stdio};
+pub use container::stats::{InterfaceStats, ProcessTable, Stats};
+pub use container::terminal;
 pub use container::{
     Backoff, Container, ExitStatus, IdRange, Mount, MountKind, ProcessConfig, Record, State, Status,
 };
-pub use disk::Disk;
 pub use dockerfile::health_json;
 pub use engine::Engine;
-pub use env_file::read_env_file;
 pub use error::{Error, ErrorKind, Result};
 pub use events::{Event, EventKind, EventReader};
-pub use exec::TrackedExec;
+pub use files::in_root::resolve as resolve_in_root;
+pub use files::writable_layer::ContainerSize;
 pub use files::{ContainerFiles, CopyOptions, FileInfo};
-pub use heal::HealReport;
-pub use health::{Health, HealthLog, HealthStatus};
-pub use id::random_id;
+pub use host::disk::Disk;
+pub use host::socket;
+pub use host::system;
+pub use image::build::{BuildWorkspace, user_in};
+pub use image::commit::NewImage;
+pub use image::history::HistoryEntry;
 pub use image::matches_reference;
-pub use image_history::HistoryEntry;
-pub use image_upkeep::{ImagePrune, ImagePruneReport};
+pub use image::upkeep::{ImagePrune, ImagePruneReport};
 pub use images::layer::expand_xz_or_bzip2;
 pub use images::store::{BlobStatus, Ingest, StoreError};
 pub use images::{
@@ -115,22 +68,20 @@ pub use images::{
     Removed, Repository, StoredObject, UploadState, credentials, log_in, log_out, look_up,
     registry_of, remote_manifest, search,
 };
-pub use in_root::resolve as resolve_in_root;
-pub use logs::{LogCursor, LogEntry, LogProgress, LogStream};
+pub use isolation::apparmor::apparmor_problem;
+pub use lifecycle::heal::HealReport;
+pub use lifecycle::start::Started;
 pub use network::resolver::TTL as NAME_TTL_SECONDS;
 pub use network::{
     Driver, Endpoint, Listeners, Network, NetworkSpec, OverlaySpec, PortMapping, Protocol,
 };
-pub use private::private_directory;
+pub use networking::predefined;
 pub use prune::{PruneCondition, PruneReport, PruneSpec};
-pub use request::{DockerOptions, ExecSpec, LogOptions, RunSpec, Stdio};
 pub use runtime::detach::reset_inherited;
 pub use runtime::monitor::attach as attach_packet;
-pub use start::Started;
-pub use stats::{InterfaceStats, ProcessTable, Stats};
+pub use state::private::private_directory;
+pub use volume::operations::named_volumes;
 pub use volume::{Volume, size as size_of_tree};
-pub use volumes::named_volumes;
-pub use writable_layer::ContainerSize;
 
 /// The label of this host's part of a network of the cluster. Its value is the cluster's ID of the network.
 pub const CLUSTER_NETWORK_LABEL: &str = "mini.network.id";

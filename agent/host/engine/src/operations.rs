@@ -10,23 +10,33 @@ use spec::network::NetworkEndpoint;
 use spec::resources::Resources;
 use spec::restart::RestartPolicy;
 
-use crate::attach::AttachClient;
+use crate::conflicts;
+use crate::container::attach::AttachClient;
+use crate::container::exec;
+use crate::container::exec::TrackedExec;
+use crate::container::logs;
+use crate::container::logs::{LogCursor, LogEntry};
+use crate::container::records;
+use crate::container::request::{ExecSpec, LogOptions, RunSpec, Stdio};
+use crate::container::stats;
+use crate::container::stats::{ProcessTable, Stats};
 use crate::container::{Container, ExitStatus, Record, Status};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::Event;
-use crate::exec::TrackedExec;
-use crate::heal::HealReport;
-use crate::logs::{LogCursor, LogEntry};
+use crate::lifecycle::create;
+use crate::lifecycle::heal;
+use crate::lifecycle::heal::HealReport;
+use crate::lifecycle::remove;
+use crate::lifecycle::restart::StoppedBy;
+use crate::lifecycle::start;
+use crate::lifecycle::start::Started;
+use crate::lifecycle::stop;
+use crate::lifecycle::update;
+use crate::networking::connect;
+use crate::oci::run;
+use crate::prune;
 use crate::prune::{PruneReport, PruneSpec};
-use crate::request::{ExecSpec, LogOptions, RunSpec, Stdio};
-use crate::restart::StoppedBy;
-use crate::start::Started;
-use crate::stats::{ProcessTable, Stats};
-use crate::{
-    conflicts, connect, create, exec, heal, logs, prune, records, remove, run, start, stats, stop,
-    update,
-};
 
 impl Engine {
     /// Cleans up after killed processes and reboots. Every command calls it first; it takes less than a millisecond if there is nothing to
@@ -412,7 +422,7 @@ impl Engine {
 
     fn running(&self, name: &str, operation: &'static str) -> Result<Record> {
         let record = records::find(&self.layout, name)?;
-        crate::orphan::refuse(&self.layout, &record, operation)?;
+        crate::lifecycle::orphan::refuse(&self.layout, &record, operation)?;
         match run::status(&self.runtime, &record.id) {
             Some(_) => Ok(record),
             None => Err(stop::not_running(operation, &record)),

@@ -8,13 +8,13 @@ use spec::filter::{Filter, has_label};
 use spec::network::NetworkAttach;
 
 use crate::container::Status;
+use crate::container::records;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::{Event, EventKind};
-use crate::image_upkeep::ImagePrune;
-use crate::layout::Layout;
-use crate::records;
-use crate::remove::{self, uses};
+use crate::image::upkeep::ImagePrune;
+use crate::lifecycle::remove::{self, uses};
+use crate::state::layout::Layout;
 use crate::volume;
 
 /// What to remove.

@@ -12,8 +12,8 @@ use spec::security::CapabilityName;
 use spec::size::SwapLimit;
 
 use super::status;
+use crate::container::request::RunSpec;
 use crate::container::{Container, IdRange, Record};
-use crate::request::RunSpec;
 
 /// The size of `/dev/shm` in bytes, unless another one is asked for.
 const SHM_SIZE: u64 = 64 << 20;

@@ -9,9 +9,9 @@ use spec::network::{NetworkAttach, NetworkEndpoint};
 use super::host_config::host_config;
 use super::status;
 use crate::config::Config;
+use crate::container::health::Health;
 use crate::container::{Container, Mount, MountKind, Status};
-use crate::health::Health;
-use crate::layout::Layout;
+use crate::state::layout::Layout;
 use crate::volume;
 
 /// Everything about a container.

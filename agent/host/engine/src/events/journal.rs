@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use sys::files::if_there;
 use sys::lock::Lock;
 
-use crate::private::private_directory;
+use crate::state::private::private_directory;
 
 /// The size in bytes at which a file is full: about 4,000 events.
 pub(super) const MAX_FILE_SIZE: u64 = 1 << 20;

@@ -3,8 +3,13 @@
 //! The container is not trusted: it may have links to anywhere, and change them during a copy. So paths are only ever opened inside its
 //! root, by the kernel ([`in_root`]), and trees are read and written by descriptor ([`Extractor`]).
 
+pub(crate) mod in_root;
+pub(crate) mod mount_points;
 mod plan;
+pub(crate) mod rootfs;
+pub(crate) mod users;
 mod view;
+pub(crate) mod writable_layer;
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
@@ -17,11 +22,12 @@ use nix::fcntl::OFlag;
 use nix::sys::statvfs::{FsFlags, fstatvfs};
 use sys::files::{beneath, if_there};
 
+use crate::container::records;
 use crate::container::{IdRange, MountKind, Record};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::oci::run;
 use crate::volume::mounted::on_own_thread;
-use crate::{in_root, records, rootfs, run};
 use plan::{Ending, Existing, Placement};
 use view::View;
 

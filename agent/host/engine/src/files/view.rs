@@ -17,9 +17,14 @@ use sys::files::{beneath, if_there};
 use crate::container::{IdRange, MountKind, Record};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
-use crate::lock::Lock;
+use crate::files::in_root;
+use crate::files::rootfs;
+use crate::lifecycle::orphan;
+use crate::lifecycle::start;
+use crate::oci::run;
+use crate::state::lock::Lock;
+use crate::volume;
 use crate::volume::mounted::{self, PreparedVolumes, on_own_thread};
-use crate::{in_root, orphan, rootfs, run, start, volume};
 
 #[derive(Debug)]
 pub(super) struct View {

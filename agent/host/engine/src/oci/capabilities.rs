@@ -3,7 +3,7 @@
 use oci_spec::runtime::Capability;
 use spec::security::CapabilityName;
 
-use crate::request::RunSpec;
+use crate::container::request::RunSpec;
 
 /// Docker's default set.
 const DEFAULT: [Capability; 14] = [

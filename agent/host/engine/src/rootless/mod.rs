@@ -17,8 +17,8 @@ use spec::mode::{Sharing, UsernsMode};
 use sys::user_namespace;
 
 use crate::config::Config;
+use crate::container::request::RunSpec;
 use crate::error::{Error, Result};
-use crate::request::RunSpec;
 
 pub(crate) use namespaces::private_network;
 

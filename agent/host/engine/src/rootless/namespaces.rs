@@ -25,8 +25,8 @@ use sys::user_namespace;
 
 use super::ids::Mappings;
 use crate::error::{Error, Result};
-use crate::json;
-use crate::private::private_directory;
+use crate::state::json;
+use crate::state::private::private_directory;
 
 /// The inode numbers of the namespaces. The kernel reuses them, so a process must also have the network namespace mounted to be ours.
 #[derive(Debug, Serialize, Deserialize)]

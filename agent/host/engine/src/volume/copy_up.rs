@@ -11,7 +11,8 @@ use nix::fcntl::OFlag;
 use sys::files::{if_there, remove_tree};
 
 use crate::error::{Error, Result};
-use crate::{in_root, json};
+use crate::files::in_root;
+use crate::state::json;
 
 /// What an image has at `target`, in the tree of `root`; none where it has no directory.
 pub(crate) fn source(root: &OwnedFd, target: &Path) -> Result<Option<OwnedFd>> {

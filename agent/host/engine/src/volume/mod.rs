@@ -2,6 +2,7 @@
 
 pub(crate) mod copy_up;
 pub(crate) mod mounted;
+pub(crate) mod operations;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,10 +17,10 @@ use spec::mount::volume_name;
 use spec::volume::{VolumeOptions, VolumeSpec};
 use sys::files::Durable;
 
+use crate::container::id;
 use crate::error::{Error, Result};
-use crate::id;
-use crate::json;
-use crate::lock::Lock;
+use crate::state::json;
+use crate::state::lock::Lock;
 
 /// A volume: `volumes/NAME/volume.json` and `_data` beside it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -20,13 +20,13 @@ use spec::mount::MountSource;
 use spec::volume::VolumeSpec;
 
 use super::{MountedVolume, MountedVolumes, Volume};
+use crate::container::records;
 use crate::container::{MountKind, Record};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
-use crate::json;
-use crate::lock::Lock;
-use crate::records;
-use crate::run;
+use crate::oci::run;
+use crate::state::json;
+use crate::state::lock::Lock;
 
 /// The volumes of a container that is about to be started.
 #[derive(Debug)]

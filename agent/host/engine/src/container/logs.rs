@@ -1,0 +1,316 @@
+//! Reading a container's log. With `follow`, inotify and the container's pidfd report news.
+
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use jiff::Timestamp;
+use nix::errno::Errno;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
+use runtime::log::{self, LogReader, Stream};
+
+use crate::container::Record;
+use crate::container::records;
+use crate::container::request::LogOptions;
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::lifecycle::stop::{self, Process};
+
+/// Which stream a line of the log was written to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogStream {
+    /// Standard output.
+    Stdout,
+    /// Standard error.
+    Stderr,
+}
+
+/// A piece of the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LogEntry<'a> {
+    /// When it was written.
+    pub time: Timestamp,
+    /// To which stream.
+    pub stream: LogStream,
+    /// The bytes, with the newline that ends a whole line.
+    pub bytes: &'a [u8],
+}
+
+/// Reads the log; `each` returns whether to go on, and `stop` breaks it off when it is readable.
+pub(crate) fn logs(
+    engine: &Engine,
+    name: &str,
+    options: &LogOptions,
+    stop: Option<BorrowedFd<'_>>,
+    each: &mut dyn FnMut(LogEntry<'_>) -> bool,
+) -> Result<()> {
+    let record = records::find(&engine.layout, name)?;
+    // Watch first, so that no write is missed.
+    let mut watch = match options.follow {
+        true => Watch::new(engine, &record)?,
+        false => None,
+    };
+    if options.follow && watch.is_none() {
+        // It has just ended, perhaps, and its last lines are still being written.
+        stop::wait_for_cleanup(engine, &record)?;
+    }
+    let mut cursor = LogCursor::open(engine, &record, options)?;
+    loop {
+        if cursor.read(each)? != LogProgress::AtEnd {
+            return Ok(());
+        }
+        match &mut watch {
+            Some(watching) => match watching.wait(stop)? {
+                Woken::Written => {}
+                Woken::Stopped => return Ok(()),
+                Woken::Ended => {
+                    stop::wait_for_cleanup(engine, &record)?;
+                    // Read once more what was written last.
+                    watch = None;
+                }
+            },
+            None => break,
+        }
+    }
+    cursor.finish(each);
+    Ok(())
+}
+
+/// A position in the log of a container. Reading never waits for new entries.
+#[derive(Debug)]
+pub struct LogCursor {
+    reader: LogReader,
+    directory: PathBuf,
+    options: LogOptions,
+}
+
+/// Why [`LogCursor::read`] has returned.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogProgress {
+    /// Everything that was written so far is read.
+    AtEnd,
+    /// The caller has had enough for now.
+    Interrupted,
+    /// The next entry is later than `until`.
+    Complete,
+}
+
+impl LogCursor {
+    pub(crate) fn open(
+        engine: &Engine,
+        record: &Record,
+        options: &LogOptions,
+    ) -> Result<LogCursor> {
+        if record.spec.discard_logs {
+            return Err(Error::State {
+                operation: "show the log of",
+                object: format!("container {}", record.name),
+                why:
+                    "it was created with --log-driver none; use `minictl attach` to see its output"
+                        .to_owned(),
+            });
+        }
+        let path = engine.layout.log(&record.id);
+        let opened = match options.tail {
+            Some(lines) => LogReader::tail(&path, usize::try_from(lines).unwrap_or(usize::MAX)),
+            None => LogReader::open(&path),
+        };
+        Ok(LogCursor {
+            reader: opened.map_err(Error::io("read", &path))?,
+            directory: engine.layout.container(&record.id),
+            options: options.clone(),
+        })
+    }
+
+    /// The directory in which a file is modified whenever there are new entries.
+    pub fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// Passes the next whole lines to `each`, as long as it returns true.
+    pub fn read(&mut self, each: &mut dyn FnMut(LogEntry<'_>) -> bool) -> Result<LogProgress> {
+        let failed = |error| Error::io("read the log in", &self.directory)(error);
+        while let Some(line) = self.reader.next_entry().map_err(failed)? {
+            match take(&line, &self.options) {
+                Take::Stop => return Ok(LogProgress::Complete),
+                Take::Show(time) if !show(&line, time, each) => {
+                    return Ok(LogProgress::Interrupted);
+                }
+                Take::Show(_) | Take::Skip => {}
+            }
+        }
+        Ok(LogProgress::AtEnd)
+    }
+
+    /// Passes the lines to `each` that have no newline yet.
+    pub fn finish(mut self, each: &mut dyn FnMut(LogEntry<'_>) -> bool) {
+        for line in self.reader.unfinished() {
+            if let Take::Show(time) = take(&line, &self.options)
+                && !show(&line, time, each)
+            {
+                break;
+            }
+        }
+    }
+}
+
+/// What to do with a line.
+#[derive(Debug, PartialEq)]
+enum Take {
+    Show(Timestamp),
+    Skip,
+    /// It is later than `until`.
+    Stop,
+}
+
+fn take(line: &log::LogEntry, options: &LogOptions) -> Take {
+    let time = timestamp(line.time);
+    match (options.since, options.until) {
+        (Some(since), _) if time < since => Take::Skip,
+        (_, Some(until)) if time > until => Take::Stop,
+        _ => Take::Show(time),
+    }
+}
+
+fn timestamp(time: SystemTime) -> Timestamp {
+    Timestamp::try_from(time).unwrap_or(Timestamp::UNIX_EPOCH)
+}
+
+fn show(line: &log::LogEntry, time: Timestamp, each: &mut dyn FnMut(LogEntry<'_>) -> bool) -> bool {
+    let mut bytes = line.bytes.clone();
+    if !line.partial {
+        bytes.push(b'\n');
+    }
+    let stream = match line.stream {
+        Stream::Stdout => LogStream::Stdout,
+        Stream::Stderr => LogStream::Stderr,
+    };
+    each(LogEntry {
+        time,
+        stream,
+        bytes: &bytes,
+    })
+}
+
+/// Why `wait` returned.
+#[derive(Debug, PartialEq)]
+enum Woken {
+    Written,
+    Ended,
+    Stopped,
+}
+
+/// Sees writes to the log and the end of the container's first process.
+struct Watch {
+    changes: Inotify,
+    process: Process,
+}
+
+impl Watch {
+    /// `None` if the container doesn't run, and nothing more will be written.
+    fn new(engine: &Engine, record: &Record) -> Result<Option<Watch>> {
+        let Some(process) = stop::process(engine, record)? else {
+            return Ok(None);
+        };
+        let directory = engine.layout.container(&record.id);
+        let changes = Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK)
+            .map_err(Error::errno("watch", &directory))?;
+        let interesting = AddWatchFlags::IN_MODIFY | AddWatchFlags::IN_CREATE;
+        changes
+            .add_watch(&directory, interesting)
+            .map_err(Error::errno("watch", &directory))?;
+        Ok(Some(Watch { changes, process }))
+    }
+
+    fn wait(&mut self, stop: Option<BorrowedFd<'_>>) -> Result<Woken> {
+        loop {
+            let ended: &OwnedFd = self.process.descriptor();
+            let mut descriptors = vec![
+                PollFd::new(ended.as_fd(), PollFlags::POLLIN),
+                PollFd::new(self.changes.as_fd(), PollFlags::POLLIN),
+            ];
+            descriptors.extend(stop.map(|stop| PollFd::new(stop, PollFlags::POLLIN)));
+            match poll(&mut descriptors, PollTimeout::NONE) {
+                Err(Errno::EINTR) => continue,
+                other => other.map_err(Error::errno("wait for", "the container's log"))?,
+            };
+            let is_ready = |index: usize| {
+                let descriptor = descriptors.get(index);
+                descriptor.is_some_and(|descriptor| descriptor.any().unwrap_or(true))
+            };
+            if is_ready(2) {
+                return Ok(Woken::Stopped);
+            }
+            if is_ready(0) {
+                return Ok(Woken::Ended);
+            }
+            if is_ready(1) {
+                return match self.changes.read_events() {
+                    Ok(_) | Err(Errno::EAGAIN | Errno::EINTR) => Ok(Woken::Written),
+                    Err(errno) => Err(Error::errno("watch", "the container's log")(errno)),
+                };
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::{Duration, UNIX_EPOCH};
+
+    #[test]
+    fn lines_are_chosen_by_their_time() {
+        fn check(since: Option<i64>, until: Option<i64>, at: u64, expected: &str) {
+            let moment = |second: Option<i64>| second.map(|s| Timestamp::from_second(s).unwrap());
+            let options = LogOptions {
+                since: moment(since),
+                until: moment(until),
+                ..LogOptions::default()
+            };
+            let line = log::LogEntry {
+                time: UNIX_EPOCH + Duration::from_secs(at),
+                stream: Stream::Stdout,
+                partial: false,
+                bytes: Vec::new(),
+            };
+            let taken = match take(&line, &options) {
+                Take::Show(_) => "show",
+                Take::Skip => "skip",
+                Take::Stop => "stop",
+            };
+            assert_eq!(taken, expected, "{since:?} {until:?} {at}");
+        }
+        check(None, None, 5, "show");
+        check(Some(5), None, 4, "skip");
+        check(Some(5), None, 5, "show");
+        check(None, Some(5), 5, "show");
+        check(None, Some(5), 6, "stop");
+        check(Some(3), Some(5), 4, "show");
+    }
+
+    #[test]
+    fn a_whole_line_ends_in_a_newline() {
+        let mut seen = Vec::new();
+        for partial in [false, true] {
+            let line = log::LogEntry {
+                time: UNIX_EPOCH,
+                stream: Stream::Stderr,
+                partial,
+                bytes: b"x".to_vec(),
+            };
+            show(&line, timestamp(line.time), &mut |entry| {
+                seen.push((entry.stream, entry.bytes.to_vec()));
+                true
+            });
+        }
+        assert_eq!(
+            seen,
+            [
+                (LogStream::Stderr, b"x\n".to_vec()),
+                (LogStream::Stderr, b"x".to_vec())
+            ]
+        );
+    }
+}

@@ -1,0 +1,78 @@
+//! What a container has written outside its volumes: the list of changes, their size, and an archive of all its files.
+
+use std::io::Write;
+use std::os::fd::AsFd;
+use std::path::{Path, PathBuf};
+
+use images::layer::write_tar;
+use images::{Change, Snapshot};
+
+use crate::container::Record;
+use crate::container::records;
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::files::in_root;
+use crate::files::mount_points;
+use crate::files::rootfs;
+use crate::oci;
+
+/// The size of a container's files, without its volumes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ContainerSize {
+    /// Bytes of the files in its writable layer.
+    pub writable: u64,
+    /// The same, plus the bytes of the files in its image.
+    pub total: u64,
+}
+
+impl Engine {
+    /// The paths that differ between a container and its image, sorted.
+    ///
+    /// # Errors
+    /// No such container, or I/O errors.
+    pub fn changes(&self, name: &str) -> Result<Vec<Change>> {
+        let record = records::find(&self.layout, name)?;
+        let snapshot = rootfs::snapshot(self, &record, "list the changes of")?;
+        Ok(snapshot.changes(&own_mount_points(&record, &snapshot)?)?)
+    }
+
+    /// Measures the files of a container; `None` if it was removed meanwhile.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn size(&self, record: &Record) -> Result<Option<ContainerSize>> {
+        let store = self.store()?;
+        let Some(snapshot) = store.snapshot(&record.id)? else {
+            return Ok(None);
+        };
+        let writable = snapshot.size()?;
+        let image = store.find_by_id(&record.image_id)?;
+        let total = writable.saturating_add(image.map_or(0, |image| image.size));
+        Ok(Some(ContainerSize { writable, total }))
+    }
+
+    /// Writes the root file system of a container to `out` as a tar archive. Volumes and other mounts are not included.
+    ///
+    /// # Errors
+    /// No such container, or I/O errors.
+    pub fn export(&self, name: &str, out: impl Write) -> Result<()> {
+        let record = records::find(&self.layout, name)?;
+        let root = rootfs::open(&rootfs::snapshot(self, &record, "export")?)?;
+        write_tar(root.as_fd(), out)?;
+        // Files that disappear are left out, so the archive of a container that was removed meanwhile is incomplete.
+        rootfs::snapshot(self, &record, "export").map(drop)
+    }
+}
+
+/// The mount points that the runtime creates in the writable layer without being asked. They are not changes of the container.
+pub(crate) fn own_mount_points(record: &Record, snapshot: &Snapshot) -> Result<Vec<PathBuf>> {
+    let root = rootfs::open(snapshot)?;
+    let init = record.spec.container.init.then_some(oci::mounts::INIT);
+    mount_points::paths()
+        .chain(init)
+        .map(|path| {
+            in_root::resolve_parent(&root, Path::new(path))
+                .map_err(Error::io("look up in the container", path))
+        })
+        .collect()
+}

@@ -1,0 +1,225 @@
+//! Images as the engine uses them: found by name or id, pulled, listed, removed.
+
+pub(crate) mod build;
+pub(crate) mod commit;
+pub(crate) mod copy;
+pub(crate) mod defaults;
+pub(crate) mod history;
+pub(crate) mod transfer;
+pub(crate) mod upkeep;
+
+use dockerfile::Pattern;
+use images::{Image, ImageSummary, Progress, PullOptions, Reference, Removed, StoreError};
+use oci_spec::image::Config as ImageConfig;
+use spec::mode::PullPolicy;
+
+use crate::conflicts;
+use crate::container::id;
+use crate::container::request::RunSpec;
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::events::Event;
+
+/// The runtime part of an image's config.
+pub(crate) fn config(image: &Image) -> ImageConfig {
+    image.config.config().clone().unwrap_or_default()
+}
+
+impl Engine {
+    /// Pulls an image.
+    pub fn pull(
+        &self,
+        reference: &str,
+        options: &PullOptions,
+        progress: &dyn Progress,
+    ) -> Result<Image> {
+        let image = images::pull(self.store()?, &parse(reference)?, options, progress)?;
+        self.record_event(Event::image("pull", &image.id.to_string(), reference));
+        Ok(image)
+    }
+
+    /// How to pull, with this engine's settings; `platform` is `os/arch[/variant]`.
+    pub fn pull_options(&self, platform: Option<&str>) -> Result<PullOptions> {
+        let mut options = PullOptions {
+            insecure: self.config.insecure_registries.clone(),
+            credentials: self.credentials.clone(),
+            ..PullOptions::default()
+        };
+        if let Some(platform) = platform {
+            options.platform = platform.parse().map_err(images::Error::from)?;
+        }
+        Ok(options)
+    }
+
+    /// Every image.
+    pub fn images(&self) -> Result<Vec<ImageSummary>> {
+        Ok(self.store()?.list()?)
+    }
+
+    /// Removes a reference, and the image with its last reference. An id removes the image if it has one reference; `force` removes all of
+    /// them, and a reference whose image is in use.
+    pub fn remove_image(&self, name: &str, force: bool) -> Result<Vec<Removed>> {
+        let store = self.store()?;
+        if let Ok(reference) = name.parse::<Reference>()
+            && let Some(image) = store.find(&reference)?
+        {
+            return store
+                .untag(&reference, force)
+                .inspect(|removed| self.record_removal(&image, removed))
+                .map_err(|error| conflicts::of_image(self, error));
+        }
+        let image = self.find_image(name)?.ok_or_else(|| Error::NotFound {
+            what: "image",
+            name: name.to_owned(),
+        })?;
+        let names: Vec<String> = store
+            .list()?
+            .into_iter()
+            .filter(|summary| summary.id == image.id)
+            .flat_map(|summary| summary.references)
+            .map(|reference| reference.to_string())
+            .collect();
+        if names.len() > 1 && !force {
+            return Err(Error::State {
+                operation: "remove",
+                object: format!("image {name}"),
+                why: format!(
+                    "it has several names: {}; remove those, or use --force",
+                    names.join(", ")
+                ),
+            });
+        }
+        let id = image.id.to_string();
+        let removed = match store.remove(&image.id) {
+            // Stopped containers keep the files, but the names can go.
+            Err(StoreError::InUse { .. })
+                if force
+                    && !names.is_empty()
+                    && self
+                        .containers(false)?
+                        .iter()
+                        .all(|it| it.record.image_id != id) =>
+            {
+                let each = names.iter().map(|name| self.remove_image(name, true));
+                return Ok(each.collect::<Result<Vec<_>>>()?.concat());
+            }
+            removed => removed,
+        };
+        removed
+            .inspect(|removed| self.record_removal(&image, removed))
+            .map_err(|error| conflicts::of_image(self, error))
+    }
+
+    /// Records an event for each new name of an image.
+    pub fn record_tags(&self, image: &Image, names: &[Reference]) {
+        for name in names {
+            self.record_event(Event::image(
+                "tag",
+                &image.id.to_string(),
+                &name.to_string(),
+            ));
+        }
+    }
+
+    fn record_removal(&self, image: &Image, removed: &[Removed]) {
+        let id = image.id.to_string();
+        for part in removed {
+            match part {
+                Removed::Untagged(name) => self.record_event(Event::image("untag", &id, name)),
+                Removed::Image(_) => self.record_event(Event::image("delete", &id, &id)),
+                Removed::Layer(_) => {}
+            }
+        }
+    }
+
+    /// The image of this reference, id, or beginning of an id.
+    pub fn image(&self, name: &str) -> Result<Image> {
+        self.find_image(name)?.ok_or_else(|| Error::NotFound {
+            what: "image",
+            name: format!("{name}; pull it with `minictl pull {name}`"),
+        })
+    }
+
+    /// The paths at which containers of an image get anonymous volumes.
+    pub fn image_volumes(&self, name: &str) -> Result<Vec<std::path::PathBuf>> {
+        Ok(crate::image::defaults::volumes(&config(&self.image(name)?)))
+    }
+
+    /// The image of a request, pulled if its policy requires that.
+    pub(crate) fn image_for(&self, spec: &RunSpec) -> Result<Image> {
+        match spec.pull {
+            PullPolicy::Missing => {
+                if let Some(image) = self.find_image(&spec.container.image)? {
+                    return Ok(image);
+                }
+            }
+            PullPolicy::Never => return self.image(&spec.container.image),
+            PullPolicy::Always => {}
+        }
+        let options = self.pull_options(spec.platform.as_deref())?;
+        self.pull(&spec.container.image, &options, &images::NoProgress)
+    }
+
+    /// The ID of the image with this reference or beginning of an ID, if there is one.
+    pub fn image_id(&self, name: &str) -> Result<Option<String>> {
+        Ok(self.find_image(name)?.map(|image| image.id.to_string()))
+    }
+
+    fn find_image(&self, name: &str) -> Result<Option<Image>> {
+        let store = self.store()?;
+        if let Ok(reference) = name.parse::<Reference>()
+            && let Some(image) = store.find(&reference)?
+        {
+            return Ok(Some(image));
+        }
+        let hex = name.strip_prefix("sha256:").unwrap_or(name);
+        match id::is_hex(hex) && hex.len() <= 64 {
+            true => Ok(store.find_by_id(hex)?),
+            false => Ok(None),
+        }
+    }
+}
+
+pub(crate) fn parse(reference: &str) -> Result<Reference> {
+    Ok(reference
+        .parse::<Reference>()
+        .map_err(images::Error::from)?)
+}
+
+/// Parses the name for a new image, which can't have a digest.
+pub(crate) fn parse_tag(name: &str) -> Result<Reference> {
+    let reference = parse(name)?;
+    match reference.digest() {
+        None => Ok(reference),
+        Some(_) => Err(Error::Invalid(format!(
+            "invalid name {name}: a digest can't be chosen; use REPOSITORY[:TAG]"
+        ))),
+    }
+}
+
+/// Whether an image name matches a pattern such as `redis`, `redis:7` or `team/*:7.*`. As in Docker, `*` does not match a slash.
+pub fn matches_reference(repository: &str, tag: &str, pattern: &str) -> bool {
+    Pattern::for_paths(pattern).is_ok_and(|pattern| {
+        pattern.matches(repository) || pattern.matches(&format!("{repository}:{tag}"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patterns_match_names_with_and_without_the_tag() {
+        for (pattern, expected) in [
+            ("host:5000/shop", true),
+            ("host:5000/shop:2.1", true),
+            ("host:5000/shop:2", false),
+            ("host:5000/*", true),
+            ("*/s*p:2.*", true),
+            ("shop", false),
+        ] {
+            let matches = matches_reference("host:5000/shop", "2.1", pattern);
+            assert_eq!(matches, expected, "{pattern}");
+        }
+    }
+}

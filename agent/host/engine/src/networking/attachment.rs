@@ -1,0 +1,299 @@
+//! The network of a container: its namespace, the networks that this is connected to, and the published ports.
+
+use std::fs::File;
+use std::net::Ipv4Addr;
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::path::PathBuf;
+
+use network::{Attachment, EndpointSpec, Netns, PortMapping};
+use spec::network::NetworkEndpoint;
+use spec::security::Sysctl;
+use sys::files::Durable;
+
+use crate::conflicts;
+use crate::container::records;
+use crate::container::{Record, short};
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::events::Event;
+use crate::networking::addresses;
+use crate::networking::plan::{NetworkPlan, Publish, plan, published};
+use crate::oci::run;
+use crate::state::json;
+use crate::state::lock::Lock;
+
+/// The network of a container that is being started.
+pub(crate) struct ContainerNetwork {
+    /// `None` is the host's.
+    pub(crate) namespace: Option<PathBuf>,
+    pub(crate) hostname: String,
+    pub(crate) addresses: Vec<Ipv4Addr>,
+    pub(crate) gateway: Option<Ipv4Addr>,
+    /// The resolver of a user-made network.
+    pub(crate) resolver: Option<Ipv4Addr>,
+    /// The container whose `hosts` and `resolv.conf` are shared.
+    pub(crate) files_of: Option<String>,
+    pub(crate) on_host: bool,
+    /// Locked by the monitor while it keeps the network after the container's end.
+    pub(crate) linger_file: Option<PathBuf>,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// Makes the network of a container: a namespace that is connected to its networks, or that of the host or of another container.
+/// `own` is the new network namespace of its user namespace, if it has one.
+pub(crate) fn set_up(
+    engine: &Engine,
+    record: &Record,
+    own: Option<OwnedFd>,
+    inherited: &mut Vec<OwnedFd>,
+) -> Result<ContainerNetwork> {
+    let spec = &record.spec;
+    let mut network = ContainerNetwork {
+        namespace: None,
+        hostname: hostname_of(record),
+        addresses: Vec::new(),
+        gateway: None,
+        resolver: None,
+        files_of: None,
+        on_host: false,
+        linger_file: None,
+        warnings: Vec::new(),
+    };
+    match plan(spec)? {
+        NetworkPlan::Host => {
+            network.on_host = true;
+            if spec.container.hostname.is_none() {
+                network.hostname = hostname()?;
+            }
+            if !spec.ports.is_empty() || spec.publish_all {
+                network.warnings.push(
+                    "-p and -P have no effect with --network host: the container uses the host's ports directly"
+                        .to_owned(),
+                );
+            }
+            if spec.container.sysctls.iter().any(Sysctl::is_network) {
+                return Err(Error::Invalid(
+                    "--sysctl net.* can't be combined with --network host".to_owned(),
+                ));
+            }
+        }
+        NetworkPlan::None => {
+            // It may be connected to a network later, which publishes them then.
+            reserve(engine, record, inherited)?;
+            let namespace = new_namespace(own)?;
+            network.linger_file = Some(engine.networks.linger_file(&namespace)?);
+            network.namespace = Some(hand_over(namespace, inherited));
+        }
+        NetworkPlan::Container(other) => {
+            let owner = records::find(&engine.layout, &other)?;
+            let namespace = namespace_of(engine, &owner, "net")?;
+            network.namespace = Some(hand_over(namespace, inherited));
+            network.hostname = hostname_of(&owner);
+            network.files_of = Some(owner.id);
+        }
+        NetworkPlan::Networks(endpoints) => {
+            let ports = reserve(engine, record, inherited)?;
+            let namespace = new_namespace(own)?;
+            network.linger_file = Some(engine.networks.linger_file(&namespace)?);
+            let mut ports = Some(ports);
+            for (index, endpoint) in endpoints.iter().enumerate() {
+                let is_last = index + 1 == endpoints.len();
+                // Ports are published on the first network that is not internal.
+                let publishes = is_last || !engine.networks.get(&endpoint.network)?.internal;
+                let ports = ports.take_if(|_| publishes).unwrap_or_default();
+                let ifname = format!("eth{index}");
+                let attachment = join(engine, record, &namespace, endpoint, &ifname, ports)?;
+                network.addresses.push(attachment.endpoint.ip);
+                network.gateway = network.gateway.or(Some(attachment.endpoint.gateway));
+                network.resolver = network
+                    .resolver
+                    .or(engine.networks.resolver_conf(&attachment.endpoint));
+                network.warnings.extend(attachment.warnings);
+            }
+            network.namespace = Some(hand_over(namespace, inherited));
+        }
+    }
+    Ok(network)
+}
+
+fn new_namespace(own: Option<OwnedFd>) -> network::Result<OwnedFd> {
+    match own {
+        Some(namespace) => Netns::prepare(&namespace).map(|()| namespace),
+        None => Netns::create(),
+    }
+}
+
+/// Connects the network namespace of a container to a network.
+pub(crate) fn join(
+    engine: &Engine,
+    record: &Record,
+    namespace: &OwnedFd,
+    endpoint: &NetworkEndpoint,
+    ifname: &str,
+    ports: Vec<PortMapping>,
+) -> Result<Attachment> {
+    let is_on_standby = record.spec.replaces.is_some();
+    let attachment = engine.networks.connect(&EndpointSpec {
+        id: &record.id,
+        netns: namespace,
+        network: &endpoint.network,
+        ifname,
+        hostname: record.name.clone(),
+        aliases: aliases(record, endpoint),
+        dns: record
+            .spec
+            .container
+            .dns
+            .iter()
+            .map(|server| server.0)
+            .collect(),
+        ip: endpoint.ip,
+        former_ip: addresses::former(&engine.layout, record).remove(&endpoint.network),
+        mac: endpoint.mac.map(|mac| mac.0),
+        ports: if is_on_standby { Vec::new() } else { ports },
+        port_group: record.spec.port_group.clone(),
+        of_cluster: record.spec.of_cluster,
+    });
+    let attachment = attachment.map_err(|error| conflicts::of_network(engine, error))?;
+    engine.record_event(Event::endpoint("connect", &attachment.endpoint));
+    if attachment.network.driver == network::Driver::Bridge {
+        addresses::remember(
+            &engine.layout,
+            record,
+            &endpoint.network,
+            attachment.endpoint.ip,
+        )?;
+    }
+    Ok(attachment)
+}
+
+/// The names of a container on a network beside its own. On standby, that is only its short ID.
+pub(crate) fn aliases(record: &Record, endpoint: &NetworkEndpoint) -> Vec<String> {
+    let mut aliases = vec![short(&record.id).to_owned()];
+    if record.spec.replaces.is_none() {
+        aliases.extend(endpoint.aliases.iter().cloned());
+        // The names of tasks come from the managers.
+        let hostname = record.spec.container.hostname.clone();
+        let is_new = |name: &String| *name != record.name && !endpoint.aliases.contains(name);
+        aliases.extend(hostname.filter(|name| !record.spec.of_cluster && is_new(name)));
+    }
+    aliases
+}
+
+/// Reserves the published ports: the sockets go to the monitor, which keeps them as long as the container lives. Notes them for
+/// networks that it is connected to later.
+fn reserve(
+    engine: &Engine,
+    record: &Record,
+    inherited: &mut Vec<OwnedFd>,
+) -> Result<Vec<PortMapping>> {
+    let wanted = published(record);
+    if wanted.is_empty() {
+        return Ok(Vec::new());
+    }
+    let group = record.spec.port_group.as_deref();
+    // Members of a group take turns, so that each finds the ports that the others hold.
+    let turn = group.map(|_| Lock::wait(&engine.layout.run_containers()));
+    let _turn = turn.transpose()?;
+    let of_group = group.map_or(Ok(Vec::new()), |group| held_by_group(engine, group))?;
+    let of_predecessor = match &record.spec.replaces {
+        Some(predecessor) => held_by(engine, predecessor)?,
+        None => Vec::new(),
+    };
+    let mut ports = Vec::new();
+    for publish in wanted {
+        let (sockets, mappings) = match publish {
+            Publish::All(mappings) => engine
+                .networks
+                .reserve_ports_beside(&mappings, &of_group)
+                .map_err(|error| conflicts::of_network(engine, error))?,
+            // Each member takes its own port from a range.
+            Publish::Any(choices) => any_of(engine, &choices, &of_predecessor)?,
+        };
+        if group.is_some() {
+            network::allow_sharing(&sockets)?;
+        }
+        inherited.extend(sockets);
+        ports.extend(mappings);
+    }
+    if !ports.is_empty() {
+        json::write(&engine.layout.ports(&record.id), &ports, Durable::No)?;
+    }
+    Ok(ports)
+}
+
+/// The ports that a container has reserved; none if it doesn't run.
+fn held_by(engine: &Engine, id: &str) -> Result<Vec<PortMapping>> {
+    Ok(json::read(&engine.layout.ports(id))?.unwrap_or_default())
+}
+
+fn held_by_group(engine: &Engine, group: &str) -> Result<Vec<PortMapping>> {
+    let mut held = Vec::new();
+    for id in json::names(&engine.layout.run_containers())? {
+        // Another container's damaged files must not prevent this start.
+        let ports = held_by(engine, &id).unwrap_or_default();
+        if !ports.is_empty()
+            && let Ok(Some(other)) = records::read(&engine.layout, &id)
+            && other.spec.port_group.as_deref() == Some(group)
+        {
+            held.extend(ports);
+        }
+    }
+    Ok(held)
+}
+
+fn any_of(
+    engine: &Engine,
+    choices: &[PortMapping],
+    held: &[PortMapping],
+) -> Result<(Vec<OwnedFd>, Vec<PortMapping>)> {
+    let mut last = None;
+    for choice in choices {
+        match engine
+            .networks
+            .reserve_ports_beside(std::slice::from_ref(choice), held)
+        {
+            Err(error @ network::Error::PortTaken { .. }) => last = Some(error),
+            other => return Ok(other?),
+        }
+    }
+    match last {
+        Some(error) => Err(conflicts::of_network(engine, error)),
+        None => Ok((Vec::new(), Vec::new())),
+    }
+}
+
+/// Passes a namespace to the monitor. Returns the path under which the runtime finds it there.
+pub(crate) fn hand_over(namespace: OwnedFd, inherited: &mut Vec<OwnedFd>) -> PathBuf {
+    let path = PathBuf::from(format!("/proc/self/fd/{}", namespace.as_raw_fd()));
+    inherited.push(namespace);
+    path
+}
+
+/// A namespace of a running container.
+pub(crate) fn namespace_of(engine: &Engine, owner: &Record, kind: &str) -> Result<OwnedFd> {
+    let not_running = || Error::State {
+        operation: "join the namespaces of",
+        object: format!("container {}", owner.name),
+        why: "it is not running; start it first".to_owned(),
+    };
+    let status = run::status(&engine.runtime, &owner.id).ok_or_else(not_running)?;
+    let path = format!("/proc/{}/ns/{kind}", status.pid);
+    let file = File::open(&path).map_err(Error::io("open", &path))?;
+    // The same process still: so the path was not that of another one that got its number.
+    match run::status(&engine.runtime, &owner.id) {
+        Some(again) if again.pid == status.pid => Ok(file.into()),
+        _ => Err(not_running()),
+    }
+}
+
+/// The host name of a container that has its own network.
+pub(crate) fn hostname_of(record: &Record) -> String {
+    let requested = record.spec.container.hostname.clone();
+    requested.unwrap_or_else(|| short(&record.id).to_owned())
+}
+
+fn hostname() -> Result<String> {
+    let name = nix::unistd::gethostname().map_err(Error::errno("read", "the host's name"))?;
+    Ok(name.to_string_lossy().into_owned())
+}
