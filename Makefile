@@ -9,6 +9,7 @@ TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 # meanwhile.
 DEV_BIN    := $(abspath $(TARGET_DIR))/mini/debug
 RELEASE_BIN := $(abspath $(TARGET_DIR))/mini/release
+DIST_BIN   := $(abspath $(TARGET_DIR))/mini/dist
 
 # $(call collect,PROFILE,DIRECTORY,OTHERS): minid, mini-ingress and mini-docker-api are one file with three names.
 define collect
@@ -29,13 +30,14 @@ PEERS          := runc:runc crun:crun
 ROOT := $(filter 0,$(shell id -u))
 SUDO := $(if $(ROOT),,sudo)
 
-# The profile that `make deb` packages: release, or debug, which builds much faster.
-PROFILE        ?= release
+# The profile that `make deb` packages: dist, or debug, which builds much faster.
+PROFILE        ?= dist
 
-.PHONY: help build dev deb demo shell pictures test test-all stress test-vm test-callers lab-test lab-files lab-tools clients bench bench-cluster bench-network chaos differential soak soak-dashboard fuzz lint images install uninstall clean build-packages
+.PHONY: help build dist dev deb demo shell pictures test test-all stress test-vm test-callers lab-test lab-files lab-tools clients bench bench-cluster bench-network chaos differential soak soak-dashboard fuzz lint images install uninstall clean build-packages
 
 help:
-	@echo 'make build      the programs, optimised: $(RELEASE_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
+	@echo 'make build      the programs, lightly optimised: $(RELEASE_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
+	@echo 'make dist       the same, fully optimised, for packages and benchmarks: $(DIST_BIN)'
 	@echo 'make demo       runs two containers, a cluster that loses its leader, and a blog that is updated under load; leaves nothing behind'
 	@echo "make shell      opens a shell on the demo's host, to try things out; leaves nothing behind"
 	@echo 'make test       runs what CI checks: lint, unit tests, simulations, and the main end-to-end tests (these need root)'
@@ -55,15 +57,19 @@ help:
 	@echo 'make fuzz       fuzzes all parsers of untrusted input, a minute each (TARGET=layer SECONDS=3600; INPUT=FILE repeats one input)'
 	@echo 'make lint       checks format, code (clippy) and spelling'
 	@echo "make install    installs the programs and minid's systemd unit to \$$(DESTDIR)\$$(PREFIX), $(PREFIX) by default"
-	@echo "make deb        builds a Debian package: \$$(TARGET_DIR)/mini/release/mini_VERSION_ARCH.deb (PROFILE=debug: with the binaries of make dev)"
+	@echo "make deb        builds a Debian package: \$$(TARGET_DIR)/mini/dist/mini_VERSION_ARCH.deb (PROFILE=debug: with the binaries of make dev)"
 	@echo 'make clean      removes what make built here, but not the cached images (tests/images/build --print)'
 
 build-packages:
 	@command -v cc >/dev/null || tests/setup/packages 'building' $(BUILD_PACKAGES)
 
 build: build-packages
-	$(CARGO) build --release --package cli --package mini --package runtime
-	$(call collect,release,$(RELEASE_BIN))
+	$(CARGO) build --release --package cli --package mini --package runtime --package load
+	$(call collect,release,$(RELEASE_BIN),load)
+
+dist: build-packages
+	$(CARGO) build --profile dist --package cli --package mini --package runtime
+	$(call collect,dist,$(DIST_BIN))
 
 # The same for tests: quick to build. `probe` is the program that tests run inside containers. All programs of the workspace are built at
 # once: tests are built with the same features of the same crates, which are then compiled once, not twice.
@@ -71,15 +77,13 @@ dev: build-packages
 	$(CARGO) build --workspace --bins
 	$(call collect,debug,$(DEV_BIN),probe load)
 
-deb: $(if $(filter debug,$(PROFILE)),dev,build)
-	@packaging/build $(if $(filter debug,$(PROFILE)),$(DEV_BIN),$(RELEASE_BIN))
+deb: $(if $(filter debug,$(PROFILE)),dev,dist)
+	@packaging/build $(if $(filter debug,$(PROFILE)),$(DEV_BIN),$(DIST_BIN))
 
 images:
 	@tests/images/build >/dev/null
 
 demo: build
-	$(CARGO) build --release --package load
-	@install -D -C $(TARGET_DIR)/release/load $(RELEASE_BIN)/load
 	@tests/setup/packages 'the demo' $(DEMO_PACKAGES)
 	@$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' tests/demo/run
 
@@ -143,7 +147,7 @@ test-callers: dev
 lab-files: deb
 	@tests/setup/packages 'the images of the demo' $(TEST_PACKAGES)
 	@mkdir -p vagrant/files/images
-	@install -m 644 $$(ls -t $(if $(filter debug,$(PROFILE)),$(DEV_BIN),$(RELEASE_BIN))/mini_*.deb | head -n 1) vagrant/files/
+	@install -m 644 $$(ls -t $(if $(filter debug,$(PROFILE)),$(DEV_BIN),$(DIST_BIN))/mini_*.deb | head -n 1) vagrant/files/
 	@images=$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build) && cp -r $$images/registry vagrant/files/images/
 	@install -m 755 $$(command -v docker-registry) vagrant/files/images/docker-registry
 	@install -m 644 tests/images/registry.yml vagrant/files/images/
@@ -158,16 +162,16 @@ clients: dev
 	    BOLLARD=$(abspath $(TARGET_DIR))/clients/debug/bollard-job tests/compat/clients/run $(JOBS)
 
 # The measuring program is not a release build, which would abort on a panic before it stops Docker and removes its disk.
-bench: build
+bench: dist
 	@missing=; for peer in $(PEERS); do \
 	    PATH=$$PATH:/usr/sbin:/sbin command -v $${peer%:*} >/dev/null || missing="$$missing $${peer#*:}"; \
 	done; tests/setup/packages 'the benchmarks' $(BENCH_PACKAGES) $$missing
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
 	$(CARGO) build --package tests --bin bench
-	$(CARGO) build --release --package tests --bin probe
-	@install -D -C $(TARGET_DIR)/release/probe $(RELEASE_BIN)/probe
+	$(CARGO) build --profile dist --package tests --bin probe
+	@install -D -C $(TARGET_DIR)/dist/probe $(DIST_BIN)/probe
 	@status=0; \
-	$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_BENCH_QUICK=$(MINI_BENCH_QUICK) \
+	$(SUDO) env MINI_BIN_DIR=$(DIST_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_BENCH_QUICK=$(MINI_BENCH_QUICK) \
 	    MINI_CRUN="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/newest crun)" \
 	    MINI_PODMAN="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/newest podman)" \
 	    MINI_DOCKER="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/docker)" $(TARGET_DIR)/debug/bench $(ROWS) || status=1; \
@@ -175,32 +179,32 @@ bench: build
 
 # The second part of `bench`: the managers beside etcd, services beside Docker Swarm, and 1,000 nodes without containers
 # (MINI_HOLLOW_AGENTS=10000). CLUSTER_ROWS='writes failover memory restart create swarm gates scheduler images hollow dashboard'
-bench-cluster: build
+bench-cluster: dist
 	@missing=; for peer in etcd:etcd-server dockerd:docker.io; do \
 	    PATH=$$PATH:/usr/sbin:/sbin command -v $${peer%:*} >/dev/null || missing="$$missing $${peer#*:}"; \
 	done; tests/setup/packages 'the benchmarks' $(BENCH_PACKAGES) $$missing
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
-	$(CARGO) build --release --package cluster-bench
-	@$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_HOLLOW_AGENTS=$(or $(MINI_HOLLOW_AGENTS),1000) \
+	$(CARGO) build --profile dist --package cluster-bench
+	@$(SUDO) env MINI_BIN_DIR=$(DIST_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_HOLLOW_AGENTS=$(or $(MINI_HOLLOW_AGENTS),1000) \
 	    PATH="$$PATH" NODE_PATH="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/browser)" \
-	    $(TARGET_DIR)/release/cluster-bench $(CLUSTER_ROWS)
+	    $(TARGET_DIR)/dist/cluster-bench $(CLUSTER_ROWS)
 
 # Extra tools for tests in a lab: a server and a load generator.
 lab-tools: build
-	$(CARGO) build --release --package load --package tests --bin load --bin probe
-	@install -D -C $(TARGET_DIR)/release/load $(RELEASE_BIN)/load
+	$(CARGO) build --release --package tests --bin probe
 	@install -D -C $(TARGET_DIR)/release/probe $(RELEASE_BIN)/probe
 
 # The third part of `bench`: updates and faults under load, and the cost of a published port. NETWORK_ROWS='updates hosts programmed throughput',
 # MINI_BENCH_SECONDS=20 for a quick look (the long phases take 120).
-bench-network: lab-tools
+bench-network: dist
 	@missing=; for peer in node:nodejs npm:npm nginx:nginx-light; do \
 	    PATH=$$PATH:/usr/sbin:/sbin command -v $${peer%:*} >/dev/null || missing="$$missing $${peer#*:}"; \
 	done; tests/setup/packages 'the benchmarks' $(BENCH_PACKAGES) $$missing
-	$(CARGO) build --release --package tests --bin network-bench
+	$(CARGO) build --profile dist --package load --package tests --bin load --bin probe --bin network-bench
+	@install -C $(TARGET_DIR)/dist/load $(TARGET_DIR)/dist/probe $(DIST_BIN)
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
-	@$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_BENCH_SECONDS=$(or $(MINI_BENCH_SECONDS),120) \
-	    MINI_AUTOCANNON="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/autocannon)" $(TARGET_DIR)/release/network-bench $(NETWORK_ROWS)
+	@$(SUDO) env MINI_BIN_DIR=$(DIST_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_BENCH_SECONDS=$(or $(MINI_BENCH_SECONDS),120) \
+	    MINI_AUTOCANNON="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/autocannon)" $(TARGET_DIR)/dist/network-bench $(NETWORK_ROWS)
 
 # Injects seeded random faults into a lab under constant load. Reports unexpected failures, delays and the seed. SEED=17 MINUTES=1
 # ONLY=drained. The program itself is not a release build, which would abort on a panic before it takes the lab down.
@@ -225,11 +229,11 @@ differential: dev
 SEEDS ?= 0..6000
 
 soak: build-packages
-	$(CARGO) build --release --package simulation --bin soak --package world --bin chaos
+	$(CARGO) build --profile dist --package simulation --bin soak --package world --bin chaos
 	@status=0; \
-	$(TARGET_DIR)/release/soak --seeds $(SEEDS) || status=1; \
-	$(TARGET_DIR)/release/chaos --seeds $(SEEDS) || status=1; \
-	PROPTEST_CASES=$(or $(CASES),20000) $(CARGO) test --release --quiet --package world || status=1; exit $$status
+	$(TARGET_DIR)/dist/soak --seeds $(SEEDS) || status=1; \
+	$(TARGET_DIR)/dist/chaos --seeds $(SEEDS) || status=1; \
+	PROPTEST_CASES=$(or $(CASES),20000) $(CARGO) test --profile dist --quiet --package world || status=1; exit $$status
 
 # One libFuzzer program for each parser of untrusted input. They are compiled as `cargo fuzz --sanitizer none` does it, which needs no nightly
 # compiler: each counts which code an input reaches.
@@ -252,8 +256,8 @@ SYSTEM_UNITS := minid.service mini-containers.service mini-docker.socket mini-do
 # In packaging/, these are NAME.user.KIND.
 USER_UNITS   := mini-containers.service mini-docker.socket mini-docker.service
 
-install: build
-	install -D -m 755 -t $(DESTDIR)$(PREFIX)/bin $(addprefix $(RELEASE_BIN)/,minictl minid minirun)
+install: dist
+	install -D -m 755 -t $(DESTDIR)$(PREFIX)/bin $(addprefix $(DIST_BIN)/,minictl minid minirun)
 	ln -f $(DESTDIR)$(PREFIX)/bin/minid $(DESTDIR)$(PREFIX)/bin/mini-ingress
 	ln -f $(DESTDIR)$(PREFIX)/bin/minid $(DESTDIR)$(PREFIX)/bin/mini-docker-api
 	install -d $(DESTDIR)$(PREFIX)/lib/systemd/system
