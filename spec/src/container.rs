@@ -31,7 +31,6 @@ pub struct ContainerConfig {
     /// Names of variables of the image that the container does not get.
     pub unset_env: Vec<String>,
     /// Labels beside the image's.
-    #[serde(deserialize_with = "labels")]
     pub labels: BTreeMap<String, String>,
     /// `USER[:GROUP]`, names or numbers.
     pub user: Option<String>,
@@ -178,20 +177,6 @@ fn check_hostname(hostname: &str) -> Result<(), String> {
         false => Err(format!(
             "invalid host name \"{hostname}\": at most 63 letters, digits and - _ . are allowed"
         )),
-    }
-}
-
-/// Records of earlier versions have a list of `KEY=VALUE`.
-fn labels<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, String>, D::Error> {
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Written {
-        Map(BTreeMap<String, String>),
-        List(Vec<String>),
-    }
-    match Written::deserialize(from)? {
-        Written::Map(labels) => Ok(labels),
-        Written::List(list) => environment::labels(&list).map_err(serde::de::Error::custom),
     }
 }
 

@@ -132,8 +132,6 @@ pub enum SecurityOption {
     AppArmor(String),
     /// `label=disable`: no SELinux label, which is always the case here.
     NoLabel,
-    /// Only in records of earlier versions, which had no profiles: `apparmor=unconfined`, or `label=disable`.
-    Nothing,
     /// `systempaths=unconfined`: nothing masked or read-only below /proc and /sys.
     SystemPathsUnconfined,
 }
@@ -178,7 +176,7 @@ impl fmt::Display for SecurityOption {
             SecurityOption::SeccompFile(file) => write!(f, "seccomp={}", file.display()),
             SecurityOption::SeccompFilter(json) => write!(f, "seccomp={json}"),
             SecurityOption::AppArmor(profile) => write!(f, "apparmor={profile}"),
-            SecurityOption::NoLabel | SecurityOption::Nothing => f.write_str("label=disable"),
+            SecurityOption::NoLabel => f.write_str("label=disable"),
             SecurityOption::SystemPathsUnconfined => f.write_str("systempaths=unconfined"),
         }
     }

@@ -60,8 +60,5 @@ pub use task::{Cause, Health, Task, TaskAddress, TaskState, TaskStatus};
 /// The feature level of this program. The cluster's level is raised when every manager supports it, and a manager refuses to start if the
 /// cluster's level is higher than its own.
 ///
-/// 1: nodes, configs. 2: services, stacks, tasks, networks, secrets. 3: networks across nodes, published ports on every node, draining. 4:
-/// encrypted networks. 5: settings that depend on hosts: ports on one address, volume options, ranges that hosts use; results of
-/// deployments. 6: approval of nodes; the longest validity of certificates; replacing the gossip key when a node is removed. 7: CPU
-/// shares, options of a tmpfs; images of the cluster; nodes download layers from each other. 8: tasks stay with their data.
+/// Nothing depends on a level yet. The numbers up to this one are in the files of development builds, and must not be used again.
 pub const FEATURE_LEVEL: u32 = 8;

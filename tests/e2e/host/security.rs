@@ -412,7 +412,7 @@ fn other_users_of_the_host_open_nothing_of_a_container() {
         "run -d --name web --network inner -v kept:/kept {image} sleep 1000"
     ))
     .ok();
-    // The file modes of earlier versions.
+    // As after a restore from a backup that did not keep the modes.
     host.sh(
         "cd $MINI_DATA_ROOT; chmod 711 containers names volumes; chmod 755 networks; \
          cd $MINI_RUN_ROOT; chmod 711 containers runtime; chmod 755 network; chmod 644 checked-since-boot",

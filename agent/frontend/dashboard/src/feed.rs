@@ -260,9 +260,6 @@ async fn answer<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T, S
 pub(crate) fn explain(status: &Status) -> String {
     match connection_error(status) {
         Some(kind) => format!("can't connect to minid: {kind}"),
-        None if status.code() == Code::Unimplemented => {
-            "the leader's version has no dashboard: upgrade the managers".to_owned()
-        }
         None => message(status),
     }
 }

@@ -91,7 +91,7 @@ pub enum Protocol {
 
 /// A part of a configuration that can't be served.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "ProblemFormat")]
+
 pub struct Problem {
     /// The affected port; `None` for all ports.
     pub port: Option<u16>,
@@ -123,35 +123,6 @@ impl Problem {
         Problem {
             service: Some(service.clone()),
             ..Problem::of_port(port, format!("port {port}: {service}: {reason}"))
-        }
-    }
-}
-
-/// The wire format of a problem. The previous version sends only the text.
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum ProblemFormat {
-    Text(String),
-    Full {
-        port: Option<u16>,
-        service: Option<String>,
-        text: String,
-    },
-}
-
-impl From<ProblemFormat> for Problem {
-    fn from(format: ProblemFormat) -> Self {
-        match format {
-            ProblemFormat::Text(text) => Problem::general(text),
-            ProblemFormat::Full {
-                port,
-                service,
-                text,
-            } => Problem {
-                port,
-                service,
-                text,
-            },
         }
     }
 }

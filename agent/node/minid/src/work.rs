@@ -117,13 +117,10 @@ impl WorkerStreams {
             .spawn(async move { worker.serve(dispatcher, &session_id).await });
     }
 
-    /// Waits until they end for a reason that ends the session too. A manager of an earlier version assigns nothing.
+    /// Waits until they end for a reason that ends the session too.
     pub(crate) async fn ended(&mut self) -> Status {
         loop {
             match self.0.join_next().await {
-                Some(Ok(status)) if status.code() == Code::Unimplemented => {
-                    tracing::info!("this manager assigns no tasks yet");
-                }
                 Some(Ok(status)) => return status,
                 // Newer streams have replaced them.
                 Some(Err(_)) => {}

@@ -6,7 +6,6 @@
 //! addresses to their tasks. If something can't be allocated, the object's `trouble` says why, and it is allocated as soon as something is
 //! free.
 
-mod features;
 mod hosts;
 mod ingress;
 mod networks;
@@ -23,10 +22,6 @@ use store::View;
 use crate::Plan;
 use hosts::HostRanges;
 
-pub(crate) use features::newest_feature;
-pub use features::{
-    DATA_LEVEL, ENCRYPTION_LEVEL, HOST_SETTINGS_LEVEL, SLICES_LEVEL, can_encrypt, supports_slices,
-};
 pub(crate) use hosts::{host_ranges, overlaps};
 pub use ingress::{
     INGRESS, attach_ingress, attached_networks, find_network, ingress_network, is_published,
@@ -42,7 +37,7 @@ pub fn allocate(view: &View, now_ms: i64) -> Plan {
     let hosts = HostRanges::of(view);
     let mut networks = networks::allocate(view, &hosts);
     let mut shortages = slices::Shortages::new();
-    if supports_slices(view) && !networks.is_empty() {
+    if !networks.is_empty() {
         numbers::allocate(view, &mut plan);
         shortages = slices::allocate(view, &mut networks, now_ms, &mut plan);
     }
@@ -50,6 +45,11 @@ pub fn allocate(view: &View, now_ms: i64) -> Plan {
     networks::write_changes(view, &networks, &mut plan);
     services::allocate(view, &networks, &shortages, &mut plan);
     plan
+}
+
+/// Whether a node can be on an encrypted network.
+pub fn can_encrypt(node: &model::Node) -> bool {
+    !node.description.tunnel_key.is_empty()
 }
 
 /// Whether a service has all its addresses and ports, so that its tasks may be placed.

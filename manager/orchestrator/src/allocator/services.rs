@@ -11,14 +11,11 @@ use store::{Change, View};
 use super::networks::{Networks, ids_by_name};
 use super::ports::{Ports, kept_ports};
 use super::slices::{self, Shortages};
-use super::{
-    attach_ingress, attached_networks, find_network, is_published, publishes, supports_slices,
-};
+use super::{attach_ingress, attached_networks, find_network, is_published, publishes};
 use crate::Plan;
 
 /// Allocates addresses and ports to services. The plan contains those whose allocation or `trouble` changes.
 pub(super) fn allocate(view: &View, networks: &Networks, shortages: &Shortages, plan: &mut Plan) {
-    let across_nodes = supports_slices(view);
     let mut services: Vec<&Arc<Service>> = view
         .services()
         .iter()
@@ -62,7 +59,7 @@ pub(super) fn allocate(view: &View, networks: &Networks, shortages: &Shortages, 
         let (allocation, trouble) = match given {
             Ok(allocation) => {
                 let lacks_room = shortages.get(&service.id).cloned();
-                let is_unreached = across_nodes && !is_exposed(view, service);
+                let is_unreached = !is_exposed(view, service);
                 let trouble = lacks_room.or_else(|| is_unreached.then(unreachable_message));
                 (allocation, trouble.unwrap_or_default())
             }

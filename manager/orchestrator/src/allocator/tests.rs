@@ -4,7 +4,7 @@ use model::*;
 use proptest::prelude::*;
 use store::{Change, State, Transaction};
 
-use super::{INGRESS, SLICES_LEVEL, allocate, is_allocated};
+use super::{INGRESS, allocate, is_allocated};
 
 fn commit(state: &mut State, at_ms: i64, changes: Vec<Change>) {
     state.advance(1, state.version() + 1);
@@ -77,7 +77,6 @@ fn cluster(pools: &[&str], length: u32) -> Cluster {
     Cluster {
         id: "c".to_owned(),
         spec,
-        feature_level: SLICES_LEVEL,
         ..Cluster::default()
     }
 }

@@ -38,7 +38,6 @@ pub fn service(view: &View, spec: &ServiceSpec) -> Result<Vec<String>, String> {
 
 fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), String> {
     name(&spec.name)?;
-    level(view, spec)?;
     mode(spec)?;
     container::resources(&spec.task.resources)?;
     spec.task.container.config(&spec.task.resources)?;
@@ -64,32 +63,6 @@ fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Res
     schedule(spec)?;
     container::warn(spec, warnings);
     Ok(())
-}
-
-/// Refuses settings that a manager of the previous version would lose. For example, it would publish a port on all addresses instead of
-/// one.
-fn level(view: &View, spec: &ServiceSpec) -> Result<(), String> {
-    let Some(level) = view.cluster().map(|cluster| cluster.feature_level) else {
-        return Ok(());
-    };
-    let endpoint = &spec.endpoint;
-    let has_host_ip = endpoint.ports.iter().any(|port| !port.host_ip.is_empty());
-    let of_hosts = |what| (what, allocator::HOST_SETTINGS_LEVEL);
-    let used = [
-        allocator::newest_feature(&spec.task),
-        has_host_ip.then(|| of_hosts("a port of one address")),
-        (!endpoint.addresses.is_empty()).then(|| of_hosts("a fixed address")),
-    ];
-    match used
-        .into_iter()
-        .flatten()
-        .find(|(_, needed)| *needed > level)
-    {
-        Some((what, needed)) => Err(format!(
-            "{what} needs feature level {needed} and the cluster is at {level}: first upgrade every manager to this version (`minictl node ls` shows them)"
-        )),
-        None => Ok(()),
-    }
 }
 
 fn name(name: &str) -> Result<(), String> {

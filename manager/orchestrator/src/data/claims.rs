@@ -6,7 +6,6 @@ use model::{ClaimState, DataAccess, DataClaim, Node, Service, Task, TaskState, a
 use store::{Change, View};
 
 use super::{DataMount, is_active, is_path, mounts_of, node_of, own_claim};
-use crate::allocator::DATA_LEVEL;
 use crate::service::slots::{Slots, node_name};
 
 /// What follows from placing a task on a node.
@@ -67,8 +66,7 @@ pub(crate) fn claim_for(view: &View, service: &Service, task: &Task, node: &Node
 fn needs_claim(view: &View, mount: &DataMount, known: Option<&DataClaim>, node: &Node) -> bool {
     let source = &mount.source;
     let was_owner = known.is_some_and(|claim| claim.access() == DataAccess::Owner);
-    is_supported(view)
-        && !node.has_remote_volume(source)
+    !node.has_remote_volume(source)
         && match mount.access {
             DataAccess::Owner => true,
             DataAccess::Job => !was_owner,
@@ -79,12 +77,6 @@ fn needs_claim(view: &View, mount: &DataMount, known: Option<&DataClaim>, node: 
                     && view.claims_to(source).next().is_none()
             }
         }
-}
-
-/// Whether every manager can store claims.
-pub fn is_supported(view: &View) -> bool {
-    view.cluster()
-        .is_none_or(|cluster| cluster.feature_level >= DATA_LEVEL)
 }
 
 /// A slot's claim on a node, based on the claim that it replaces.
@@ -146,7 +138,7 @@ pub(crate) fn record(view: &View, service: &Service, slots: &Slots<'_>) -> Vec<C
             _ => {}
         }
     }
-    if is_supported(view) && !service.spec.is_job() {
+    if !service.spec.is_job() {
         let unclaimed = unclaimed(view, service, slots);
         changes.extend(unclaimed.into_values().map(Change::create));
     }

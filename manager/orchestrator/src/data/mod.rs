@@ -33,7 +33,6 @@ use spec::mount::normal;
 use store::View;
 
 pub(crate) use check::check;
-pub use claims::is_supported;
 pub(crate) use claims::{claim_for, put, record};
 pub use location::{DataWait, kept_by_drain, wait_of};
 pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model::{ClaimState, DataAccess, Node, Service};
 use store::{Change, Transaction, View};
 
-use super::claims::{is_supported, new_claim, put};
+use super::claims::{new_claim, put};
 use super::{DataMount, Locator, Source, mounts, node_of, own_claim, slot_count, user_of};
 use crate::scheduler;
 use crate::service::slots::node_name;
@@ -41,9 +41,6 @@ pub enum MoveError {
         /// Why not.
         reason: String,
     },
-    /// Not all managers can store claims.
-    #[error("first upgrade every manager to this version (`minictl node ls` shows them)")]
-    Unsupported,
 }
 
 /// Assigns a slot to a node. Its next task uses what that node has under the same names, and gets
@@ -66,9 +63,7 @@ pub fn move_slot(
     let has_claim = written
         .iter()
         .any(|it| own_claim(view, service, slot, &it.source).is_some());
-    if !is_supported(view) {
-        return Err(MoveError::Unsupported);
-    } else if written.is_empty() || service.spec.is_global() {
+    if written.is_empty() || service.spec.is_global() {
         return Err(MoveError::NoData(name.clone()));
     } else if slot == 0 || (slot > slot_count(service).max(1) && !has_claim) {
         return Err(MoveError::NoSlot(slot_name));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model::{DataClaim, MountSpec, Node, NodeStorage, Service, ServiceSpec};
 use store::{Change, View};
 
-use super::{expand, has_placeholder, is_path, is_supported, slot_count, with_spec};
+use super::{expand, has_placeholder, is_path, slot_count, with_spec};
 
 /// If each slot has a path of its own, nodes look for those of this many slots.
 const MAX_SLOTS: u64 = 256;
@@ -41,7 +41,7 @@ fn sources(service: &Service) -> BTreeSet<String> {
 /// Stores what a node has just reported; `None` if its storage is unknown. A claim on a volume ends
 /// when both its service and the volume have been removed.
 pub fn report(view: &View, node_id: &str, storage: Option<NodeStorage>) -> Vec<Change> {
-    let Some(known) = view.nodes().get(node_id).filter(|_| is_supported(view)) else {
+    let Some(known) = view.nodes().get(node_id) else {
         return Vec::new();
     };
     let node = Node {

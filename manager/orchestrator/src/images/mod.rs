@@ -17,8 +17,6 @@ use store::{Change, View};
 
 use crate::constraint::Constraint;
 
-/// The feature level from which the cluster has images, and nodes download layers from each other.
-pub const IMAGES_LEVEL: u32 = 7;
 /// How long an unused image stays after its name was pushed again, in milliseconds. Somebody may be about to deploy it.
 const SUPERSEDED_GRACE_MS: i64 = 3_600_000;
 /// [`ClusterImage::superseded_ms`] of an image that a person has removed, so that its grace period is over.
@@ -63,7 +61,7 @@ pub fn managers(view: &View) -> impl Iterator<Item = &Arc<Node>> {
 
 /// Whether a node can send and receive layers now.
 pub fn takes_part(node: &Node) -> bool {
-    node.status.state() == NodeState::Ready && node.description.feature_level >= IMAGES_LEVEL
+    node.status.state() == NodeState::Ready
 }
 
 /// The services that run an image.

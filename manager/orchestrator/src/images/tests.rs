@@ -28,7 +28,6 @@ fn cluster() -> State {
             ..Node::default()
         };
         node.description.hostname = id.to_owned();
-        node.description.feature_level = IMAGES_LEVEL;
         node.status.state = NodeState::Ready.into();
         Change::create(node)
     });

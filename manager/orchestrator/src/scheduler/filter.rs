@@ -22,7 +22,6 @@ pub(super) const STATIC_FILTERS: &[&dyn Filter] = &[
     &ReadyFilter,
     &ConstraintFilter,
     &PlatformFilter,
-    &VersionFilter,
     &SpreadLabelFilter,
     &EncryptionFilter,
     &AddressRangeFilter,
@@ -138,24 +137,6 @@ impl Filter for PlatformFilter {
             or_unknown(has.map_or("", |has| &has.os)),
             or_unknown(architecture(has.map_or("", |has| &has.architecture))),
         )
-    }
-}
-
-/// The node's daemon understands all settings of the container.
-struct VersionFilter;
-
-impl Filter for VersionFilter {
-    fn check(&self, group: &Group, node: &NodeInfo) -> bool {
-        let level = node
-            .node
-            .as_ref()
-            .map_or(0, |node| node.description.feature_level);
-        group.feature.is_none_or(|(_, needed)| needed <= level)
-    }
-
-    fn explain(&self, group: &Group, _: &NodeInfo) -> String {
-        let (what, needed) = group.feature.unwrap_or_default();
-        format!("{what} needs feature level {needed}: upgrade the node")
     }
 }
 

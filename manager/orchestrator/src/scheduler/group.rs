@@ -31,8 +31,6 @@ pub(super) struct Group {
     pub(super) spread: Vec<Spread>,
     /// The volumes that their node must have.
     pub(super) external_volumes: Vec<String>,
-    /// The newest feature that they use, and its feature level.
-    pub(super) feature: Option<(&'static str, u32)>,
     /// Whether a network of theirs is encrypted.
     pub(super) encrypted: bool,
     /// The ranges of their networks.
@@ -91,7 +89,6 @@ impl Group {
                 .filter(|mount| mount.external && !mount.source.contains("{{"))
                 .map(|mount| mount.source.clone())
                 .collect(),
-            feature: allocator::newest_feature(task),
             encrypted: false,
             subnets: Vec::new(),
             is_complete: true,

@@ -204,10 +204,7 @@ impl Draft<'_, '_> {
             .map(|deployment| &**deployment)
             .collect();
         older.sort_by_key(|deployment| std::cmp::Reverse(deployment.number));
-        // A manager of the previous version would lose this field.
-        let level = self.view.cluster().map(|cluster| cluster.feature_level);
-        let is_kept = level.is_none_or(|level| level >= allocator::HOST_SETTINGS_LEVEL);
-        let replaced = older.first().filter(|_| is_kept).and_then(|replaced| {
+        let replaced = older.first().and_then(|replaced| {
             let trouble = history::trouble_at_end(self.view, replaced, self.now_ms);
             let noted = Deployment {
                 trouble,

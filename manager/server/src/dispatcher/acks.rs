@@ -8,17 +8,17 @@ use store::View;
 
 use crate::manager::Manager;
 
-/// For each node, the version up to which it has nothing left to program. A node that hasn't reported yet has programmed nothing. Nodes of
-/// old versions, nodes that wait for approval, and nodes that have missed their deadline are ignored.
+/// For each node, the version up to which it has nothing left to program. A node that hasn't reported yet has programmed nothing. Nodes
+/// that wait for approval and nodes that have missed their deadline are ignored.
 pub(crate) fn covered(manager: &Manager, view: &View) -> Acks {
-    if !allocator::supports_slices(view) || view.networks().is_empty() {
+    if view.networks().is_empty() {
         *manager.sessions().laggards() = Default::default();
         return Acks::all();
     }
     let looked = manager.dispatcher().looked();
     let mut versions: BTreeMap<String, u64> = manager.sessions().covered(looked);
     for node in view.nodes().iter() {
-        if node.pending || node.description.feature_level < allocator::SLICES_LEVEL {
+        if node.pending {
             versions.insert(node.id.clone(), u64::MAX);
         }
     }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use api::refusal;
 use api::v1::{AssignmentsMessage, SessionMessage};
 use model::{Node, NodeRole};
-use orchestrator::allocator::DATA_LEVEL;
 use store::View;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -54,8 +53,7 @@ pub(crate) async fn send_session(
         };
         message.heartbeat_ms = message.heartbeat_ms.max(round_ms);
         let query = storage.borrow_and_update().clone();
-        let reports_storage = !message.pending && message.feature_level >= DATA_LEVEL;
-        message.storage_query = reports_storage.then_some(query);
+        message.storage_query = (!message.pending).then_some(query);
         // While a cluster is being created, a node may register before this is known.
         let is_known = !message.roots_pem.is_empty() && !message.manager_addresses.is_empty();
         if is_known && last.as_ref() != Some(&message) {

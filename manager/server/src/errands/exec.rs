@@ -20,7 +20,7 @@ use crate::services::{find, nodes};
 
 /// How long a node may take to call back.
 const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a node may take to send health results. One of an earlier version never does.
+/// How long a node may take to send health results.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Messages that wait, each way.
 const CHANNEL_SIZE: usize = 16;

@@ -12,15 +12,9 @@ use tonic::Status;
 
 use crate::manager::Manager;
 
-/// The feature level from which managers store a next key.
-pub(super) const NEXT_KEY_LEVEL: u32 = 6;
-
 /// Creates a next key, because a node that knows the current one is being removed. If there already is a next key, the node knows that too.
 /// It is used nevertheless, and replaced afterwards. Otherwise, frequent removals could delay the rotation for ever.
 pub(crate) fn draw_next(cluster: &mut Cluster) {
-    if cluster.feature_level < NEXT_KEY_LEVEL || cluster.gossip_key.is_empty() {
-        return;
-    }
     match cluster.next_gossip_key.is_empty() {
         true => cluster.next_gossip_key = draw(),
         false => cluster.replace_next_gossip_key = true,
@@ -36,7 +30,7 @@ fn draw() -> Vec<u8> {
 pub(super) struct KeyRotation(Option<(Vec<u8>, Instant)>);
 
 impl KeyRotation {
-    /// Creates the first key if there is none, and starts to use the next one when every node has it.
+    /// Starts to use the next key when every node has it.
     pub(super) async fn keep(&mut self, manager: &Manager) -> Result<(), Status> {
         let grace = manager.sessions().grace();
         let view = manager.replica().view();
@@ -70,16 +64,10 @@ impl KeyRotation {
     }
 }
 
-/// The cluster with a new key, if it is time for one: the next key, or the first one of a cluster that was created before there was gossip.
+/// The cluster with its next key in use, if that is due.
 fn with_successor(cluster: &Cluster, due: Option<&[u8]>) -> Option<Cluster> {
-    let gossip_key = match cluster.gossip_key.is_empty() {
-        true => (cluster.feature_level >= allocator::SLICES_LEVEL).then(draw),
-        false => due
-            .filter(|due| *due == cluster.next_gossip_key)
-            .map(<[u8]>::to_vec),
-    };
     let mut changed = Cluster {
-        gossip_key: gossip_key?,
+        gossip_key: due.filter(|due| *due == cluster.next_gossip_key)?.to_vec(),
         next_gossip_key: Vec::new(),
         ..cluster.clone()
     };
@@ -115,19 +103,7 @@ mod tests {
 
     #[test]
     fn which_key_comes_next() {
-        let mut cluster = Cluster {
-            feature_level: allocator::SLICES_LEVEL,
-            ..Cluster::default()
-        };
-        let first = with_successor(&cluster, None).expect("a first key");
-        assert_eq!(first.gossip_key.len(), 32);
-        cluster.gossip_key = b"old".to_vec();
-        draw_next(&mut cluster);
-        assert!(
-            cluster.next_gossip_key.is_empty(),
-            "not every manager would remember it"
-        );
-        cluster.feature_level = NEXT_KEY_LEVEL;
+        let mut cluster = Cluster::default();
         draw_next(&mut cluster);
         let next = cluster.next_gossip_key.clone();
         assert_eq!(next.len(), 32);
@@ -139,7 +115,6 @@ mod tests {
     #[test]
     fn however_often_nodes_are_removed_the_key_changes() {
         let mut cluster = Cluster {
-            feature_level: NEXT_KEY_LEVEL,
             gossip_key: b"old".to_vec(),
             ..Cluster::default()
         };

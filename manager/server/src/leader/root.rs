@@ -75,10 +75,6 @@ pub(super) async fn level(manager: &Manager) -> Result<(), Status> {
         if cluster == **known {
             return Ok(Vec::new());
         }
-        if known.feature_level < gossip::NEXT_KEY_LEVEL {
-            // Nodes that were removed so far know the current key.
-            gossip::draw_next(&mut cluster);
-        }
         Ok(vec![Change::update(cluster)])
     };
     if raised(&manager.replica().view())?.is_empty() {

@@ -12,11 +12,6 @@ use crate::failure;
 /// How often to retry a change that was overtaken by another.
 const ATTEMPTS: usize = 10;
 
-/// The feature level from which managers support services, stacks, networks and secrets.
-pub(crate) const SERVICES_LEVEL: u32 = 2;
-/// The feature level from which managers support approval of nodes, and store the longest validity of certificates.
-pub(crate) const APPROVAL_LEVEL: u32 = 6;
-
 impl Manager {
     /// Returns a view that includes everything that any manager has acknowledged before this call. Only on the leader.
     pub(crate) async fn read(&self) -> Result<View, Status> {
@@ -105,16 +100,5 @@ impl Manager {
             .propose(transaction)
             .await
             .map_err(failure::proposal)
-    }
-
-    /// Refuses what not every manager would understand.
-    pub(crate) fn require_level(view: &View, level: u32) -> Result<(), Status> {
-        let known = view.cluster().map_or(0, |cluster| cluster.feature_level);
-        if known >= level {
-            return Ok(());
-        }
-        Err(Status::failed_precondition(format!(
-            "this needs feature level {level} and the cluster is at {known}: first upgrade every manager to this version (`minictl node ls` shows them)"
-        )))
     }
 }

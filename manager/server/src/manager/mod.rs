@@ -17,7 +17,6 @@ use tonic::Status;
 use tonic::service::Routes;
 use wal::{RealDisk, WalError};
 
-pub(crate) use changes::{APPROVAL_LEVEL, SERVICES_LEVEL};
 pub(crate) use storage::Storage;
 
 use crate::background::Background;

@@ -16,7 +16,7 @@ use tonic::Status;
 
 use crate::clock::now_ms;
 use crate::failure;
-use crate::manager::{APPROVAL_LEVEL, Manager, manager_addresses, timings};
+use crate::manager::{Manager, manager_addresses, timings};
 
 /// How long a manager may take to describe itself.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(700);
@@ -48,14 +48,7 @@ pub(crate) async fn update(
                 if pools(spec) != pools(&cluster.spec) {
                     check_pools(spec, view.nodes().iter().map(AsRef::as_ref))?;
                 }
-                if spec.approve_workers == Some(true) {
-                    Manager::require_level(view, APPROVAL_LEVEL)?;
-                }
                 cluster.replace_spec(spec.clone());
-                if cluster.feature_level < APPROVAL_LEVEL {
-                    // Not every manager would keep it.
-                    cluster.longest_life_s = 0;
-                }
             }
             if !cluster.spec.autolock {
                 if request.rotate_unlock_key {

@@ -373,15 +373,6 @@ impl Dispatcher {
                 .ok_or_else(|| refusal::removed(node_id))?;
             let mut node = Node::clone(known);
             node.description = reported.clone();
-            let level = view.cluster().map_or(0, |cluster| cluster.feature_level);
-            // Not every manager would store this yet. The node tries again later.
-            if level < allocator::ENCRYPTION_LEVEL {
-                node.description.tunnel_key.clear();
-            }
-            if level < allocator::HOST_SETTINGS_LEVEL {
-                node.description.used_ranges.clear();
-                node.description.kernel.clear();
-            }
             if comes {
                 node.status.state = NodeState::Ready.into();
                 node.status.unreachable = false;
@@ -399,7 +390,7 @@ impl Dispatcher {
         changed.map(drop)
     }
 
-    /// Reserves a node's name and address. What it already had is not checked, because older versions allowed duplicate names.
+    /// Reserves a node's name and address, unless it already has them.
     async fn reserve(
         &self,
         node_id: &str,

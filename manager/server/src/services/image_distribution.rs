@@ -11,7 +11,7 @@ use api::v1::{
 use model::image::CLUSTER_PREFIX;
 use model::{ClusterImage, Node};
 use orchestrator::images::downloads::{Source, patience};
-use orchestrator::images::{self, IMAGES_LEVEL, Inventory, NodeWork};
+use orchestrator::images::{self, Inventory, NodeWork};
 use store::View;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -44,7 +44,6 @@ impl Service for Images {
         if node.member.is_none() {
             return Err(Status::permission_denied("only a manager may add images"));
         }
-        Manager::require_level(&view, IMAGES_LEVEL)?;
         let image = ClusterImage {
             origin: node.id.clone(),
             ..request.into_inner()

@@ -14,7 +14,7 @@ use tonic::Status;
 use super::find::find;
 use super::request::check_name;
 use super::uses;
-use crate::manager::{Manager, SERVICES_LEVEL};
+use crate::manager::Manager;
 
 /// Names of networks that each node has of its own.
 const RESERVED_NAMES: [&str; 3] = ["host", "none", "bridge"];
@@ -31,7 +31,6 @@ pub(crate) async fn create(
     let name = spec.name.clone();
     manager
         .change(request_id, |view| {
-            Manager::require_level(view, SERVICES_LEVEL)?;
             admit(view, &spec)?;
             Ok(vec![Change::create(Network {
                 id: identity::new_id(),
@@ -128,17 +127,7 @@ fn is_used(task: &TaskSpec, network: &Network) -> bool {
 /// Refuses a network that nodes could not have.
 pub(crate) fn admit(view: &View, spec: &NetworkSpec) -> Result<(), Status> {
     let refused = spec.refuse_ipv6();
-    refused
-        .map_err(|reason| Status::invalid_argument(format!("network {}: {reason}", spec.name)))?;
-    require_encryption(view, spec)
-}
-
-/// Refuses encrypted networks until every manager supports them.
-fn require_encryption(view: &View, spec: &NetworkSpec) -> Result<(), Status> {
-    match spec.encrypted {
-        true => Manager::require_level(view, allocator::ENCRYPTION_LEVEL),
-        false => Ok(()),
-    }
+    refused.map_err(|reason| Status::invalid_argument(format!("network {}: {reason}", spec.name)))
 }
 
 fn show(network: &Network) -> NetworkReply {
@@ -164,42 +153,4 @@ fn check(spec: &NetworkSpec) -> Result<(), Status> {
         }
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use model::{Cluster, NetworkSpec};
-    use store::{Change, State, Transaction};
-
-    use super::require_encryption;
-
-    #[test]
-    fn an_encrypted_network_wants_managers_that_understand_it() {
-        fn check(feature_level: u32, encrypted: bool, refused: bool) {
-            let mut state = State::default();
-            state.advance(1, 1);
-            let cluster = Cluster {
-                id: "c".to_owned(),
-                feature_level,
-                ..Cluster::default()
-            };
-            let applied = state.apply(Transaction {
-                changes: vec![Change::create(cluster)],
-                ..Transaction::default()
-            });
-            assert_eq!(applied.reply.refusal, None);
-            let spec = NetworkSpec {
-                encrypted,
-                ..NetworkSpec::default()
-            };
-            let told = require_encryption(&state, &spec).err();
-            let told = told.map(|status| status.message().to_owned());
-            assert_eq!(told.is_some(), refused, "{feature_level} {encrypted}");
-            let level = "feature level 4 and the cluster is at 3";
-            assert!(told.is_none_or(|words| words.contains(level)));
-        }
-        check(3, false, false);
-        check(3, true, true);
-        check(4, true, false);
-    }
 }

@@ -10,7 +10,7 @@ use tonic::Status;
 use super::find::find;
 use super::request::{check_file_update, check_name};
 use super::{strip, uses};
-use crate::manager::{Manager, SERVICES_LEVEL};
+use crate::manager::Manager;
 
 pub(crate) async fn create(
     manager: &Manager,
@@ -32,7 +32,6 @@ pub(crate) async fn create(
     let name = spec.name.clone();
     manager
         .change(request_id, |view| {
-            Manager::require_level(view, SERVICES_LEVEL)?;
             Ok(vec![Change::create(Secret {
                 id: identity::new_id(),
                 spec: spec.clone(),

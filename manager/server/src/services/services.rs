@@ -14,7 +14,7 @@ use super::problems::Problems;
 use super::request::check_size;
 use super::{alerts, certificates, nodes, overview, storage, strip};
 use crate::clock::now_ms;
-use crate::manager::{Manager, SERVICES_LEVEL};
+use crate::manager::Manager;
 
 /// When clients should look again while nodes have yet to report on a change, in milliseconds.
 const REPORT_MS: i64 = 60;
@@ -31,7 +31,6 @@ pub(crate) async fn create(
     let mut warnings = Vec::new();
     manager
         .change(request_id, |view| {
-            Manager::require_level(view, SERVICES_LEVEL)?;
             warnings = check::service(view, &spec).map_err(Status::invalid_argument)?;
 warnings.extend(certificates::check(view, &spec, &[], now_ms())?);
             if view.services().named(&spec.name).is_some() {
@@ -58,7 +57,6 @@ pub(crate) async fn update(
     let mut warnings = Vec::new();
     manager
         .change(request_id, |view| {
-            Manager::require_level(view, SERVICES_LEVEL)?;
             let known = changeable(view, &request.service)?;
             check_version(manager, known, request.version)?;
             let mut spec = spec.clone();

@@ -19,7 +19,7 @@ use super::problems::Problems;
 use super::request::{check_name, check_size};
 use super::{networks, services, strip};
 use crate::clock::now_ms;
-use crate::manager::{Manager, SERVICES_LEVEL};
+use crate::manager::Manager;
 
 /// If the secrets and configs of a deployment are larger than this together, they are created before it, in bytes.
 const MAX_INLINE_BYTES: usize = 1 << 20;
@@ -121,7 +121,6 @@ async fn carry_out(
     decide: impl Fn(&View) -> Result<DeploymentPlan, Status>,
 ) -> Result<DeployStackReply, Status> {
     let mut view = manager.read().await?;
-    Manager::require_level(&view, SERVICES_LEVEL)?;
     if plan_only {
         let decided = decide(&view)?;
         admit_networks(&view, &decided.changes)?;
@@ -138,7 +137,6 @@ async fn carry_out(
     let mut decided = None;
     let version = manager
         .change(request_id, |view| {
-            Manager::require_level(view, SERVICES_LEVEL)?;
             let mut deploy = decide(view)?;
             let changes = std::mem::take(&mut deploy.changes);
             admit_networks(view, &changes)?;

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use api::v1::StorageReport;
 use model::{Availability, Node, ServiceSpec};
-use orchestrator::allocator::DATA_LEVEL;
 use orchestrator::data;
 use prost::Message;
 use store::View;
@@ -66,15 +65,11 @@ pub(super) async fn refresh_for(manager: &Manager, specs: &[ServiceSpec]) -> Res
 /// `Unavailable` if an active node doesn't answer in time, because it may have the data.
 pub(super) async fn refresh(manager: &Manager, paths: Vec<String>) -> Result<(), Status> {
     let view = manager.replica().view();
-    if !data::is_supported(&view) {
-        return Ok(());
-    }
     let number = manager.dispatcher().storage().ask(&view, paths);
     let is_awaited = |node: &Node| {
         let streams = manager.sessions().streams(&node.id);
         node.status.gets_traffic()
             && !node.pending
-            && node.description.feature_level >= DATA_LEVEL
             && !streams.is_some_and(|it| it.has_answered_storage(number))
     };
     let deadline = Instant::now() + TIMEOUT;

@@ -318,10 +318,10 @@ async fn of_two_nodes_that_ask_for_a_free_name_at_once_one_gets_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_without_a_key_for_gossip_gets_one_and_another_when_a_node_is_removed() {
+async fn the_gossip_key_changes_when_a_node_is_removed() {
     let mut place = Place::new(&["w1", "w2"]).await;
     let key = place
-        .until("a key is drawn", |view| {
+        .until("the cluster has a key", |view| {
             let key = &view.cluster()?.gossip_key;
             (key.len() == 32).then(|| key.clone())
         })

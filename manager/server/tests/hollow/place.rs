@@ -130,6 +130,7 @@ pub(crate) fn cluster(id: &str, root: &RootCa) -> Cluster {
     Cluster {
         id: id.to_owned(),
         spec: ClusterSpec::standard(),
+        gossip_key: identity::GossipKey::generate().bytes().to_vec(),
         root: model::RootCa {
             certificate_pem: root.certificate_pem().to_owned(),
             key_pem: root.key_pem(),

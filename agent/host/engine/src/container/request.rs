@@ -177,10 +177,10 @@ mod tests {
 
     use super::RunSpec;
 
-    /// The request in a `container.json` of version 0.1.0, before services and containers shared their options.
+    /// The request in a `container.json`: later versions must still read it.
     const OLD: &str = r#"{
         "image": "redis:7", "pull": "missing", "platform": null, "name": "db", "command": ["redis-server"],
-        "entrypoint": null, "env": ["A=1"], "env_files": [], "labels": ["tier=back", "bare"], "label_files": [],
+        "entrypoint": null, "env": ["A=1"], "env_files": [], "labels": {"tier": "back", "bare": ""}, "label_files": [],
         "user": "redis", "tty": false, "stdin": true, "remove": true, "init": true,
         "mounts": [{"source": {"volume": {"name": "data", "nocopy": false}}, "target": "/data", "read_only": false, "propagation": null}],
         "shm_size": 4096, "networks": [{"network": {"network": "shop", "aliases": ["sql"], "ip": "10.1.2.3"}}],
@@ -199,7 +199,7 @@ mod tests {
     }"#;
 
     #[test]
-    fn requests_of_earlier_versions_are_read() {
+    fn a_stored_request_is_read() {
         let old: RunSpec = serde_json::from_str(OLD).unwrap();
         let mut expected = RunSpec::new("redis:7");
         expected.name = Some("db".to_owned());

@@ -49,7 +49,6 @@ fn requested_profile(spec: &RunSpec) -> &str {
         .rev()
         .find_map(|option| match option {
             SecurityOption::AppArmor(name) => Some(name.as_str()),
-            SecurityOption::Nothing => Some(UNCONFINED),
             _ => None,
         });
     let default = if spec.container.privileged {
@@ -128,10 +127,6 @@ mod tests {
 
     #[test]
     fn containers_are_confined_unless_asked_otherwise() {
-        // What an earlier version has written for `apparmor=unconfined`.
-        let mut old = RunSpec::new("busybox");
-        old.container.security_opt = vec![SecurityOption::Nothing];
-        assert_eq!(requested_profile(&old), UNCONFINED);
         let check = |options: &[&str], privileged: bool, expected: &str| {
             let mut spec = RunSpec::new("busybox");
             spec.container.privileged = privileged;

@@ -12,7 +12,7 @@ pub fn private_directory(path: &Path) -> io::Result<()> {
     close(path)
 }
 
-/// Takes the permissions away that group and others have: earlier versions gave them some. Nothing need be at `path`.
+/// Takes the permissions away that group and others have. Nothing need be at `path`.
 pub(crate) fn close(path: &Path) -> io::Result<()> {
     let mode = match fs::metadata(path) {
         Ok(found) => found.permissions().mode(),

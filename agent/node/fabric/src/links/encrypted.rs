@@ -97,19 +97,16 @@ impl Links {
     fn tunnel(&mut self, mtu: u32) -> Result<u32> {
         let found = self.route.link(TUNNEL_LINK)?;
         if let Some(other) = found.filter(|link| link.kind != "wireguard") {
-            if other.alias.as_deref() != Some(ALIAS) {
-                return Err(Error::Invalid {
-                    what: "link",
-                    value: TUNNEL_LINK.to_owned(),
-                    reason: format!(
-                        "a link of this name exists and is a {}: rename or delete it",
-                        other.kind
-                    ),
-                });
-            }
-            // An earlier version made it, for a process that encrypted.
-            self.route.delete_link(TUNNEL_LINK)?;
+            return Err(Error::Invalid {
+                what: "link",
+                value: TUNNEL_LINK.to_owned(),
+                reason: format!(
+                    "a link of this name exists and is a {}: rename or delete it",
+                    other.kind
+                ),
+            });
         }
+
         if self.route.link(TUNNEL_LINK)?.is_none() {
             self.route.create_wireguard(TUNNEL_LINK, mtu)?;
         }

@@ -104,7 +104,7 @@ async fn depart(member: &Member) -> Option<bool> {
         let reply = managers.depart(DepartRequest {}).await?;
         Ok(reply.into_inner().ends_tasks)
     });
-    // A manager refuses if it no longer knows this node, or is an older version.
+    // A manager refuses if it no longer knows this node.
     answer.await.map(|answer| answer.unwrap_or(false))
 }
 

@@ -34,7 +34,7 @@ impl Peers for SharedPull {
             match self.distribution.download(&self.offer, digest, size).await {
                 Ok(Some(turn)) => drop(lock(&self.turns).insert(digest.clone(), turn)),
                 Ok(None) => {}
-                // For example, the leader is lost, or of an earlier version.
+                // For example, the leader is lost.
                 Err(error) => tracing::debug!(%digest, %error, "this layer is not shared"),
             }
         })

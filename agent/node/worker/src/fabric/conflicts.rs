@@ -1,5 +1,5 @@
 //! Resolves conflicting assignments. The kernel would reject the whole update or keep the last entry, so one side is left out here
-//! and reported. Current managers prevent such conflicts; earlier versions did not.
+//! and reported. Managers prevent such conflicts: this is the second line of defence.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;

@@ -104,12 +104,7 @@ impl MemoryFiles {
         made.map_err(failed("make"))?;
         // Not MS_NOEXEC: scripts are configs too, and containers have the files by bind mounts, which inherit it.
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
-        if self.is_mounted().map_err(failed("stat"))? {
-            // One that an earlier version has mounted may forbid it still.
-            let again = flags | MsFlags::MS_REMOUNT | MsFlags::MS_BIND;
-            mount(None::<&str>, &self.root, None::<&str>, again, None::<&str>)
-                .map_err(|errno| failed("allow programs on")(errno.into()))?;
-        } else {
+        if !self.is_mounted().map_err(failed("stat"))? {
             let attempt = |options: &str| {
                 mount(
                     Some("mini-secrets"),

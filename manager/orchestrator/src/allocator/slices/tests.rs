@@ -2,7 +2,7 @@ use model::*;
 use store::{Change, State, Transaction};
 
 use super::HOLD_MS;
-use crate::allocator::{SLICES_LEVEL, allocate};
+use crate::allocator::allocate;
 
 /// A cluster of nodes `n1`, `n2`, ... with one network `a`, and services that have a task for each time that a node is named.
 struct World {
@@ -22,7 +22,6 @@ impl World {
             Change::create(Cluster {
                 id: "c".to_owned(),
                 spec: ClusterSpec::standard(),
-                feature_level: SLICES_LEVEL,
                 ..Cluster::default()
             }),
             Change::create(network),
@@ -289,18 +288,6 @@ fn every_node_has_a_part_of_a_network_that_others_may_join() {
         "n5 10.0.0.48/28, n2 10.0.0.32/28, n3 10.0.0.16/28",
         "tasks come first, and what is missing for others is no trouble"
     );
-}
-
-#[test]
-fn older_managers_are_given_nothing_that_they_do_not_understand() {
-    let mut world = World::new("10.0.0.0/24", 1);
-    let mut cluster = Cluster::clone(world.state.cluster().expect("a cluster"));
-    cluster.feature_level = SLICES_LEVEL - 1;
-    world.commit(vec![Change::update(cluster)]);
-    world.tasks("web", "n1", 1, TaskState::Running);
-    world.settle();
-    assert_eq!(world.told(), "");
-    assert!(world.state.nodes().iter().all(|node| node.number == 0));
 }
 
 #[test]

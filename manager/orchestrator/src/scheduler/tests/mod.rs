@@ -447,23 +447,3 @@ fn tasks_on_encrypted_networks_go_where_can_be_encrypted() {
     let none = "no suitable node (2 nodes: no WireGuard for an encrypted network: run `modprobe wireguard` on the node)";
     placed(true, &[], &[none, none]);
 }
-
-#[test]
-fn tasks_avoid_nodes_that_would_ignore_their_settings() {
-    let placed = |cpu_shares: u64, levels: [u32; 2], expected: &[&str]| {
-        let mut nodes = vec![node("a", &[]), node("b", &[])];
-        for (node, level) in nodes.iter_mut().zip(levels) {
-            node.description.feature_level = level;
-        }
-        let weighted = |revision: &mut Revision| revision.task.container.cpu_shares = cpu_shares;
-        check(
-            &view(nodes, vec![revision("s", weighted)], vec![]),
-            2,
-            expected,
-        );
-    };
-    placed(0, [6, 7], &["a", "b"]);
-    placed(512, [6, 7], &["b", "b"]);
-    let none = "no suitable node (2 nodes: `cpu_shares` needs feature level 7: upgrade the node)";
-    placed(512, [6, 6], &[none, none]);
-}
