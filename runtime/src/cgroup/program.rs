@@ -325,19 +325,7 @@ mod tests {
         match load(&build(&devices::rules(&[]).unwrap())) {
             Ok(_) => {}
             Err(error) if error.raw_os_error() == Some(libc::EPERM) && !testkit::is_root() => {}
-            Err(error) if error.raw_os_error() == Some(libc::EINVAL) && !has_cgroup_programs() => {
-                eprintln!("skipped: this kernel has no cgroup programs")
-            }
             Err(error) => panic!("{error}"),
         }
-    }
-
-    /// Whether even the smallest program (allow everything) is unknown to this kernel.
-    fn has_cgroup_programs() -> bool {
-        load(&[
-            instruction(SET, VERDICT, 0, 0, 1),
-            instruction(EXIT, 0, 0, 0, 0),
-        ])
-        .is_ok()
     }
 }

@@ -284,15 +284,11 @@ fn shares_become_weights() {
 fn own(name: &str, resources: serde_json::Value) -> Option<Cgroups> {
     let resources: LinuxResources = serde_json::from_value(resources).unwrap();
     let path = format!("/mini-test-limits-{}/{name}", std::process::id());
-    let mut groups = Cgroups::plan(&path, Some(&resources)).ok()?;
-    match groups.create() {
-        Ok(()) => Some(groups),
-        Err(error) if nix::unistd::geteuid().is_root() => panic!("{}", error.chain()),
-        Err(_) => {
-            eprintln!("skipped: cgroups need root");
-            None
-        }
-    }
+    testkit::is_root().then(|| {
+        let mut groups = Cgroups::plan(&path, Some(&resources)).unwrap();
+        groups.create().unwrap();
+        groups
+    })
 }
 
 /// Runs in a child that has entered the groups; every step a raw system call.

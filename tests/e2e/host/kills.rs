@@ -54,10 +54,10 @@ fn a_killed_pull_is_resumed() {
     let reference = fake.push("app", "1", &image);
     fake.fault(&layer, Fault::Slow(20_000, Duration::from_millis(10)), 1);
     let pull = host.spawn(format!("pull -q {reference}"));
-    tests::eventually("the layer is asked for", || {
-        (fake.get_count(&layer) == 1).then_some(())
+    tests::eventually("a part of the layer is stored", || {
+        let partial = host.sh("find $MINI_DATA_ROOT -type f -size +16k").stdout;
+        (!partial.is_empty()).then_some(())
     });
-    sleep(Duration::from_millis(300));
     pull.kill9();
     host.minictl("images -q").ok().prints("");
     host.minictl(format!("pull -q {reference}")).ok();

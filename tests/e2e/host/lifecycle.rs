@@ -162,13 +162,12 @@ fn kill_sends_the_given_signal() {
     let script = "trap 'echo hup' HUP; echo ready; while :; do sleep 0.05; done";
     detached(&host, "hears", &image, &["sh", "-c", script]);
     host.wait_for_log("hears", "ready");
-    for signal in ["HUP", "SIGHUP", "1"] {
+    for (before, signal) in ["HUP", "SIGHUP", "1"].iter().enumerate() {
         host.minictl(format!("kill -s {signal} hears")).ok();
-        std::thread::sleep(Duration::from_millis(150));
+        tests::eventually("the signal is heard", || {
+            (host.minictl("logs hears").stdout.matches("hup").count() == before + 1).then_some(())
+        });
     }
-    tests::eventually("three signals heard", || {
-        (host.minictl("logs hears").stdout.matches("hup").count() == 3).then_some(())
-    });
     host.minictl("kill -s NOSUCH hears").refused(1, &["NOSUCH"]);
     host.minictl("rm -f hears").ok();
 }

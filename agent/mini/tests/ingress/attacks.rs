@@ -34,7 +34,7 @@ async fn check(port: u16, request: &[u8], status: u16) {
     assert!(cut || answered == status, "{answered}: {shown}");
     if status >= 400 {
         assert!(
-            wire.closed(Duration::from_secs(2)).await,
+            wire.closed(wait::timeout()).await,
             "nothing else is taken for a request: {shown}"
         );
     }
@@ -95,7 +95,7 @@ async fn a_length_beside_chunks_reaches_no_task() {
         let body = String::from_utf8(body).expect("text").to_lowercase();
         assert!(body.contains("transfer-encoding: chunked\r\n"), "{body}");
         assert!(!body.contains("content-length"), "{body}");
-        assert!(wire.closed(Duration::from_secs(2)).await);
+        assert!(wire.closed(wait::timeout()).await);
         assert_eq!(app.requests(), before + 1, "{lines}");
     }
 }
@@ -108,7 +108,11 @@ async fn a_broken_chunk_is_no_fault_of_the_task() {
     ingress.serve(1, port, vec![app.backend(true)]).await;
     // From here on two connections to the task wait for requests.
     let (mut first, mut second) = (Browser::new(port), Browser::new(port));
-    let (one, other) = tokio::join!(first.get("/slow"), second.get("/slow"));
+    let both = async {
+        app.has_requests(2).await;
+        app.release();
+    };
+    let (one, other, ()) = tokio::join!(first.get("/slow"), second.get("/slow"), both);
     assert_eq!(
         (one.expect("a page").status, other.expect("a page").status),
         (200, 200)
@@ -156,7 +160,6 @@ async fn nobody_keeps_a_connection_with_half_a_head() {
     let mut slow = connect(port).await.expect("a connection");
     let mut preface = connect(port).await.expect("a connection");
     preface.send(b"PRI * HTTP/2.0\r\n").await.expect("sent");
-    let started = Instant::now();
     let trickle = async {
         slow.send(b"GET / HTTP/1.1\r\nhost: a\r\n")
             .await
@@ -164,13 +167,14 @@ async fn nobody_keeps_a_connection_with_half_a_head() {
         while slow.send(b"x: y\r\n").await.is_some() {
             sleep(Duration::from_millis(200)).await;
         }
-        started.elapsed()
     };
-    let limit = Duration::from_secs(14);
-    let (trickled, silent, preface) =
-        tokio::join!(trickle, silent.closed(limit), preface.closed(limit));
-    assert!(silent && preface);
-    assert!(trickled < limit, "{trickled:?}");
+    let limit = wait::timeout();
+    let (trickled, silent, preface) = tokio::join!(
+        timeout(limit, trickle),
+        silent.closed(limit),
+        preface.closed(limit)
+    );
+    assert!(silent && preface && trickled.is_ok());
     assert_eq!(app.requests(), 0);
 }
 
@@ -325,14 +329,22 @@ async fn a_client_that_leaves_is_noticed() {
     wire.send(b"GET /never HTTP/1.1\r\nhost: a\r\n\r\n")
         .await
         .expect("sent");
-    sleep(Duration::from_millis(200)).await;
+    app.has_requests(1).await;
     assert_eq!(app.open(), 1);
     drop(wire);
-    sleep(Duration::from_millis(500)).await;
-    assert_eq!(app.open(), 0, "the task is told that nobody waits");
-    let stats = ingress.client.stats().await.expect("stats");
-    assert_eq!(stats.services[0].backends[0].in_flight, 0);
-    assert_eq!(stats.connections, 0);
+    app.is_disconnected().await;
+    let mut wait = testkit::Wait::start();
+    loop {
+        let stats = ingress.client.stats().await.expect("stats");
+        let is_logged = std::fs::read(ingress.log()).is_ok_and(|log| log.ends_with(b"\n"));
+        if is_logged && stats.services[0].backends[0].in_flight == 0 && stats.connections == 0 {
+            break;
+        }
+        assert!(
+            wait.pause_async().await,
+            "the request is not over: {stats:?}"
+        );
+    }
     let log = std::fs::read_to_string(ingress.log()).expect("a log");
     let line: serde_json::Value =
         serde_json::from_str(log.lines().next().expect("a line")).expect("JSON");

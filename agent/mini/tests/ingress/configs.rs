@@ -99,12 +99,13 @@ async fn a_port_that_is_lost_ends_gently() {
     let mut kept = Browser::new(port);
     assert_eq!(kept.get("/").await.expect("a page").status, 200);
     let slow = tokio::spawn(async move { Browser::new(port).get("/slow").await });
-    tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    app.has_requests(2).await;
     let nothing = Config {
         version: 2,
         listeners: Vec::new(),
     };
     ingress.client.apply(&nothing).await.expect("applied");
+    app.release();
     let slow = slow.await.expect("joined").expect("a page");
     assert_eq!(slow.status, 200);
     assert!(slow.head.contains("connection: close"), "{}", slow.head);

@@ -13,6 +13,7 @@ use hyper::body::{Body, Frame, Incoming};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use ingress::{Backend, Certificate, Protocol};
 use rustls::pki_types::{CertificateDer, ServerName};
+use testkit::wait;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsConnector;
 
@@ -96,7 +97,7 @@ async fn a_client_without_a_host_gets_what_has_every_host() {
     let head = wire.head().await.expect("a head");
     assert!(head.contains(" 200 "), "{head}");
     assert_eq!(wire.body(&head).await.expect("a body"), b"a");
-    assert!(wire.closed(Duration::from_secs(2)).await);
+    assert!(wire.closed(wait::timeout()).await);
 }
 
 #[tokio::test]
@@ -118,17 +119,15 @@ async fn a_client_that_waits_for_100_gets_it() {
 
 #[tokio::test]
 async fn a_response_comes_as_it_is_made() {
-    let (_ingress, port, _app) = one_app().await;
+    let (_ingress, port, app) = one_app().await;
     let mut wire = connect(port).await.expect("a connection");
-    let started = Instant::now();
     wire.send(b"GET /stream HTTP/1.1\r\nhost: a\r\n\r\n")
         .await
         .expect("sent");
     let head = wire.head().await.expect("a head");
-    let first = started.elapsed();
+    app.release();
     let body = wire.body(&head).await.expect("a body");
     assert_eq!(String::from_utf8_lossy(&body), "part ".repeat(5));
-    assert!(started.elapsed() > first + Duration::from_millis(300));
 }
 
 #[tokio::test]
@@ -174,8 +173,7 @@ async fn websocket_passes_both_ways() {
     let stats = ingress.client.stats().await.expect("stats");
     assert_eq!(stats.services[0].backends[0].in_flight, 1);
     drop(wire);
-    tokio::time::sleep(Duration::from_millis(300)).await;
-    assert_eq!(app.open(), 0);
+    app.is_disconnected().await;
     // A client can't ask a task to upgrade to HTTP/2.
     let page = Browser::new(port)
         .ask("GET /head HTTP/1.1\r\nhost: a\r\nconnection: upgrade, http2-settings\r\nupgrade: h2c\r\nhttp2-settings: x\r\n\r\n")

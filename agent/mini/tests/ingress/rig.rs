@@ -157,6 +157,16 @@ pub(crate) struct Seen {
     pub(crate) requests: AtomicUsize,
     pub(crate) connections: AtomicUsize,
     pub(crate) open: AtomicUsize,
+    released: AtomicBool,
+}
+
+impl Seen {
+    async fn released(&self) {
+        wait::holds("the test releases the responses", || {
+            self.released.load(SeqCst)
+        })
+        .await;
+    }
 }
 
 impl App {
@@ -210,6 +220,26 @@ impl App {
         self.seen.requests.load(SeqCst)
     }
 
+    /// Lets the responses to `/slow` and `/stream` go on. They wait for this.
+    pub(crate) fn release(&self) {
+        self.seen.released.store(true, SeqCst);
+    }
+
+    /// Waits until at least `count` requests have arrived.
+    pub(crate) async fn has_requests(&self, count: usize) {
+        wait::holds("requests reach the task", || self.requests() >= count).await;
+    }
+
+    /// Waits for a hundred further requests.
+    pub(crate) async fn works(&self) {
+        self.has_requests(self.requests() + 100).await;
+    }
+
+    /// Waits until it has no connection.
+    pub(crate) async fn is_disconnected(&self) {
+        wait::holds("the task's connections are closed", || self.open() == 0).await;
+    }
+
     pub(crate) fn open(&self) -> usize {
         self.seen.open.load(SeqCst)
     }
@@ -258,13 +288,13 @@ async fn answer_all(stream: TcpStream, name: &str, seen: &Seen) -> Option<()> {
                 wire.closed(Duration::MAX).await;
                 return None;
             }
-            "/slow" => sleep(Duration::from_millis(300)).await,
+            "/slow" => seen.released().await,
             "/stream" => {
                 wire.send(b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n")
                     .await?;
                 for _ in 0..5 {
                     wire.send(b"5\r\npart \r\n").await?;
-                    sleep(Duration::from_millis(100)).await;
+                    seen.released().await;
                 }
                 wire.send(b"0\r\n\r\n").await?;
                 continue;

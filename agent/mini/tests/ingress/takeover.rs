@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use testkit::wait;
 use tokio::time::sleep;
 
 use crate::ports::free_port;
@@ -33,11 +34,11 @@ async fn a_takeover_under_load_loses_nothing() {
         .collect();
     let mut idle = Browser::new(port);
     idle.get("/").await.expect("a page");
-    sleep(Duration::from_millis(400)).await;
+    a.works().await;
     let mut middle = old.successor().await;
     assert_ne!(middle.pid(), old.pid());
-    assert!(old.ended(Duration::from_secs(10)).await, "the old one ends");
-    sleep(Duration::from_millis(300)).await;
+    assert!(old.ended(wait::timeout()).await, "the old one ends");
+    a.works().await;
     let mut new = middle.successor().await;
     for task in fresh {
         assert_eq!(task.await.expect("joined"), Vec::<String>::new());
@@ -45,7 +46,7 @@ async fn a_takeover_under_load_loses_nothing() {
     let (good, failures) = load.stop().await;
     assert_eq!(failures, Vec::<String>::new());
     assert!(good > 100, "{good}");
-    assert!(middle.ended(Duration::from_secs(10)).await);
+    assert!(middle.ended(wait::timeout()).await);
     let stats = new.client.stats().await.expect("stats");
     assert_eq!(stats.version, 4, "it serves what the old one did");
     new.serve(5, port, vec![b.backend(true)]).await;
@@ -65,18 +66,16 @@ async fn what_is_under_way_is_finished_by_the_old_one() {
         .expect("sent");
     assert!(tunnel.head().await.expect("a head").contains(" 101 "));
     let stream = tokio::spawn(async move { Browser::new(port).get("/stream").await });
-    sleep(Duration::from_millis(150)).await;
+    app.has_requests(2).await;
     let _new = old.successor().await;
+    app.release();
     let page = stream.await.expect("joined").expect("a page");
     assert_eq!(page.body, "part ".repeat(5));
     tunnel.send(b"still there").await.expect("sent");
     assert_eq!(tunnel.some().await.expect("an echo"), b"still there");
     assert!(!old.ended(Duration::from_millis(200)).await);
     drop(tunnel);
-    assert!(
-        old.ended(Duration::from_secs(5)).await,
-        "nothing is left to do"
-    );
+    assert!(old.ended(wait::timeout()).await, "nothing is left to do");
 }
 
 #[tokio::test]

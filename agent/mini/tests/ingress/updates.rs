@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use ingress::Backend;
+use testkit::wait;
 use tokio::time::sleep;
 
 use crate::ports::free_port;
@@ -21,11 +22,11 @@ async fn a_killed_task_costs_no_request() {
     let all = vec![a.backend(true), b.backend(true), c.backend(true)];
     ingress.serve(1, port, all).await;
     let load = Load::start(port, 25);
-    sleep(Duration::from_millis(500)).await;
+    a.works().await;
     a.kill().await;
-    sleep(Duration::from_millis(500)).await;
+    b.works().await;
     b.kill().await;
-    sleep(Duration::from_millis(500)).await;
+    c.works().await;
     let (good, failures) = load.stop().await;
     assert_eq!(failures, Vec::<String>::new());
     assert!(good > 100, "{good}");
@@ -58,7 +59,7 @@ async fn rolling_replacement_under_load_loses_nothing() {
     let load = Load::start(port, 25);
     let mut version = 1;
     for round in 0..6 {
-        sleep(Duration::from_millis(150)).await;
+        tasks[0].works().await;
         // The sequence of an update: the new one serves, the old one drains, the old one dies abruptly.
         tasks.push(App::start(&format!("new-{round}")).await);
         version += 1;
@@ -69,7 +70,7 @@ async fn rolling_replacement_under_load_loses_nothing() {
         version += 1;
         ingress.serve(version, port, backends).await;
         if round % 2 == 0 {
-            sleep(Duration::from_millis(50)).await;
+            tasks[2].works().await;
             old.kill().await;
             version += 1;
             ingress.serve(version, port, ready(&tasks)).await;
@@ -79,6 +80,7 @@ async fn rolling_replacement_under_load_loses_nothing() {
             old.kill().await;
         }
     }
+    tasks[2].works().await;
     let (good, failures) = load.stop().await;
     assert_eq!(failures, Vec::<String>::new());
     assert!(good > 100, "{good}");
@@ -93,7 +95,7 @@ async fn who_drains_finishes_and_gets_nothing_new() {
     ingress.serve(1, port, vec![a.backend(true)]).await;
     assert_eq!(Browser::new(port).get("/").await.expect("a page").body, "a");
     let slow = tokio::spawn(async move { Browser::new(port).get("/slow").await });
-    sleep(Duration::from_millis(100)).await;
+    a.has_requests(2).await;
     ingress
         .serve(2, port, vec![a.backend(false), b.backend(true)])
         .await;
@@ -101,10 +103,10 @@ async fn who_drains_finishes_and_gets_nothing_new() {
     for _ in 0..20 {
         assert_eq!(browser.get("/").await.expect("a page").body, "b");
     }
+    a.release();
     let finished = slow.await.expect("joined").expect("a page");
     assert_eq!((finished.status, finished.body.as_str()), (200, "a"));
-    sleep(Duration::from_millis(100)).await;
-    assert_eq!(a.open(), 0, "connections to a task that drains are closed");
+    a.is_disconnected().await;
     assert_eq!(a.requests(), 2);
     // If no task is ready, a draining one is used.
     ingress.serve(3, port, vec![a.backend(false)]).await;
@@ -172,10 +174,10 @@ async fn who_is_gone_keeps_nobody_waiting() {
     ingress.serve(1, port, vec![a.backend(true)]).await;
     // As if its host were dead: there is no answer, and no reset either.
     let stuck = tokio::spawn(async move { Browser::new(port).get("/never").await });
-    sleep(Duration::from_millis(200)).await;
+    a.has_requests(1).await;
     assert_eq!(a.requests(), 1);
     ingress.serve(2, port, vec![b.backend(true)]).await;
-    sleep(Duration::from_millis(300)).await;
+    b.has_requests(1).await;
     assert_eq!(b.requests(), 1, "the request has gone to the other task");
     stuck.abort();
 }
@@ -207,7 +209,7 @@ async fn failures_name_the_service() {
         "web: no task can be reached\n",
     )
     .await;
-    check(3, quick, "/slow", 504, "web: no response within 200ms\n").await;
+    check(3, quick, "/never", 504, "web: no response within 200ms\n").await;
     check(
         4,
         route(vec![app.backend(true)]),
@@ -246,7 +248,7 @@ async fn a_body_that_stops_to_come_is_not_waited_for() {
         wire.send(request.as_bytes()).await.expect("sent");
         let head = wire.head().await.expect("a head");
         assert!(head.starts_with("HTTP/1.1 408"), "{method}: {head}");
-        assert!(wire.closed(Duration::from_secs(2)).await, "{method}");
+        assert!(wire.closed(wait::timeout()).await, "{method}");
     }
     // A slow upload takes longer than that, and succeeds.
     let mut wire = crate::rig::connect(port).await.expect("a connection");
@@ -270,7 +272,7 @@ async fn the_task_with_the_fewest_requests_is_asked() {
     let slow: Vec<_> = (0..5)
         .map(|_| tokio::spawn(async move { Browser::new(port).get("/slow").await }))
         .collect();
-    sleep(Duration::from_millis(100)).await;
+    a.has_requests(5).await;
     ingress
         .serve(2, port, vec![a.backend(true), b.backend(true)])
         .await;
@@ -278,6 +280,7 @@ async fn the_task_with_the_fewest_requests_is_asked() {
     for _ in 0..10 {
         assert_eq!(browser.get("/").await.expect("a page").body, "b");
     }
+    a.release();
     for request in slow {
         assert_eq!(request.await.expect("joined").expect("a page").status, 200);
     }

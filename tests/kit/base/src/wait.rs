@@ -43,6 +43,14 @@ pub fn within<T>(limit: Duration, probe: impl FnMut() -> Option<T>) -> Option<T>
     Wait::at_most(scaled(limit)).poll(probe)
 }
 
+/// Waits in an async test until `condition` holds. Panics with `what` after the [`timeout`].
+pub async fn holds(what: &str, mut condition: impl FnMut() -> bool) {
+    let mut wait = Wait::start();
+    while !condition() {
+        assert!(wait.pause_async().await, "timed out: {what}");
+    }
+}
+
 /// The pauses of a loop that waits for a condition:
 ///
 /// ```text

@@ -157,7 +157,12 @@ impl Daemons {
         let asked = InitRequest {
             advertise_address,
             listen_address,
-            spec: Some(spec),
+            // With the default timers, a busy machine has elections all the time.
+            spec: Some(ClusterSpec {
+                heartbeat_ms: 150,
+                election_ms: 750,
+                ..spec
+            }),
             ..InitRequest::default()
         };
         self.host_client(name)
