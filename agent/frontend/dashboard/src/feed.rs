@@ -16,8 +16,8 @@ use engine::Engine;
 use model::NodeRole;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Code, Status};
 
 use crate::board::Board;
 use crate::headline::Headline;

@@ -7,8 +7,8 @@ use api::v1::dispatcher_client::DispatcherClient;
 use engine::Config;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::task::JoinSet;
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Code, Status};
 use worker::{EngineExecutor, Executor, NodeInfo, UnavailableExecutor, Worker};
 
 use crate::description::hostname;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use orchestrator::{Acks, allocator};
+use orchestrator::Acks;
 use store::View;
 
 use crate::manager::Manager;

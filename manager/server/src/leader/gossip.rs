@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use identity::GossipKey;
 use model::Cluster;
-use orchestrator::allocator;
 use store::{Change, View};
 use tonic::Status;
 

@@ -5,7 +5,6 @@ use model::{Cluster, Node, NodeRole};
 use store::{Change, View};
 use tonic::Status;
 
-use super::gossip;
 use crate::clock::now_ms;
 use crate::failure;
 use crate::manager::Manager;

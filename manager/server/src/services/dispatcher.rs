@@ -12,7 +12,6 @@ use api::v1::{
     UpdateTasksRequest,
 };
 use model::{Node, NodeState};
-use orchestrator::allocator;
 use prost::Message;
 use store::{Change, View};
 use tokio::sync::mpsc;

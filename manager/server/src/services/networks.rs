@@ -7,7 +7,7 @@ use api::v1::{
 };
 use ipnet::IpNet;
 use model::{Network, NetworkSpec, Peer, ServiceEndpoints, TaskSpec};
-use orchestrator::{allocator, endpoints};
+use orchestrator::endpoints;
 use store::{Change, View};
 use tonic::Status;
 
@@ -30,8 +30,8 @@ pub(crate) async fn create(
     check(&spec)?;
     let name = spec.name.clone();
     manager
-        .change(request_id, |view| {
-            admit(view, &spec)?;
+        .change(request_id, |_| {
+            admit(&spec)?;
             Ok(vec![Change::create(Network {
                 id: identity::new_id(),
                 spec: spec.clone(),
@@ -125,7 +125,7 @@ fn is_used(task: &TaskSpec, network: &Network) -> bool {
 }
 
 /// Refuses a network that nodes could not have.
-pub(crate) fn admit(view: &View, spec: &NetworkSpec) -> Result<(), Status> {
+pub(crate) fn admit(spec: &NetworkSpec) -> Result<(), Status> {
     let refused = spec.refuse_ipv6();
     refused.map_err(|reason| Status::invalid_argument(format!("network {}: {reason}", spec.name)))
 }

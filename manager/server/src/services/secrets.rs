@@ -31,7 +31,7 @@ pub(crate) async fn create(
     check_name("secret", &spec.name)?;
     let name = spec.name.clone();
     manager
-        .change(request_id, |view| {
+        .change(request_id, |_| {
             Ok(vec![Change::create(Secret {
                 id: identity::new_id(),
                 spec: spec.clone(),

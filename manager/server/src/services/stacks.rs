@@ -123,7 +123,7 @@ async fn carry_out(
     let mut view = manager.read().await?;
     if plan_only {
         let decided = decide(&view)?;
-        admit_networks(&view, &decided.changes)?;
+        admit_networks(&decided.changes)?;
         let version = view.version();
         return Ok(reply(decided, version));
     }
@@ -139,7 +139,7 @@ async fn carry_out(
         .change(request_id, |view| {
             let mut deploy = decide(view)?;
             let changes = std::mem::take(&mut deploy.changes);
-            admit_networks(view, &changes)?;
+            admit_networks(&changes)?;
             decided = Some(deploy);
             check_size("the deployment", &changes)?;
             Ok(changes)
@@ -161,12 +161,12 @@ async fn carry_out(
 }
 
 /// Refuses networks that nodes could not have.
-fn admit_networks(view: &View, changes: &[Change]) -> Result<(), Status> {
+fn admit_networks(changes: &[Change]) -> Result<(), Status> {
     for change in changes {
         if let Some(Action::Create(object)) = &change.action
             && let Some(Kind::Network(network)) = &object.kind
         {
-            networks::admit(view, &network.spec)?;
+            networks::admit(&network.spec)?;
         }
     }
     Ok(())
