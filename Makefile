@@ -23,9 +23,6 @@ BUILD_PACKAGES := gcc libc6-dev
 TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl iptables
 DEMO_PACKAGES  := mmdebstrap docker-registry iproute2 nftables curl
 BENCH_PACKAGES := $(TEST_PACKAGES) e2fsprogs
-# The programs that benchmarks compare us with: the command, and the Debian package to install if it is missing. Docker and containerd
-# come from tests/setup/docker.
-PEERS          := runc:runc crun:crun
 
 ROOT := $(filter 0,$(shell id -u))
 SUDO := $(if $(ROOT),,sudo)
@@ -33,7 +30,7 @@ SUDO := $(if $(ROOT),,sudo)
 # The profile that `make deb` packages: dist, or debug, which builds much faster.
 PROFILE        ?= dist
 
-.PHONY: help build dist dev deb demo shell pictures test test-all stress test-vm test-callers lab-test lab-files lab-tools clients bench bench-cluster bench-network chaos differential soak soak-dashboard fuzz lint images install uninstall clean build-packages
+.PHONY: help build dist dev deb demo shell pictures test test-all stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos differential soak soak-dashboard fuzz lint images install uninstall clean build-packages
 
 help:
 	@echo 'make build      the programs, lightly optimised: $(RELEASE_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
@@ -42,6 +39,7 @@ help:
 	@echo "make shell      opens a shell on the demo's host, to try things out; leaves nothing behind"
 	@echo 'make test       runs what CI checks: lint, unit tests, simulations, and the main end-to-end tests (these need root)'
 	@echo 'make test-all   the same with all end-to-end tests, and three virtual machines in place of one'
+	@echo 'make test-tools runs benchmarks, chaos, soak, differential and fuzzers once, at a tiny size (part of make test-all)'
 	@echo 'make stress     repeats tests on a busy machine (TESTS=NAME TIMES=20)'
 	@echo "make test-vm    tests a cluster of three virtual machines with Debian 12's kernel and systemd (part of make test-all)"
 	@echo 'make lab-test   the same, with power cuts, reboots, pulled cables, and the tests of single hosts on that kernel'
@@ -119,7 +117,7 @@ else
 endif
 	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run $(TIER)
 ifneq ($(ROOT),)
-	@$(MAKE) --no-print-directory test-vm VM_EXTENT=$(VM_EXTENT)
+	@$(MAKE) --no-print-directory test-vm $(if $(filter all,$(TIER)),test-tools) VM_EXTENT=$(VM_EXTENT)
 endif
 
 stress: dev
@@ -161,50 +159,30 @@ clients: dev
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' ENGINE='$(ENGINE)' RANDOM_SECONDS='$(SECONDS)' \
 	    BOLLARD=$(abspath $(TARGET_DIR))/clients/debug/bollard-job tests/compat/clients/run $(JOBS)
 
-# The measuring program is not a release build, which would abort on a panic before it stops Docker and removes its disk.
+# ROWS selects rows, and DIVISOR=10 divides their rounds and sizes.
 bench: dist
-	@missing=; for peer in $(PEERS); do \
-	    PATH=$$PATH:/usr/sbin:/sbin command -v $${peer%:*} >/dev/null || missing="$$missing $${peer#*:}"; \
-	done; tests/setup/packages 'the benchmarks' $(BENCH_PACKAGES) $$missing
-	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
-	$(CARGO) build --package tests --bin bench
-	$(CARGO) build --profile dist --package tests --bin probe
-	@install -D -C $(TARGET_DIR)/dist/probe $(DIST_BIN)/probe
-	@status=0; \
-	$(SUDO) env MINI_BIN_DIR=$(DIST_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_BENCH_QUICK=$(MINI_BENCH_QUICK) \
-	    MINI_CRUN="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/newest crun)" \
-	    MINI_PODMAN="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/newest podman)" \
-	    MINI_DOCKER="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/docker)" $(TARGET_DIR)/debug/bench $(ROWS) || status=1; \
-	$(if $(ROWS),,$(MAKE) --no-print-directory bench-cluster || status=1; $(MAKE) --no-print-directory bench-network || status=1;) exit $$status
+	$(CARGO) build --profile dist --package load --package tests --bin load --bin probe
+	@install -C $(TARGET_DIR)/dist/load $(TARGET_DIR)/dist/probe $(DIST_BIN)
+	$(CARGO) build --profile measure --package bench
+	@$(call bench,$(DIST_BIN),measure,$(or $(DIVISOR),1))
 
-# The second part of `bench`: the managers beside etcd, services beside Docker Swarm, and 1,000 nodes without containers
-# (MINI_HOLLOW_AGENTS=10000). CLUSTER_ROWS='writes failover memory restart create swarm gates scheduler images hollow dashboard'
-bench-cluster: dist
-	@missing=; for peer in etcd:etcd-server dockerd:docker.io; do \
-	    PATH=$$PATH:/usr/sbin:/sbin command -v $${peer%:*} >/dev/null || missing="$$missing $${peer#*:}"; \
-	done; tests/setup/packages 'the benchmarks' $(BENCH_PACKAGES) $$missing
-	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
-	$(CARGO) build --profile dist --package cluster-bench
-	@$(SUDO) env MINI_BIN_DIR=$(DIST_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_HOLLOW_AGENTS=$(or $(MINI_HOLLOW_AGENTS),1000) \
-	    PATH="$$PATH" NODE_PATH="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/browser)" \
-	    $(TARGET_DIR)/dist/cluster-bench $(CLUSTER_ROWS)
+# $(call bench,PROGRAMS,PROFILE,DIVISOR)
+bench = tests/setup/packages 'the benchmarks' $(BENCH_PACKAGES) && $(SUDO) env PATH="$$PATH" MINI_BIN_DIR=$(1) MINI_CACHE='$(MINI_CACHE)' \
+    MINI_BENCH_DIVISOR=$(3) $(if $(MINI_HOLLOW_AGENTS),MINI_HOLLOW_AGENTS=$(MINI_HOLLOW_AGENTS)) tests/bench/run $(TARGET_DIR)/$(2)/bench $(ROWS)
+
+# Runs the tools that are too slow for tests once, at a tiny size, so that they don't break unnoticed.
+test-tools: dev
+	@$(call bench,$(DEV_BIN),debug,100)
+	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/cluster-chaos --seed 1 --minutes 0.1 --only scaled
+	$(TARGET_DIR)/debug/soak --seeds 0..2
+	$(TARGET_DIR)/debug/chaos --seeds 0..2
+	@$(MAKE) --no-print-directory differential SCRIPTS=0..2
+	@CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_DEBUG=false $(MAKE) --no-print-directory fuzz SECONDS=1
 
 # Extra tools for tests in a lab: a server and a load generator.
 lab-tools: build
 	$(CARGO) build --release --package tests --bin probe
 	@install -D -C $(TARGET_DIR)/release/probe $(RELEASE_BIN)/probe
-
-# The third part of `bench`: updates and faults under load, and the cost of a published port. NETWORK_ROWS='updates hosts programmed throughput',
-# MINI_BENCH_SECONDS=20 for a quick look (the long phases take 120).
-bench-network: dist
-	@missing=; for peer in node:nodejs npm:npm nginx:nginx-light; do \
-	    PATH=$$PATH:/usr/sbin:/sbin command -v $${peer%:*} >/dev/null || missing="$$missing $${peer#*:}"; \
-	done; tests/setup/packages 'the benchmarks' $(BENCH_PACKAGES) $$missing
-	$(CARGO) build --profile dist --package load --package tests --bin load --bin probe --bin network-bench
-	@install -C $(TARGET_DIR)/dist/load $(TARGET_DIR)/dist/probe $(DIST_BIN)
-	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
-	@$(SUDO) env MINI_BIN_DIR=$(DIST_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_BENCH_SECONDS=$(or $(MINI_BENCH_SECONDS),120) \
-	    MINI_AUTOCANNON="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/autocannon)" $(TARGET_DIR)/dist/network-bench $(NETWORK_ROWS)
 
 # Injects seeded random faults into a lab under constant load. Reports unexpected failures, delays and the seed. SEED=17 MINUTES=1
 # ONLY=drained. The program itself is not a release build, which would abort on a panic before it takes the lab down.

@@ -123,8 +123,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("simulation", &["consensus", "wal"]),
     ("world", &["model", "orchestrator", "store"]),
     (
-        "cluster-bench",
+        "bench",
         &[
+            "testkit",
+            "tests",
             "api",
             "consensus",
             "identity",

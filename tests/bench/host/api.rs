@@ -9,10 +9,10 @@ use std::time::Instant;
 use tests::command::run;
 use tests::docker_socket::{DockerSocket, Reply};
 
-use crate::containers::{IDLE, five_services, row};
+use crate::host::containers::{IDLE, five_services, row};
+use crate::host::rows::{Bench, parent_of};
 use crate::measure::{median, processor_time, proportional_memory, scaled, time};
-use crate::rows::{Bench, parent_of};
-use crate::table::{Bar, Row};
+use crate::row::{Bar, Row};
 
 /// A process that serves the API.
 struct Server<'a> {
@@ -92,7 +92,7 @@ fn timed(
         rounds,
         medians,
         "ms",
-        Bar::Ratio(bar),
+        Bar::AtMost(bar),
     )
 }
 
@@ -169,7 +169,7 @@ fn logs(servers: &[Server<'_>; 2]) -> Vec<Row> {
     let used = format!("API: processor time for docker logs -f of {lines} lines");
     let lost = "the same: lines lost".to_owned();
     vec![
-        row(used, 1, [ours.0, docker.0], "s", Bar::Ratio(1.0)),
+        row(used, 1, [ours.0, docker.0], "s", Bar::AtMost(1.0)),
         row(lost, 1, [ours.1, docker.1], "lines", Bar::Below(1.0)),
     ]
 }

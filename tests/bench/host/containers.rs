@@ -5,9 +5,9 @@ use std::process::{Command, Stdio};
 
 use tests::command::run;
 
+use crate::host::rows::{Bench, parent_of};
 use crate::measure::{Candidate, in_turns, median, proportional_memory, scaled, time};
-use crate::rows::{Bench, parent_of};
-use crate::table::{Bar, Row};
+use crate::row::{Bar, Row};
 
 /// A command that idles, and ends at once when it is stopped.
 pub(crate) const IDLE: [&str; 3] = ["sh", "-c", "trap exit TERM; sleep 10000 & wait"];
@@ -132,7 +132,7 @@ pub(crate) fn copy(bench: &Bench<'_>) -> Vec<Row> {
                 rounds,
                 [times[0], times[1]],
                 "s",
-                Bar::Ratio(0.5),
+                Bar::AtMost(0.5),
             ));
         }
     }
@@ -213,8 +213,8 @@ fn phases<const N: usize>(
         for (at, (_, peer_name, ratio)) in peers.iter().enumerate() {
             let medians = [of(0), of(at + 1)];
             rows.push(Row {
-                peer_name,
-                ..row(work.clone(), rounds, medians, "ms", Bar::Ratio(*ratio))
+                peer: Some((peer_name, medians[1])),
+                ..row(work.clone(), rounds, medians, "ms", Bar::AtMost(*ratio))
             });
         }
     }
@@ -230,10 +230,9 @@ pub(crate) fn row(
 ) -> Row {
     Row {
         work,
-        rounds,
-        peer_name: "docker",
+        rounds: rounds.to_string(),
         ours,
-        peer,
+        peer: Some(("docker", peer)),
         unit,
         bar,
     }

@@ -10,9 +10,9 @@ use tests::images::{busybox, repository};
 use tests::registry::Registry;
 use tests::{Running, eventually};
 
+use crate::host::rows::Bench;
 use crate::measure::{Cost, cost, median, peak_memory, scaled};
-use crate::rows::Bench;
-use crate::table::{Bar, Row};
+use crate::row::{Bar, Row};
 
 const ROUNDS: usize = 5;
 /// The number of source files in the context of a build, 100 in each directory.
@@ -240,12 +240,11 @@ fn time_row(
         .unzip();
     Row {
         work: work.to_owned(),
-        rounds: ours.len(),
-        peer_name,
+        rounds: ours.len().to_string(),
         ours: median(ours),
-        peer: median(peer),
+        peer: Some((peer_name, median(peer))),
         unit: "s",
-        bar: Bar::Ratio(ratio),
+        bar: Bar::AtMost(ratio),
     }
 }
 
@@ -257,10 +256,9 @@ fn memory_row(
 ) -> Row {
     Row {
         work: format!("peak memory of {verb} (RSS), the largest of all rounds"),
-        rounds: ours.clone().count(),
-        peer_name,
+        rounds: ours.clone().count().to_string(),
         ours: largest(ours),
-        peer,
+        peer: Some((peer_name, peer)),
         unit: "MB",
         bar: MEMORY,
     }

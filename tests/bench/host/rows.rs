@@ -7,11 +7,11 @@ use tests::command::run;
 use tests::docker::Docker;
 use tests::host::binary;
 
-use crate::measure::{Candidate, in_turns, median, proportional_memory};
-use crate::podman::Podman;
-use crate::table::{Bar, Row};
+use crate::host::podman::Podman;
+use crate::measure::{Candidate, Count, in_turns, median, proportional_memory};
+use crate::row::{Bar, Row};
 
-const ROUNDS: usize = 20;
+const ROUNDS: Count = Count(20);
 
 /// The engines with the small image, on one fresh file system.
 pub(crate) struct Bench<'a> {
@@ -79,15 +79,14 @@ impl Bench<'_> {
         let line = ["run", "--rm", "--network", network, &self.small, "true"];
         let ours = Candidate::new(|| self.minictl(&line));
         let docker = Candidate::new(|| self.docker.client(self.host, &line));
-        let times = in_turns(ROUNDS, &[ours, docker]);
+        let times = in_turns(ROUNDS.get(), &[ours, docker]);
         Row {
             work: work.to_owned(),
-            rounds: ROUNDS,
-            peer_name: "docker",
+            rounds: ROUNDS.to_string(),
             ours: times[0] * 1e3,
-            peer: times[1] * 1e3,
+            peer: Some(("docker", times[1] * 1e3)),
             unit: "ms",
-            bar: Bar::Ratio(0.1),
+            bar: Bar::AtMost(0.1),
         }
     }
 }
@@ -106,7 +105,9 @@ pub(crate) fn memory(bench: &Bench<'_>) -> Vec<Row> {
     let beside = |pid: i32| proportional_memory(parent_of(pid));
     let mut ours = Vec::new();
     let mut theirs = Vec::new();
-    let names: Vec<String> = (0..ROUNDS).map(|number| format!("idle{number}")).collect();
+    let names: Vec<String> = (0..ROUNDS.get())
+        .map(|number| format!("idle{number}"))
+        .collect();
     for name in &names {
         let line = ["run", "-d", "--name", name, &bench.small, "sleep", "1000"];
         run(bench.minictl(&line)).ok();
@@ -138,10 +139,9 @@ pub(crate) fn memory(bench: &Bench<'_>) -> Vec<Row> {
     }
     vec![Row {
         work: "memory beside an idle container (PSS)".to_owned(),
-        rounds: ROUNDS,
-        peer_name: "docker's shim",
+        rounds: ROUNDS.to_string(),
         ours: median(ours),
-        peer: median(theirs),
+        peer: Some(("docker's shim", median(theirs))),
         unit: "MB",
         bar: Bar::Below(0.5),
     }]

@@ -13,15 +13,15 @@ use tests::host::binary;
 use tests::namespaces::Namespaces;
 use tests::{Running, eventually};
 
+use crate::host::rows::Bench;
 use crate::measure::{PAUSE, median, peak_memory, scaled};
-use crate::rows::Bench;
-use crate::table::{Bar, Row};
+use crate::row::{Bar, Row};
 
 const ROUNDS: usize = 100;
 const CONTAINERS: usize = 1000;
 const AT_A_TIME: usize = 8;
 /// At least 2.5 times as fast.
-const BESIDE_CRUN: Bar = Bar::Ratio(0.4);
+const BESIDE_CRUN: Bar = Bar::AtMost(0.4);
 
 /// One of the runtimes.
 struct Runtime<'a> {
@@ -89,7 +89,7 @@ pub(crate) fn all(bench: &Bench<'_>) -> Vec<Row> {
             true,
             &|| run_true(&ours),
             ("floor.c", &|| succeed(floor())),
-            Bar::Ratio(2.0),
+            Bar::AtMost(2.0),
         ),
         beside_crun("run /bin/true", true, &run_true),
         beside_crun("run /bin/true, back to back", false, &run_true),
@@ -150,7 +150,7 @@ fn with_running_containers(runtimes: [&Runtime<'_>; 2], bundles: &[Bundle<'_>; 2
             ours,
             (crun, theirs),
             "MB",
-            Bar::Ratio(1.0),
+            Bar::AtMost(1.0),
         ),
     ]
 }
@@ -306,10 +306,9 @@ fn row(
 ) -> Row {
     Row {
         work: work.to_owned(),
-        rounds,
-        peer_name: peer.0,
+        rounds: rounds.to_string(),
         ours,
-        peer: peer.1,
+        peer: Some(peer),
         unit,
         bar,
     }

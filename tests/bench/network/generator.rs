@@ -63,9 +63,8 @@ impl Generator {
             load.phase("all");
             return Generator::Load(load);
         }
-        let program = std::env::var(AUTOCANNON).unwrap_or_else(|_| {
-            panic!("{AUTOCANNON} says where autocannon.js is: run make bench-network")
-        });
+        let program = std::env::var(AUTOCANNON)
+            .unwrap_or_else(|_| panic!("{AUTOCANNON} says where autocannon.js is: run make bench"));
         let mut command = cluster.command(&cluster.client, "node");
         command.args(["-e", SCRIPT, &program, &CONNECTIONS.to_string()]);
         for node in nodes {

@@ -4,11 +4,12 @@ use std::time::{Duration, Instant};
 
 use tests::cluster_with_client::ClusterWithClient;
 
-use crate::column::{COLUMNS, Column, remove, task_addresses, until, until_served};
-use crate::generator::{CONNECTIONS, Generator, Manner};
+use crate::measure::Count;
+use crate::network::column::{COLUMNS, Column, remove, task_addresses, until, until_served};
+use crate::network::generator::{CONNECTIONS, Generator, Manner};
 use crate::table::{Cell, Table};
 
-const ROUNDS: usize = 3;
+const ROUNDS: Count = Count(3);
 const NAME: &str = "web";
 const TASKS: usize = 4;
 const LOST: &str = "node3";
@@ -40,7 +41,7 @@ pub(crate) fn measure() -> Table {
         cluster.serve(NAME, "graceful", &flags);
         let (mut out, mut replaced) = (0.0f64, 0.0f64);
         let (mut failed, mut requests, mut reasons) = (0, 0, Vec::new());
-        for _ in 0..ROUNDS {
+        for _ in 0..ROUNDS.get() {
             until_served(&cluster, column, NAME, TASKS, &["node1", "node2", LOST]);
             spread(&cluster);
             let generator =
@@ -62,7 +63,7 @@ pub(crate) fn measure() -> Table {
             false => format!(" ({})", reasons.join("; ")),
         };
         // Each client has one request on its way at most.
-        let excused = (ROUNDS * CONNECTIONS) as u64;
+        let excused = (ROUNDS.get() * CONNECTIONS) as u64;
         table.push(vec![
             Cell::plain(match column {
                 Column::Port => "port",

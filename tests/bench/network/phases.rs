@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use tests::cluster_with_client::ClusterWithClient;
 
-use crate::column::{COLUMNS, Column, for_so_long, remove, until, until_served};
-use crate::generator::{CONNECTIONS, Generator, Manner, Outcome};
+use crate::network::column::{COLUMNS, Column, for_so_long, remove, until, until_served};
+use crate::network::generator::{CONNECTIONS, Generator, Manner, Outcome};
 use crate::table::{Cell, Table};
 
 const NODES: [&str; 3] = ["node1", "node2", "node3"];
@@ -87,7 +87,7 @@ pub(crate) fn measure() -> Table {
     let cluster = ClusterWithClient::on_last_node(cluster, 4);
     for phase in phases {
         let cells = COLUMNS.map(|column| {
-            eprintln!("network-bench: {} ({column:?}) ...", phase.what);
+            eprintln!("bench: {} ({column:?}) ...", phase.what);
             phase.run(&cluster, column)
         });
         let mut row = vec![Cell::plain(phase.what)];
@@ -99,9 +99,7 @@ pub(crate) fn measure() -> Table {
 
 /// How long a long phase takes.
 fn long() -> Duration {
-    let seconds = std::env::var("MINI_BENCH_SECONDS").ok();
-    let seconds = seconds.and_then(|text| text.parse().ok()).unwrap_or(120.0);
-    Duration::from_secs_f64(seconds)
+    Duration::from_secs(crate::measure::scaled(120) as u64)
 }
 
 impl Phase {

@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 
 use tests::cluster_with_client::ClusterWithClient;
 
-use crate::column::{Column, until_served};
+use crate::measure::Count;
+use crate::network::column::{Column, until_served};
 use crate::table::{Cell, Table};
 
-const ROUNDS: usize = 100;
+const ROUNDS: Count = Count(100);
 const NODES: [&str; 3] = ["node1", "node2", "node3"];
 const NAME: &str = "web";
 const TASKS: usize = 3;
@@ -88,7 +89,7 @@ pub(crate) fn measure() -> Table {
     until_served(&cluster, Column::Port, NAME, TASKS, &NODES);
     let kernels = Kernels::watch(&cluster);
     let mut took = Vec::new();
-    for _ in 0..ROUNDS {
+    for _ in 0..ROUNDS.get() {
         cluster
             .on("node1", format!("service scale -q {NAME}={}", TASKS + 1))
             .ok();

@@ -8,12 +8,15 @@ use tests::cluster_with_client::{ClusterWithClient, Phase};
 use tests::command::run;
 use tests::{Running, wait};
 
-use crate::by_hand::{Segment, inside};
-use crate::column::{Column, remove, task_addresses, until, until_served, virtual_address};
-use crate::generator::CONNECTIONS;
+use crate::measure::Count;
+use crate::network::by_hand::{Segment, inside};
+use crate::network::column::{
+    Column, remove, task_addresses, until, until_served, virtual_address,
+};
+use crate::network::generator::CONNECTIONS;
 use crate::table::{Cell, Table};
 
-const ROUNDS: usize = 7;
+const ROUNDS: Count = Count(7);
 const SECONDS: &str = "3";
 /// Where the process on the host, and nginx, listen.
 const PLAIN: u16 = 8000;
@@ -181,7 +184,7 @@ fn ask(mut command: Command, url: &str) -> Command {
 /// Requests per second of each way: the median; a first turn is not counted.
 fn in_turns(ways: [Way<'_>; 2]) -> [f64; 2] {
     let mut rates = [Vec::new(), Vec::new()];
-    for round in 0..=ROUNDS {
+    for round in 0..=ROUNDS.get() {
         for (way, rates) in ways.iter().zip(&mut rates) {
             let told = Phase::read(&Running::start(way()).wait_for(Duration::from_secs(60)).ok());
             let phase = told.first().expect("one phase");

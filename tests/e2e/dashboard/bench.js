@@ -1,4 +1,4 @@
-// The browser's and the terminal's part of the benchmark in tests/bench/cluster/src/hollow/dashboard.rs.
+// The browser's and the terminal's part of the benchmark in tests/bench/cluster/hollow/dashboard.rs.
 
 process.env.PATH = `${process.env.MINI_BIN_DIR}:${process.env.PATH}`;
 const { minictl, start, withPage } = require("./kit.js");

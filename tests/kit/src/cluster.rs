@@ -68,7 +68,8 @@ impl Cluster {
         Some(Cluster::up_on(Host::start()?, managers, workers, more))
     }
 
-    fn up_on(mut host: Host, managers: usize, workers: usize, more: &[&str]) -> Cluster {
+    /// Starts a cluster on this host, with more options for `minictl lab up`.
+    pub fn up_on(mut host: Host, managers: usize, workers: usize, more: &[&str]) -> Cluster {
         let name = host.cgroup_parent().trim_start_matches("/mini-").to_owned();
         host.set_env("MINI_LAB_ROOT", host.path("labs").display().to_string());
         let cluster = Cluster {

@@ -11,7 +11,7 @@ use model::{
 use tokio::sync::mpsc;
 use tonic::transport::Channel;
 
-use crate::lab::IMAGE;
+use crate::cluster::lab::IMAGE;
 
 /// How long anything may take.
 const PATIENCE: Duration = Duration::from_secs(60);

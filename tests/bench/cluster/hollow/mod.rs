@@ -23,11 +23,11 @@ use model::{Availability, Replicated, ServiceMode, Task, TaskState};
 use tonic::Status;
 use tonic::transport::Channel;
 
-use crate::group::{Group, eventually};
-use crate::measure::{median, memory};
-use crate::ours::Ours;
-use crate::services::{create, sleeper};
-use crate::table::{Bar, Row};
+use crate::cluster::group::{Group, eventually};
+use crate::cluster::ours::Ours;
+use crate::cluster::services::{create, sleeper};
+use crate::measure::{Count, median, memory};
+use crate::row::{Bar, Row};
 use fleet::{Fleets, Plan};
 
 pub(crate) use fleet::{FLEET, fleet};
@@ -37,13 +37,13 @@ pub(crate) use fleet::{FLEET, fleet};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Agents, if `MINI_HOLLOW_AGENTS` doesn't say.
-const AGENTS: usize = 1000;
+const AGENTS: Count = Count(1000);
 /// Tasks for each agent, on average.
 const EACH: usize = 10;
 const SERVICES: usize = 100;
 const FLEETS: usize = 4;
 /// How often both are done, in turns: one deployment takes up to a third more than another.
-const ROUNDS: usize = 3;
+const ROUNDS: Count = Count(3);
 /// How long the managers are left alone before their memory is read.
 const SETTLE: Duration = Duration::from_secs(10);
 /// How long a deployment may take.
@@ -51,7 +51,9 @@ const PATIENCE: Duration = Duration::from_secs(300);
 
 pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     let agents = std::env::var("MINI_HOLLOW_AGENTS").ok();
-    let agents = agents.map_or(AGENTS, |number| number.parse().expect("a number of agents"));
+    let agents = agents.map_or(AGENTS.get(), |number| {
+        number.parse().expect("a number of agents")
+    });
     let tasks = agents * EACH;
     let mut ours = Ours::start(directory).await;
     let leader = ours.leader().await;
@@ -64,16 +66,13 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
             seen.here == agents
         })
         .await;
-    eprintln!(
-        "cluster-bench: {agents} agents joined in {:.1?}",
-        began.elapsed()
-    );
+    eprintln!("bench: {agents} agents joined in {:.1?}", began.elapsed());
     tokio::time::sleep(SETTLE).await;
     let before = memories(&mut ours);
 
     let (mut quiet, mut disturbed, mut removed) = (Vec::new(), Vec::new(), Vec::new());
     let mut each = 0.0f64;
-    for round in 0..ROUNDS {
+    for round in 0..ROUNDS.get() {
         let started = fleets.seen().starts;
         quiet.push(deploy(&mut control, &fleets, "a", tasks, None).await);
         check(&mut control, &mut fleets, tasks).await;
@@ -85,9 +84,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
                 .zip(&after)
                 .map(|(before, after)| after - before);
             each = growth.fold(0.0, f64::max) * 1e6 / 1024.0 / tasks as f64;
-            eprintln!(
-                "cluster-bench: memory of the managers {before:.0?} MB before, {after:.0?} MB after"
-            );
+            eprintln!("bench: memory of the managers {before:.0?} MB before, {after:.0?} MB after");
         }
         removed.push(remove(&mut control, &fleets, "a").await);
         tokio::time::sleep(SETTLE).await;
@@ -98,15 +95,15 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
         check(&mut control, &mut fleets, tasks).await;
         let twice = fleets.seen().starts - started - 2 * tasks;
         assert_eq!(twice, 0, "no task is started twice");
-        eprintln!("cluster-bench: {:?}", fleets.seen());
-        if round + 1 < ROUNDS {
+        eprintln!("bench: {:?}", fleets.seen());
+        if round + 1 < ROUNDS.get() {
             ours.members()[leader].restart();
             remove(&mut control, &fleets, "b").await;
             tokio::time::sleep(SETTLE).await;
         }
     }
-    eprintln!("cluster-bench: undisturbed {quiet:.2?} s, with the leader killed {disturbed:.2?} s");
-    let (quiet, disturbed) = (median(&mut quiet), median(&mut disturbed));
+    eprintln!("bench: undisturbed {quiet:.2?} s, with the leader killed {disturbed:.2?} s");
+    let (quiet, disturbed) = (median(quiet), median(disturbed));
 
     let at = format!("{agents} hollow agents, {tasks} tasks, three managers with fsync");
     let row = |work: String, ours, unit, bar| Row {
@@ -131,16 +128,16 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
         },
         row(
             "the same: all removed".to_owned(),
-            median(&mut removed),
+            median(removed),
             "s",
-            Bar::Told,
+            Bar::None,
         ),
         row(
             "the same, leader killed when half of them run: all running, none started twice"
                 .to_owned(),
             disturbed,
             "s",
-            Bar::Told,
+            Bar::None,
         ),
         row(
             "the same: lost by that".to_owned(),
@@ -202,10 +199,7 @@ async fn deploy(
         async move { create(&mut control, spec).await }
     });
     join_all(made).await;
-    eprintln!(
-        "cluster-bench: {SERVICES} services made in {:.1?}",
-        began.elapsed()
-    );
+    eprintln!("bench: {SERVICES} services made in {:.1?}", began.elapsed());
     if let Some((ours, leader)) = kill.take() {
         fleets
             .until("half of the tasks run", PATIENCE, |seen| {
@@ -213,7 +207,7 @@ async fn deploy(
             })
             .await;
         ours.members()[leader].kill();
-        eprintln!("cluster-bench: leader killed after {:.1?}", began.elapsed());
+        eprintln!("bench: leader killed after {:.1?}", began.elapsed());
     }
     fleets
         .until("all tasks run", PATIENCE, |seen| seen.runs == tasks)

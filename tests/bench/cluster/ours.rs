@@ -13,7 +13,7 @@ use identity::Vault;
 use model::{ClusterSpec, ConfigSpec};
 use tonic::transport::Channel;
 
-use crate::group::{Client, Group, Member, eventually, free_port, log};
+use crate::cluster::group::{Client, Group, Member, eventually, free_port, log};
 
 /// Daemons, their directories and ports.
 pub(crate) struct Ours {

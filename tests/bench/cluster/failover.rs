@@ -3,15 +3,15 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::etcd::Etcd;
-use crate::group::{Client, Group};
-use crate::measure::median;
-use crate::ours::Ours;
-use crate::table::{Bar, Row};
+use crate::cluster::etcd::Etcd;
+use crate::cluster::group::{Client, Group};
+use crate::cluster::ours::Ours;
+use crate::measure::{Count, median};
+use crate::row::{Bar, Row};
 
-const OURS: usize = 20;
+const OURS: Count = Count(20);
 /// etcd is slower: fewer say as much.
-const THEIRS: usize = 7;
+const THEIRS: Count = Count(7);
 /// A client asks again after so long: what it asked of a member that knew no leader may never be answered.
 const ATTEMPT: Duration = Duration::from_millis(250);
 /// A member that came back has so long to catch up.
@@ -21,9 +21,9 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     let mut ours = Ours::start(directory).await;
     let mut etcd = Etcd::start(directory).await;
     let (mut our, mut their) = (Vec::new(), Vec::new());
-    for trial in 0..OURS {
+    for trial in 0..OURS.get() {
         our.push(trial_of(&mut ours, trial).await);
-        if trial < THEIRS {
+        if trial < THEIRS.get() {
             their.push(trial_of(&mut etcd, trial).await);
         }
     }
@@ -34,8 +34,8 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
         Row {
             work: "kill -9 of the leader to the next write, median".to_owned(),
             rounds: rounds.clone(),
-            ours: median(&mut our),
-            peer: Some(median(&mut their)),
+            ours: median(our),
+            peer: Some(("etcd", median(their))),
             unit: "ms",
             bar: Bar::Below(700.0),
         },
@@ -43,7 +43,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
             work: "kill -9 of the leader to the next write, worst".to_owned(),
             rounds,
             ours: our_worst,
-            peer: Some(their_worst),
+            peer: Some(("etcd", their_worst)),
             unit: "ms",
             bar: Bar::Below(1500.0),
         },

@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::etcd::Etcd;
-use crate::group::{Group, eventually};
+use crate::cluster::etcd::Etcd;
+use crate::cluster::group::{Group, eventually};
+use crate::cluster::ours::Ours;
+use crate::cluster::{ours, restart};
 use crate::measure::{median, memory};
-use crate::ours::Ours;
-use crate::table::{Bar, Row};
-use crate::{ours, restart};
+use crate::row::{Bar, Row};
 
 /// How long the members are left alone before it is read.
 const IDLE: Duration = Duration::from_secs(5);
@@ -16,9 +16,9 @@ const IDLE: Duration = Duration::from_secs(5);
 pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     let (mut ours, mut etcd) = (Ours::start(directory).await, Etcd::start(directory).await);
     tokio::time::sleep(IDLE).await;
-    let idle = |members: &mut Vec<crate::group::Member>| {
-        let mut all: Vec<f64> = members.iter().map(|member| memory(member.pid())).collect();
-        median(&mut all)
+    let idle = |members: &mut Vec<crate::cluster::group::Member>| {
+        let all: Vec<f64> = members.iter().map(|member| memory(member.pid())).collect();
+        median(all)
     };
     let (our, their) = (idle(ours.members()), idle(etcd.members()));
     drop((ours, etcd));
@@ -27,7 +27,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
             work: "memory of an idle manager (PSS)".to_owned(),
             rounds: "median of 3".to_owned(),
             ours: our,
-            peer: Some(their),
+            peer: Some(("etcd", their)),
             unit: "MB",
             bar: Bar::Below(25.0),
         },

@@ -1,26 +1,25 @@
 //! From the creation of a service to its running task, on a lab of five nodes, three of them managers.
 
-use std::path::Path;
 use std::time::Instant;
 
 use api::v1::control_client::ControlClient;
 use model::TaskState;
 
-use crate::lab::Lab;
-use crate::measure::percentile;
-use crate::services::{Watching, create, sleeper};
-use crate::table::{Bar, Row};
+use crate::cluster::lab::Lab;
+use crate::cluster::services::{Watching, create, sleeper};
+use crate::measure::{Count, percentile};
+use crate::row::{Bar, Row};
 
-const SERVICES: usize = 100;
+const SERVICES: Count = Count(100);
 /// These warm up.
 const FIRST: usize = 5;
 
-pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
-    let lab = Lab::up(directory, 3, 2);
+pub(crate) async fn rows() -> Vec<Row> {
+    let lab = Lab::up(3, 2);
     let mut control = ControlClient::new(lab.socket("node1"));
     let mut watching = Watching::begin(&mut control).await;
     let mut times = Vec::new();
-    for number in 0..FIRST + SERVICES {
+    for number in 0..FIRST + SERVICES.get() {
         let began = Instant::now();
         let id = create(&mut control, sleeper(&format!("s{number}"))).await;
         let runs = watching.until("the task runs", |heard| {
@@ -45,7 +44,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
         bar,
     };
     vec![
-        row("p50", 0.5, Bar::Told),
+        row("p50", 0.5, Bar::None),
         row("p99", 0.99, Bar::Below(300.0)),
     ]
 }

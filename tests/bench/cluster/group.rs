@@ -5,8 +5,6 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::cleanup;
-
 /// A client of one member; clones share its connection.
 pub(crate) trait Client: Clone + Send + 'static {
     /// Writes a value; whether it was acknowledged.
@@ -54,7 +52,6 @@ impl Member {
         let mut command = command();
         command.stdin(Stdio::null()).stdout(Stdio::null());
         let child = command.spawn().expect("the member starts");
-        cleanup::expect_process(child.id());
         child
     }
 

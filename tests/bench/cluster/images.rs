@@ -2,17 +2,18 @@
 
 use std::path::Path;
 
-use crate::lab::{IMAGE, Lab};
-use crate::services::ENDS_WHEN_TOLD;
-use crate::table::{Bar, Row};
+use crate::cluster::lab::{IMAGE, Lab};
+use crate::cluster::services::ENDS_WHEN_TOLD;
+use crate::measure::scaled;
+use crate::row::{Bar, Row};
 
 /// The size of the new layer. Its content is random, so compression doesn't make it smaller.
-const CHANGE_BYTES: u64 = 100_000_000;
+const CHANGE_BYTES: usize = 100_000_000;
 
 pub(crate) fn rows(directory: &Path) -> Vec<Row> {
-    let lab = Lab::up(directory, 3, 3);
+    let lab = Lab::up(3, 3);
     let context = directory.join("context").display().to_string();
-    let release = |bytes: u64| {
+    let release = |bytes: usize| {
         let script = format!(
             "mkdir -p '{context}' && cd '{context}'
              head -c {bytes} /dev/urandom >data
@@ -28,7 +29,7 @@ pub(crate) fn rows(directory: &Path) -> Vec<Row> {
     );
     lab.sh("node1", &create);
     let before = bytes_sent(&lab);
-    release(CHANGE_BYTES);
+    release(scaled(CHANGE_BYTES));
     lab.sh(
         "node1",
         "minictl service update -q --image cluster.local/web:1 web",

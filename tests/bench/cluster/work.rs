@@ -3,18 +3,18 @@
 use std::path::Path;
 use std::time::Instant;
 
-use crate::etcd::Etcd;
-use crate::group::{Client, Group};
-use crate::measure::{median, percentile};
-use crate::ours::Ours;
-use crate::table::{Bar, Row};
+use crate::cluster::etcd::Etcd;
+use crate::cluster::group::{Client, Group};
+use crate::cluster::ours::Ours;
+use crate::measure::{Count, median, percentile};
+use crate::row::{Bar, Row};
 
-const ROUNDS: usize = 5;
+const ROUNDS: Count = Count(5);
 /// Writes of one client in a round, one after the other.
-const SEQUENTIAL: usize = 500;
+const SEQUENTIAL: Count = Count(500);
 /// Clients at once, and what each asks in a round.
 const CLIENTS: usize = 64;
-const EACH: usize = 150;
+const EACH: Count = Count(150);
 const VALUE: usize = 256;
 
 /// What one group took.
@@ -32,7 +32,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     let (ours, etcd) = (Ours::start(directory).await, Etcd::start(directory).await);
     let (mut our, mut their) = (Samples::default(), Samples::default());
     // The first round warms up.
-    for round in 0..=ROUNDS {
+    for round in 0..=ROUNDS.get() {
         if round == 1 {
             (our, their) = Default::default();
         }
@@ -40,12 +40,12 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
         one_round(&etcd, round, &mut their).await;
     }
     let all = format!("{ROUNDS} rounds of {SEQUENTIAL}");
-    let many = format!("{ROUNDS} rounds of {}", CLIENTS * EACH);
+    let many = format!("{ROUNDS} rounds of {}", CLIENTS * EACH.get());
     let row = |work: &str, rounds: &str, ours, peer, unit, bar| Row {
         work: work.to_owned(),
         rounds: rounds.to_owned(),
         ours,
-        peer: Some(peer),
+        peer: Some(("etcd", peer)),
         unit,
         bar,
     };
@@ -69,16 +69,16 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
         row(
             "durable writes, 64 clients",
             &many,
-            median(&mut our.writes),
-            median(&mut their.writes),
+            median(our.writes),
+            median(their.writes),
             "/s",
             Bar::AtLeast(1.5),
         ),
         row(
             "linearizable reads, 64 clients",
             &many,
-            median(&mut our.reads),
-            median(&mut their.reads),
+            median(our.reads),
+            median(their.reads),
             "/s",
             Bar::AtLeast(2.0),
         ),
@@ -88,7 +88,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
 async fn one_round<G: Group>(group: &G, round: usize, samples: &mut Samples) {
     let leader = group.leader().await;
     let mut client = group.client(leader);
-    for number in 0..SEQUENTIAL {
+    for number in 0..SEQUENTIAL.get() {
         let began = Instant::now();
         let key = format!("s{round}-{number}");
         assert!(
@@ -114,13 +114,13 @@ async fn rate<C: Client>(client: &C, ask: impl AsyncFn(C, usize, usize) -> bool)
     let workers = (0..CLIENTS).map(|worker| {
         let (client, ask) = (client.clone(), &ask);
         async move {
-            for number in 0..EACH {
+            for number in 0..EACH.get() {
                 assert!(ask(client.clone(), worker, number).await, "an answer");
             }
         }
     });
     futures_util::future::join_all(workers).await;
     #[allow(clippy::cast_precision_loss)]
-    let asked = (CLIENTS * EACH) as f64;
+    let asked = (CLIENTS * EACH.get()) as f64;
     asked / began.elapsed().as_secs_f64()
 }

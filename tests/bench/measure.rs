@@ -83,11 +83,31 @@ pub(crate) fn cost(mut command: Command) -> Cost {
     }
 }
 
-/// A number of rounds or a size; a tenth of it with `MINI_BENCH_QUICK=1`.
+/// What all rounds and sizes are divided by: `MINI_BENCH_DIVISOR`, or 1.
+pub(crate) fn divisor() -> usize {
+    let text = std::env::var("MINI_BENCH_DIVISOR");
+    text.map_or(1, |text| {
+        text.parse().expect("MINI_BENCH_DIVISOR is a whole number")
+    })
+}
+
+/// A number of rounds or a size, divided by the [`divisor`].
 pub(crate) fn scaled(full: usize) -> usize {
-    match std::env::var("MINI_BENCH_QUICK").as_deref() {
-        Ok("1") => full.div_ceil(10),
-        _ => full,
+    full.div_ceil(divisor())
+}
+
+/// A constant that is always [`scaled`], also when it is printed.
+pub(crate) struct Count(pub(crate) usize);
+
+impl Count {
+    pub(crate) fn get(&self) -> usize {
+        scaled(self.0)
+    }
+}
+
+impl std::fmt::Display for Count {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.get().fmt(f)
     }
 }
 
@@ -116,9 +136,20 @@ pub(crate) fn median(mut values: Vec<f64>) -> f64 {
     }
 }
 
+/// The sample of the nearest rank; `part` is between 0 and 1.
+pub(crate) fn percentile(samples: &mut [f64], part: f64) -> f64 {
+    samples.sort_by(f64::total_cmp);
+    samples[(part * (samples.len() - 1) as f64).round() as usize]
+}
+
 /// A process's proportional set size (PSS), in MiB.
 pub(crate) fn proportional_memory(pid: i32) -> f64 {
     memory_in(&format!("/proc/{pid}/smaps_rollup"), "Pss:")
+}
+
+/// The same in MB.
+pub(crate) fn memory(pid: u32) -> f64 {
+    proportional_memory(pid.cast_signed()) * 1.048_576
 }
 
 /// The peak of a process's resident set so far, in MiB.

@@ -16,11 +16,11 @@ use tonic::transport::Channel;
 
 use super::fleet::Fleets;
 use super::{PATIENCE, drain, plans};
-use crate::group::free_port;
-use crate::measure::memory;
-use crate::ours::{daemon, init, socket};
-use crate::services::{create, sleeper};
-use crate::table::{Bar, Row};
+use crate::cluster::group::free_port;
+use crate::cluster::ours::{daemon, init, socket};
+use crate::cluster::services::{create, sleeper};
+use crate::measure::{memory, scaled};
+use crate::row::{Bar, Row};
 
 /// A service gains or loses this many tasks at a time. A task changes about five times between its creation and its removal.
 const SCALE_STEP: u64 = 3;
@@ -48,8 +48,8 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
         interval: NORMAL,
     };
     let large = Scene {
-        nodes: 100,
-        services: 100,
+        nodes: scaled(100),
+        services: scaled(100),
         replicas: 50,
         interval: NORMAL,
     };
@@ -62,14 +62,14 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     let mut rows = measure(&directory.join("small"), small).await;
     for mut row in measure(&directory.join("large"), large).await {
         if is_at_rest(&row) {
-            row.bar = Bar::Told;
+            row.bar = Bar::None;
         }
         rows.push(row);
     }
     for mut row in measure(&directory.join("busy"), busy).await {
         row.rounds += ", busy";
         if row.unit == "%" {
-            row.bar = Bar::Told;
+            row.bar = Bar::None;
         } else if row.work.contains("the page gets") {
             row.bar = Bar::Above(50.0);
         }
@@ -149,7 +149,7 @@ async fn measure(home: &Path, scene: Scene) -> Vec<Row> {
             "MB",
             Bar::Below(5.0),
         ),
-        ("changes of tasks that the page gets", rate, "/s", Bar::Told),
+        ("changes of tasks that the page gets", rate, "/s", Bar::None),
         (
             "changes of tasks that the manager stores",
             stored,
@@ -178,7 +178,7 @@ async fn measure(home: &Path, scene: Scene) -> Vec<Row> {
             "the same without the dashboard",
             cpu_without,
             "%",
-            Bar::Told,
+            Bar::None,
         ),
     ];
     let row = |(work, ours, unit, bar)| Row {
@@ -235,7 +235,7 @@ struct Script(Child, Lines<BufReader<ChildStdout>>);
 impl Script {
     fn start(run_root: &Path) -> Script {
         let mut node = Command::new("node");
-        node.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../e2e/dashboard/bench.js"));
+        node.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../e2e/dashboard/bench.js"));
         node.env("MINI_RUN_ROOT", run_root).env("TMPDIR", run_root);
         let mut node = node
             .stdin(Stdio::piped())

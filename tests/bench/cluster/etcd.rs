@@ -11,7 +11,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Status};
 use tonic_prost::ProstCodec;
 
-use crate::group::{Client, Group, Member, eventually, free_port, log};
+use crate::cluster::group::{Client, Group, Member, eventually, free_port, log};
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct PutRequest {

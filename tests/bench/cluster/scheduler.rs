@@ -8,10 +8,11 @@ use orchestrator::Plan;
 use orchestrator::scheduler::Scheduler;
 use store::{Change, Event, State, Transaction};
 
-use crate::table::{Bar, Row};
+use crate::measure::Count;
+use crate::row::{Bar, Row};
 
 const NODES: usize = 1000;
-const SERVICES: usize = 100;
+const SERVICES: Count = Count(100);
 const REPLICAS: u64 = 1000;
 
 pub(crate) fn rows() -> Vec<Row> {
@@ -50,7 +51,7 @@ pub(crate) fn rows() -> Vec<Row> {
 fn measure(change: impl Fn(&mut Revision)) -> f64 {
     let mut state = State::default();
     let nodes = (0..NODES).map(|number| Change::create(node(number)));
-    let revisions = (0..SERVICES).map(|number| {
+    let revisions = (0..SERVICES.get()).map(|number| {
         let service_id = format!("service-{number:08}");
         let mut revision = Revision {
             id: Revision::id_of(&service_id, 1),
@@ -68,7 +69,7 @@ fn measure(change: impl Fn(&mut Revision)) -> f64 {
     commit(&mut state, nodes.chain(revisions).collect());
     let mut scheduler = Scheduler::new(&state);
     let mut took = Duration::ZERO;
-    for number in 0..SERVICES {
+    for number in 0..SERVICES.get() {
         let tasks = (1..=REPLICAS).map(|slot| {
             Change::create(Task {
                 id: format!("task-{number:08}-{slot:08}"),

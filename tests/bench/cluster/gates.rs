@@ -1,28 +1,26 @@
 //! From the moment in which a dependency is known to be healthy to the start of what waits for it.
 
-use std::path::Path;
-
 use api::v1::control_client::ControlClient;
 use api::v1::{DeployStackRequest, RemoveStackRequest};
 use model::{Dependency, DependencyCondition, Health, HealthCheck, StackSpec, Task, TaskState};
 
-use crate::lab::Lab;
-use crate::measure::percentile;
-use crate::services::{Watching, sleeper};
-use crate::table::{Bar, Row};
+use crate::cluster::lab::Lab;
+use crate::cluster::services::{Watching, sleeper};
+use crate::measure::{Count, percentile};
+use crate::row::{Bar, Row};
 
-const STACKS: usize = 100;
+const STACKS: Count = Count(100);
 /// These warm up.
 const FIRST: usize = 3;
 /// Milliseconds that are worth a word.
 const SLOW: f64 = 100.0;
 
-pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
-    let lab = Lab::up(directory, 3, 2);
+pub(crate) async fn rows() -> Vec<Row> {
+    let lab = Lab::up(3, 2);
     let mut control = ControlClient::new(lab.socket("node1"));
     let mut watching = Watching::begin(&mut control).await;
     let mut times = Vec::new();
-    for number in 0..FIRST + STACKS {
+    for number in 0..FIRST + STACKS.get() {
         let name = format!("g{number}");
         let asked = DeployStackRequest {
             spec: Some(gated(&name)),
@@ -52,7 +50,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
             times.push(took);
         }
         if took > SLOW {
-            eprintln!("cluster-bench: the gate of {name} took {took:.0} ms");
+            eprintln!("bench: the gate of {name} took {took:.0} ms");
             let began = steps.first().map(|(at, _)| *at);
             for (at, step) in &steps {
                 let after = began.map_or(0, |began| at.duration_since(began).as_millis());
@@ -80,7 +78,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
         bar,
     };
     vec![
-        row("p50", 0.5, Bar::Told),
+        row("p50", 0.5, Bar::None),
         row("p99", 0.99, Bar::Below(100.0)),
     ]
 }

@@ -17,7 +17,6 @@ use tokio::io::AsyncBufReadExt;
 use tokio::sync::Semaphore;
 
 use super::agent::Agent;
-use crate::cleanup;
 
 /// The argument by which this program becomes a fleet.
 pub(crate) const FLEET: &str = "--hollow-fleet";
@@ -174,7 +173,6 @@ impl Fleets {
                 .arg(plan.line());
             command.stdin(Stdio::piped()).stdout(Stdio::piped());
             let mut process = command.spawn().expect("a fleet starts");
-            cleanup::expect_process(process.id());
             let said = BufReader::new(process.stdout.take().expect("its output"));
             let (seen, tells) = (seen.clone(), tells.clone());
             std::thread::spawn(move || {
@@ -215,7 +213,7 @@ impl Fleets {
             assert!(began.elapsed() < patience, "{what}: {:?}", self.seen());
             if told.elapsed() > Duration::from_secs(2) {
                 told = Instant::now();
-                eprintln!("cluster-bench: {:.1?} {:?}", began.elapsed(), self.seen());
+                eprintln!("bench: {:.1?} {:?}", began.elapsed(), self.seen());
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }

@@ -8,12 +8,13 @@ use api::v1::control_client::ControlClient;
 use model::{Task, TaskState, TaskStatus};
 use store::Change;
 
-use crate::group::{eventually, free_port};
-use crate::table::{Bar, Row};
-use crate::{log, ours};
+use crate::cluster::group::{eventually, free_port};
+use crate::cluster::{log, ours};
+use crate::measure::Count;
+use crate::row::{Bar, Row};
 
-const TASKS: usize = 100_000;
-const ENTRIES: usize = 1_000_000;
+const TASKS: Count = Count(100_000);
+const ENTRIES: Count = Count(1_000_000);
 /// Tasks that one entry makes at the beginning.
 const TOGETHER: usize = 100;
 
@@ -23,9 +24,9 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     // A snapshot of all tasks, and then the entries behind it: one comes, the oldest goes. Entries that are on their way together
     // may change places, so the two are never the same.
     let raft_id = raft_id(&home);
-    let entries = (0..ENTRIES).map(|number| {
+    let entries = (0..ENTRIES.get()).map(|number| {
         vec![match number % 2 {
-            0 => Change::create(task(TASKS + number / 2)),
+            0 => Change::create(task(TASKS.get() + number / 2)),
             _ => Change::remove(&task(number / 2)),
         }]
     });
@@ -39,7 +40,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     let leads = began.elapsed().as_secs_f64();
     let tasks = eventually("it answers", async || known(&home).await).await;
     let answers = began.elapsed().as_secs_f64();
-    assert_eq!(tasks, TASKS, "nothing is lost");
+    assert_eq!(tasks, TASKS.get(), "nothing is lost");
     drop(daemon);
     let row = |work: &str, ours, bar| Row {
         work: format!("restart with 1,000,000 entries behind a snapshot of 100,000 tasks, {work}"),
@@ -60,14 +61,14 @@ pub(crate) async fn prepare(home: &Path) {
     let daemon = ours::daemon(home, &[]);
     ours::init(home, free_port()).await;
     drop(daemon);
-    let tasks = (0..TASKS / TOGETHER).map(|entry| {
+    let tasks = (0..TASKS.get() / TOGETHER).map(|entry| {
         let numbers = entry * TOGETHER..(entry + 1) * TOGETHER;
         numbers.map(|number| Change::create(task(number))).collect()
     });
     log::append(home, raft_id(home), tasks).await;
     let daemon = ours::daemon(home, &["--snapshot-every", "100"]);
     eventually("all are known", async || {
-        known(home).await.filter(|known| *known == TASKS)
+        known(home).await.filter(|known| *known == TASKS.get())
     })
     .await;
     let snapshots = home.join("data/cluster/raft/snapshots");

@@ -1,0 +1,48 @@
+//! Benchmarks of one host, of a cluster and of its network. Peers are measured in the same run.
+//!
+//! `bench [ROW]...` measures those rows, or all. It exits with 1 if a row misses its bar, unless
+//! `MINI_BENCH_DIVISOR` has made the rows smaller than the bars expect.
+
+mod cluster;
+mod host;
+mod measure;
+mod network;
+mod report;
+mod row;
+mod table;
+
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    let selected: Vec<String> = std::env::args().skip(1).collect();
+    if let [word, plan] = &selected[..]
+        && word == cluster::FLEET
+    {
+        cluster::block_on(cluster::fleet(plan));
+        return ExitCode::SUCCESS;
+    }
+    let known = [
+        &host::ROWS.map(|row| row.0)[..],
+        &cluster::ROWS.map(|row| row.0),
+        &network::ROWS.map(|row| row.0),
+    ]
+    .concat();
+    if let Some(unknown) = selected.iter().find(|name| !known.contains(&name.as_str())) {
+        eprintln!("bench: no row {unknown}; there are {}", known.join(" "));
+        return ExitCode::from(2);
+    }
+    let divisor = measure::divisor();
+    if divisor > 1 {
+        println!("Rounds and sizes are divided by {divisor}, so the bars don't apply.\n");
+    }
+    let mut report = report::Report {
+        selected,
+        is_short: false,
+    };
+    host::measure(&mut report);
+    cluster::measure(&mut report);
+    for (name, measure) in network::ROWS {
+        report.add(name, measure);
+    }
+    ExitCode::from(u8::from(report.is_short && divisor == 1))
+}
