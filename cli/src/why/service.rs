@@ -408,4 +408,22 @@ mod tests {
             &["update paused", "service rollback web"],
         );
     }
+
+    #[test]
+    fn a_failure_of_a_replaced_revision_is_history() {
+        let mut failed = Task::default();
+        fail(&mut failed, TaskState::Failed, Some(1), "old");
+        for (revision, error) in [(0, "old"), (1, "")] {
+            let mut next = Task {
+                revision,
+                ..Task::default()
+            };
+            next.meta.created_ms = 1;
+            let tasks = [next, failed.clone()].map(|task| TaskView {
+                task: Some(task),
+                ..TaskView::default()
+            });
+            assert_eq!(telling_task(&tasks).unwrap().status.error, error);
+        }
+    }
 }
