@@ -296,7 +296,7 @@ fn every_crate_has_a_description() {
     }
 }
 
-/// Lines of the log and names of metrics that docs/operations.md explains.
+/// Lines of the log and names of metrics that docs/operations/cluster.md explains.
 #[test]
 fn log_messages_in_the_operations_page_exist() {
     let mut printed = String::new();
@@ -305,7 +305,8 @@ fn log_messages_in_the_operations_page_exist() {
             printed += &std::fs::read_to_string(path).expect("a source file");
         }
     }
-    let page = std::fs::read_to_string(repository().join("docs/operations.md")).expect("the page");
+    let page =
+        std::fs::read_to_string(repository().join("docs/operations/cluster.md")).expect("the page");
     let part = |heading: &str| {
         let part = page.split("\n## ").find(|part| part.starts_with(heading));
         part.unwrap_or_else(|| panic!("the page has a part {heading:?}"))
@@ -330,10 +331,11 @@ fn log_messages_in_the_operations_page_exist() {
     }
 }
 
-/// The promises in docs/security.md only hold while the tests that it names exist.
+/// The promises in docs/operations/security.md only hold while the tests that it names exist.
 #[test]
 fn tests_named_in_the_security_page_exist() {
-    let page = std::fs::read_to_string(repository().join("docs/security.md")).expect("the page");
+    let page = std::fs::read_to_string(repository().join("docs/operations/security.md"))
+        .expect("the page");
     let who = page.split("\n## ").next().unwrap_or_default();
     let rows = who.lines().filter(|line| line.starts_with("| "));
     let cells = rows.filter_map(|row| row.split(" | ").nth(2));

@@ -1,7 +1,7 @@
 //! Checks that all commands and options in README and docs/ exist.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::{Arg, Command};
 
@@ -97,12 +97,25 @@ fn option<'a>(command: &'a Command, name: &str) -> Option<&'a Arg> {
     }
 }
 
+/// The Markdown files in `directory` and its subdirectories.
+fn pages_below(directory: &Path) -> Vec<PathBuf> {
+    let mut pages = Vec::new();
+    for entry in fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            pages.extend(pages_below(&path));
+        } else if path.extension().is_some_and(|extension| extension == "md") {
+            pages.push(path);
+        }
+    }
+    pages
+}
+
 #[test]
 fn what_the_documents_name_can_be_typed() {
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let pages = fs::read_dir(repository.join("docs")).unwrap();
-    let mut pages: Vec<_> = pages.map(|page| page.unwrap().path()).collect();
-    pages.retain(|page| page.extension().is_some_and(|extension| extension == "md"));
+    let mut pages = pages_below(&repository.join("docs"));
+    assert!(pages.len() > 20, "{pages:?}");
     pages.push(repository.join("README.md"));
     let (mut seen, mut wrong) = (0, Vec::new());
     for page in pages {

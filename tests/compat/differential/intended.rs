@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 static PAGE: LazyLock<String> = LazyLock::new(|| {
-    let path = ::tests::images::repository().join("docs/compose-differences.md");
+    let path = ::tests::images::repository().join("docs/reference/compose-differences.md");
     std::fs::read_to_string(path).expect("the table of differences")
 });
 

@@ -1,4 +1,4 @@
-//! Options of `run` that have no larger subject. `docs/options.md` lists all of them.
+//! Options of `run` that have no larger subject. `docs/reference/run-options.md` lists all of them.
 
 #[test]
 fn output_is_attached_and_logged_as_asked() {

@@ -64,7 +64,7 @@ fn the_package_has_what_a_host_needs_and_the_same_binaries_make_the_same_package
         "/usr/share/doc/mini/copyright",
         "/usr/share/doc/mini/changelog.gz",
         "/usr/share/doc/mini/README.md",
-        "/usr/share/doc/mini/docs/operations.md",
+        "/usr/share/doc/mini/docs/operations/cluster.md",
     ] {
         has("-rw-r--r--", name);
     }

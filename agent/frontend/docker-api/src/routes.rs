@@ -30,13 +30,13 @@ pub(crate) fn all() -> Vec<Route> {
 mod tests {
     #[test]
     fn every_operation_is_documented() {
-        let page = include_str!("../../../../docs/docker-api.md");
+        let page = include_str!("../../../../docs/reference/docker-api.md");
         for route in super::all() {
             let path = route.path.replace("{}", "NAME").replace("{*}", "NAME");
             let operation = format!("`{} {path}`", route.method);
             assert!(
                 page.contains(&operation),
-                "docs/docker-api.md lacks {operation}"
+                "docs/reference/docker-api.md lacks {operation}"
             );
         }
     }

@@ -1,4 +1,4 @@
-//! Makes and checks `docs/options.md`: every option of Docker 28's `run`, `create` and `exec` is tried on our command line.
+//! Makes and checks `docs/reference/run-options.md`: every option of Docker 28's `run`, `create` and `exec` is tried on our command line.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -10,14 +10,17 @@ use crate::arguments::{command_of, message};
 use crate::command::{Command, CommandLine};
 use crate::container::request;
 
-const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/options.md");
+const DOCUMENT: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../docs/reference/run-options.md"
+);
 const VERBS: [&str; 3] = ["run", "create", "exec"];
 
 const INTRODUCTION: &str = "\
 # Options of run, create and exec
 
 These are all options of Docker 28's `run`, `create` and `exec`. Each is **honoured**, **refused** with the reason and what to do instead, or **not
-applicable** to Linux or to a host without a daemon. None is silently ignored. [Containers on one host](containers.md) explains the larger ones.
+applicable** to Linux or to a host without a daemon. None is silently ignored. [Containers on one host](../guides/containers.md) explains the larger ones.
 
 As in Docker, a switch can also be written `--init=true` or `--init=false`.
 
@@ -79,7 +82,7 @@ fn wording_of_the_table_follows_from_trying_each_option() {
         .find(|line| !before.lines().any(|old| old == *line));
     assert!(
         before == document,
-        "docs/options.md is out of date; write it again with INSTA_UPDATE=always. It lacks: {differing:?}"
+        "docs/reference/run-options.md is out of date; write it again with INSTA_UPDATE=always. It lacks: {differing:?}"
     );
 }
 

@@ -1,4 +1,4 @@
-//! The rules of "Gates" in `docs/services.md`, by number; those that a plan decides are beside [`crate::stack`], the one that people
+//! The rules of "Gates" in `docs/guides/services.md`, by number; those that a plan decides are beside [`crate::stack`], the one that people
 //! see beside [`crate::status`].
 
 use model::DependencyCondition::{CompletedSuccessfully, Healthy, Started};

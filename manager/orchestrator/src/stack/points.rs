@@ -1,4 +1,4 @@
-//! The rules of "Gates" in `docs/services.md` that a plan decides, by number.
+//! The rules of "Gates" in `docs/guides/services.md` that a plan decides, by number.
 
 use model::DependencyCondition::{CompletedSuccessfully, Healthy, Started};
 use model::{
