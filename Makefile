@@ -30,7 +30,7 @@ SUDO := $(if $(ROOT),,sudo)
 # The profile that `make deb` packages: dist, or debug, which builds much faster.
 PROFILE        ?= dist
 
-.PHONY: help build dist dev deb demo shell pictures test test-all stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos differential soak soak-dashboard fuzz lint images install uninstall clean build-packages
+.PHONY: help build dist dev deb docs demo shell pictures test test-all stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos differential soak soak-dashboard fuzz lint images install uninstall clean build-packages
 
 help:
 	@echo 'make build      the programs, lightly optimised: $(RELEASE_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
@@ -56,6 +56,7 @@ help:
 	@echo 'make lint       checks format, code (clippy) and spelling'
 	@echo "make install    installs the programs and minid's systemd unit to \$$(DESTDIR)\$$(PREFIX), $(PREFIX) by default"
 	@echo "make deb        builds a Debian package: \$$(TARGET_DIR)/mini/dist/mini_VERSION_ARCH.deb (PROFILE=debug: with the binaries of make dev)"
+	@echo 'make docs       builds the documentation as a site, and checks its links: $(TARGET_DIR)/site/index.html'
 	@echo 'make clean      removes what make built here, but not the cached images (tests/images/build --print)'
 
 build-packages:
@@ -77,6 +78,9 @@ dev: build-packages
 
 deb: $(if $(filter debug,$(PROFILE)),dev,dist)
 	@packaging/build $(if $(filter debug,$(PROFILE)),$(DEV_BIN),$(DIST_BIN))
+
+docs: dev
+	@packaging/site $(DEV_BIN) $(TARGET_DIR)/site
 
 images:
 	@tests/images/build >/dev/null
