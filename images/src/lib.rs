@@ -7,6 +7,16 @@
 //!
 //! Registries are not trusted: sizes are limited, content is used only after its digest was checked, and no archive can write outside the
 //! directory that it is unpacked in. Mounts are never visible to other processes. This crate knows containers only as names of snapshots.
+//!
+//! # Where is it?
+//!
+//! | question | look in |
+//! |---|---|
+//! | How does a writable layer become a layer of an image? | `local.rs`, `layer/upper.rs` |
+//! | How does a broken upload continue? | `registry/upload.rs` |
+//! | Which images does `load` find in an archive? | `archive/contents.rs` |
+//! | What keeps a layer on the disk? | `gc.rs`, `disk_usage.rs` |
+//! | When is a registry's token renewed? | `registry/session.rs`, `registry/token.rs` |
 
 mod archive;
 mod auth;

@@ -4,6 +4,19 @@
 //! specification. The parent process validates the specification and makes an immutable plan, which the container's init carries out.
 //!
 //! It does not download anything or configure networks, and leaves no mounts on the host.
+//!
+//! # Where is it?
+//!
+//! | question | look in |
+//! |---|---|
+//! | What does `--runtime` leave to the other runtime? | `external.rs` |
+//! | Who answers a published port over IPv6? | `monitor/forward.rs`, `sys/proxy/`, `agent/host/network/src/ports.rs` |
+//! | How is a container saved and restored? | `checkpoint/` |
+//! | What does a container inherit from the caller of `minictl`? | `detach.rs` |
+//! | When is a container unhealthy? | `monitor/health/` |
+//! | Which system calls may a container make? | `seccomp/` |
+//! | What is hidden below `/proc` and `/sys`? | `system_paths.rs` |
+//! | What keeps the network after a container has ended? | `monitor/linger.rs`, `agent/host/network/src/linger.rs` |
 
 pub mod cgroup;
 pub mod command;

@@ -16,6 +16,66 @@
 //! - [`images`]: which nodes keep an image that was pushed to the cluster, and who downloads a layer from whom.
 //!
 //! Invariant: planning twice changes nothing. After a plan is committed, the next one is empty or makes further progress.
+//!
+//! # `minictl stack up`
+//!
+//! ```text
+//! minictl ── compose       files to one StackSpec: merged, variables filled in, checked; warnings and errors with line and column
+//!    │  ├──── engine       asks the registries for the digest of each image, so that every node runs the same
+//!    │  └──── socket       gate, forward, services, proposer, consensus, store: as above
+//!    ▼
+//!  leader ── stack::deploy      one transaction: networks, secrets and configs, services in waves, the deployment itself
+//!    │
+//!    │   ┌──────────────────────────────────────────────────────────────────────────────────────────────┐
+//!    ├──▶│ events ─▶ dirty ─▶ plan ─▶ commit     until there is nothing to plan; again after each event │
+//!    │   └──────────────────────────────────────────────────────────────────────────────────────────────┘
+//!    │     allocator        subnets, addresses, ports             stack      continues a removal
+//!    │     service          slots ▸ rollout ▸ gate ▸ restart      scheduler  a node for each new task, or the reason why none fits
+//!    ▼
+//!  dispatcher ── fan            each event wakes the streams of the nodes that it concerns
+//!    │  ▲                       a stream sends everything once, then only differences
+//!    │  │ reports               of all nodes together, up to 200 in a transaction; at once if none is on its way
+//!    ▼  │
+//!  worker ── step               desired state × reported state × what the host shows ─▶ one step
+//!    │
+//!    ├─ prepare                 pull the image, set up networks and secrets, create the container       task: Preparing, Ready
+//!    ├─ start                   only when the managers want it to run: the gate                         task: Starting
+//!    └─ minirun monitor ─ health checks ─ health.json ─ inotify ─ worker                                task: Running
+//! ```
+//!
+//! - **`stack up` only watches.** It asks for the stack (`GetStack`) whenever a task, a service or a stack changes, until everything runs. If you interrupt it, the
+//!   deployment continues.
+//! - **Revisions.** A task refers to its service and the number of a *revision*, an object that never changes. A rollback asks for an older number, and tasks that
+//!   still have that revision stay. A change that affects no task (replicas, labels, gates) creates no revision.
+//! - **Plans are pure functions** of the state, the time and a source of IDs. What must survive a leader is in the store: rollouts, opened gates, waits with their
+//!   deadlines, restart attempts and pauses. A new leader continues from there.
+//! - **Rounds.** Events mark services as *dirty*, and only those are planned. A round plans on a *speculative* view, which already contains what this round has
+//!   allocated and placed. Each plan is committed on the versions that it saw; if another change came first, it is made again. When nothing happens, planning again
+//!   changes nothing.
+//! - **Claims.** The leader and the nodes both change tasks. So the leader claims the tasks that a plan is about to change. Reports that arrived before are written
+//!   first, and the plan is made again; later reports wait. Neither can block the other for ever.
+//! - **A gate only holds back the start.** A waiting task already has its node, image, networks and container. So waiting costs no time for pulling, and you learn
+//!   early if a task cannot be placed or its image cannot be pulled. The gate opens when one view of the state shows the dependency as healthy, and remembers the
+//!   version of that view.
+//! - **A task never changes its node, and its state only moves forward.** A report that would take it back is dropped. To run elsewhere, the slot gets another
+//!   task. No task starts while another one of its slot may be alive, except when it replaces that one start-first. On a node that is down, no task counts as
+//!   alive: all are replaced at once, and ended when the node comes back.
+//! - **A slot stays with its data**, which is the exception to that. The scheduler stores a `DataClaim` before it assigns a task with a local volume or a bind
+//!   mount. Nodes report which volumes and paths they have, and reject a task whose claimed data is missing (`docs/guides/data.md`).
+//!
+//! # A task leaves its service
+//!
+//! ```text
+//! rollout, scale, drain, rebalance:  the new task can receive requests
+//!    ├─ acks          every live node has programmed the version in which this became so
+//!    ├─ draining      Task.draining_ms is committed; every stream that tells of the service wakes
+//!    ├─ acks          every live node has programmed that version too: no new connections anywhere
+//!    ├─ Shutdown      is committed; the task's own node waits for its open connections, and then sends the signal
+//! ```
+//!
+//! Each message to a node has the version of the state that it describes. When the node's kernel is up to date, the node reports that version as `programmed`. Only
+//! the leader knows how far each node is; a new leader learns it from the first report of each session. A node that is down does not have to acknowledge. One that
+//! is silent and not yet down is named, and waited for up to 30 s. No step waits for a fixed time.
 
 pub mod acks;
 pub mod allocator;

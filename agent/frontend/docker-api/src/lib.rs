@@ -4,6 +4,16 @@
 //!
 //! One thread serves all connections. The engine blocks, so each call of it borrows a thread from a pool. Clients that follow a stream
 //! don't occupy a thread while they wait.
+//!
+//! # Where is it?
+//!
+//! | question | look in |
+//! |---|---|
+//! | Why was this option refused by Docker's API? | `containers/request/` |
+//! | What may a client of the read-only Docker socket ask for? | `READ_ONLY` in `http/router.rs` |
+//! | How does `docker run` get the first output of a container? | `pending_attach.rs` |
+//! | What becomes of a field of Docker's services? | `cluster/spec/` |
+//! | How does `docker exec` reach another node? | `cluster/view/`, `agent/node/worker/src/docker_socket.rs` |
 
 mod any_case;
 mod build;

@@ -9,6 +9,13 @@
 //! - Symbolic links in a context or an image are resolved inside it, and never lead to the host.
 //! - A lease protects all layers of a running build from garbage collection.
 //! - Everything temporary is in a workspace of the engine or a draft of the store. If the build is killed, the next command removes both.
+//!
+//! # Where is it?
+//!
+//! | question | look in |
+//! |---|---|
+//! | Why did this build step run again? | `stage.rs`, `files/checksum.rs` |
+//! | Which files does `COPY` take, and where do they go? | `files/select.rs`, `files/write.rs` |
 
 mod archive;
 mod base;

@@ -10,6 +10,83 @@
 //!
 //! The engine never mounts anything on the host, never pins a namespace, keeps no process of its own, and holds no
 //! lock over slow work that another container could wait for.
+//!
+//! # `minictl run -d -p 8080:80 web`
+//!
+//! ```text
+//! minictl ── engine ── images     finds the image, or pulls it: layers/<chainID>/fs
+//!    │          │
+//!    │          ├───── images     snapshot: an upper and a work directory (nothing is mounted yet)
+//!    │          ├───── network    network namespace held by a descriptor, veth to the bridge, port map in nftables
+//!    │          └───── container.json, config.json
+//!    │
+//!    └─ minirun monitor ─┬─ clone3: the first process of the container     (the overlay is mounted here, and only here)
+//!          in its own    │   overlay on /, pivot_root, limits, seccomp, exec
+//!          session       ├─ holds the pidfd, stdio and log, the network namespace, the published ports
+//!                        ├─ forwards IPv6 clients of these ports to their IPv4 side
+//!                        ├─ notices when the host's nftables change or the resolver ends; one of all monitors repairs it with
+//!                        │   `minictl internal firewall`
+//!                        ├─ runs health checks: for each a fork that joins the container, as `exec` does
+//!                        ├─ on exit: writes exit.json, removes the cgroup, then becomes `minictl internal cleanup`;
+//!                        │   with a restart policy, that waits for the delay and starts a new monitor
+//!                        └─ if connections still have data to deliver: a fork keeps the network until they have, then becomes
+//!                            `minictl internal tidy-networks`
+//! ```
+//!
+//! `minictl` exits as soon as the monitor reports that the container runs. From then on, the monitor is our only process beside the container. With a
+//! restart policy, it has a sleeping fork, the watchdog, which becomes `minictl internal heal` if the monitor is killed.
+//!
+//! `minictl exec` becomes `minirun exec`, which gives the command new pipes and relays them. If a container had a file of the host as its standard output, it could
+//! open it again as `/dev/stdout` and truncate it. `minirun run`, `create` and `exec` without `--pipe-stdio` pass their own streams on, as callers of runc expect
+//! (containerd passes pipes).
+//!
+//! # State on a host
+//!
+//! ```text
+//! /var/lib/mini/                      permanent            (--data-root, MINI_DATA_ROOT)
+//!   images/                           blobs, refs, lists, layers/<chainID>/{fs,meta}, active/<container>/{upper,work}
+//!   build-cache/                      cache mounts, and checksums of files; the cached steps are in images/steps
+//!   workspaces/<id>/                  temporary files of a running build; its secrets are below /run/mini/workspaces
+//!   containers/<id>/                  container.json (record), config.json (OCI bundle), health-check.json, log, exit.json, restart.json, addresses.json, hosts, resolv.conf
+//!   events/                           the journal of events: current, previous
+//!   names/<name>                      -> id
+//!   networks/<name>.json              networks that people created
+//!   volumes/<name>/_data              empty for a volume with options: it is mounted in containers only
+//!   projects/<name>/                  secrets and configs of `minictl up`
+//!   ui-token-key                      signs the tokens of `minid --ui`
+//!   cluster/                          what `minid` keeps of its cluster: see docs/operations/cluster.md
+//! /run/mini/                          until the next boot  (--run-root, MINI_RUN_ROOT)
+//!   containers/<id>/                  monitor.lock, attach.sock, health.json (status and last results)
+//!   restarts/<id>                     a pending restart: a named pipe that the waiting process keeps open
+//!   runtime/<id>/                     the runtime's state
+//!   apparmor-profile                  the AppArmor profile of containers, as it was loaded last
+//!   network/                          endpoints, leases; lingering: endpoints of ended containers whose connections still deliver data
+//!   projects/<name>.lock              held by the command that changes a project
+//!   secrets/<task>/                   secrets and configs of the node's tasks, in a tmpfs that exists while one needs it
+//!   minid.sock                        where `minid` answers `minictl`
+//! ```
+//!
+//! Other users of the host can open none of this except the socket, which may have a group: everything directly below the two roots has mode 0700 or 0600. The
+//! roots themselves keep their mode, since a root may be a directory that also holds other files (`--data-root /srv`).
+//!
+//! A container's cgroup is `/<parent>/<id>` in each hierarchy; the parent is `mini` (`--cgroup-parent`). cgroup v2, v1 and hosts with both are supported: for each
+//! version, a pure function turns limits into `(file, value)` pairs. Monitors and the resolver are in `/<parent>` on v1. On v2 they are in `/<parent>/monitors`,
+//! because a directory that has others below it cannot have processes. With `minirun --systemd-cgroup`, systemd creates a scope around a process that waits there,
+//! and the container's cgroup is inside it, where systemd leaves it alone.
+//!
+//! # Where is it?
+//!
+//! | question | look in |
+//! |---|---|
+//! | Which IDs does `--userns auto` give, and who maps the files? | `isolation/userns.rs`, `runtime/src/mounts/idmap.rs` |
+//! | Which devices does `--gpus` give? | `spec/src/device.rs`, `isolation/cdi/mod.rs` |
+//! | How does a published port move to a new container? | `lifecycle/handover.rs`, `agent/host/network/src/handover.rs` |
+//! | What if the image has a link or a file where something is mounted? | `files/mount_points.rs`, `runtime/src/safefs.rs` |
+//! | Who completes a change of a running container whose command was killed? | `lifecycle/change.rs` |
+//! | Which fields do `inspect` and Docker's API show? | `docker/` |
+//! | What does AppArmor forbid? | `isolation/mini-default.apparmor`, loaded by `isolation/apparmor.rs` |
+//! | How does `cp` stay inside the container? | `files/`, `images/src/layer/extract.rs` |
+//! | Who removes what a killed build has left? | `image/build.rs` |
 
 mod config;
 mod conflicts;

@@ -1,6 +1,13 @@
 #![forbid(unsafe_code)]
 //! `minid`: the daemon of a cluster node. It runs a worker, and a manager if the node has that role. Decisions are made by managers
 //! (`server`) and by users, over its socket. Containers are run by its `worker`, and keep running without the daemon.
+//!
+//! # Where is it?
+//!
+//! | question | look in |
+//! |---|---|
+//! | What does a manager do when its disk is full? | `repair.rs` |
+//! | How does a node notice that its host has changed? | `host_state.rs` |
 
 mod addresses;
 mod cluster;

@@ -2,6 +2,17 @@
 //!
 //! [`enter`] makes the calling process root of a user namespace and a mount namespace that all processes of this user's engine share. After
 //! that, the engine works as it does for root. The process stays in the host's network namespace; see [`network::Networks::rootless`].
+//!
+//! ```text
+//! minictl ── joins the user's user and mount namespaces, through any process that is still in them; or creates them, with newuidmap
+//!    │       stays in the host's network namespace: pulls, reserved ports and --network host are the host's
+//!    ├─ a thread in the private network namespace     bridges, veth pairs, nftables and the resolver, as for root
+//!    ├─ minictl internal uplink                       while there are endpoints: slirp4netns for the way out, the proxy for published ports
+//!    └─ minirun monitor                               as for root; with the delegated cgroup, or with none
+//! ```
+//!
+//! The private network namespace is mounted in the shared mount namespace, so no process exists just to keep any of them. The roots are
+//! `$XDG_DATA_HOME/mini` and `$XDG_RUNTIME_DIR/mini`. Overlays are mounted with `userxattr`. `docs/guides/rootless.md` has what users see.
 
 mod ids;
 mod namespaces;

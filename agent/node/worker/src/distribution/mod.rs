@@ -5,6 +5,18 @@
 //! cluster (`fetch`). Those enter at a manager's host (`upload`), and the leader says which of them a node keeps (`sync`).
 //!
 //! Other nodes are not trusted: digests come from the registry or from the leader, and every blob is checked against its digest.
+//!
+//! ```text
+//! node4 ── Download ──────▶ leader     may node4 have this image? It waits until a source is free: "node2"
+//! node4 ── GetBlob ───────▶ node2      port 7949, TLS; from the first byte that node4 lacks
+//! node2 ── CheckDownload ─▶ leader     did you send node4 to me? node2 itself checks that the blob is a part of the image
+//! node4 ── Download ──────▶ leader     the digest is right: node4 is a source now. Otherwise it gets another source
+//! ```
+//!
+//! - **The origin sends a layer once.** It is the registry, or the manager that the image was pushed to. Only the leader knows who is downloading; if it is lost,
+//!   pulls go to the registry, and downloads of the cluster's own images ask the next leader.
+//! - **An image that was pushed to the cluster is an object** in the Raft log, with its digests and the nodes that have it. Each node reports its inventory
+//!   (`SyncImages`), and is told what to fetch or remove. That is how a push spreads, a manager catches up, and a rollout prepares its nodes.
 
 mod download;
 mod fetch;
