@@ -1,4 +1,4 @@
-//! Endpoints that change while their owner runs: another name, one network less.
+//! Changes to the endpoints of a running owner: renaming it, and leaving a network.
 
 use std::os::fd::OwnedFd;
 
@@ -8,7 +8,7 @@ use crate::netlink::Route;
 use crate::networks::Networks;
 
 impl Networks {
-    /// Gives an id another name on its networks. Whoever asks from now on finds it by that one alone.
+    /// Renames an id on its networks. From now on, only the new name resolves.
     pub fn rename(&self, id: &str, hostname: &str) -> Result<()> {
         let _lock = self.state.lock()?;
         for mut endpoint in self.state.endpoints_of(id)? {
@@ -18,9 +18,7 @@ impl Networks {
         Ok(())
     }
 
-    /// Takes a running id off one of its networks. What it published there, and its way out, go by another one if there is any.
-    /// Whoever was killed while they did this, or while they connected the id, has left only what is taken away here. No two may
-    /// change the networks of an id at the same time.
+    /// Disconnects a running id from one of its networks. Its published ports and default route move to another network, if it has one. Also removes the leftovers of an interrupted `leave` or `connect`. Callers must not change the networks of one id concurrently.
     pub fn leave(&self, id: &str, network: &str, netns: &OwnedFd) -> Result<()> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(|networks| networks.leave(id, network, netns));
@@ -38,7 +36,7 @@ impl Networks {
         if let Some(next) = kept.first_mut()
             && !ports.is_empty()
         {
-            // Before the other one lets go of them, which leaves them to who has them on record: they are published whatever fails later.
+            // Record the ports here before the old endpoint releases them, so that they stay published if a later step fails.
             next.ports.append(&mut ports);
             let _lock = self.state.lock()?;
             self.state.record(next)?;
@@ -54,7 +52,7 @@ impl Networks {
         Ok(())
     }
 
-    /// Leads out by an endpoint, unless another one does already.
+    /// Adds a default route through an endpoint, unless there is one already.
     fn restore_default_route(&self, inside: &mut Route, endpoint: &Endpoint) -> Result<()> {
         let Some(link) = inside.link(&endpoint.ifname)? else {
             return Ok(());

@@ -11,9 +11,9 @@ use crate::protocol::Protocol;
 /// Who uses a port that is taken.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum PortUse {
-    /// Somebody has it.
+    /// A process or an endpoint holds it.
     By(Holder),
-    /// Nobody has it: only connections that are closed already (TIME_WAIT), which a listener may ignore.
+    /// Only closed connections (TIME_WAIT) use it, which a listener may ignore.
     TimeWait,
     /// That can't be found out.
     Unknown,
@@ -51,8 +51,7 @@ pub(crate) fn find(mapping: &PortMapping, endpoints: &[Endpoint]) -> PortUse {
     }
 }
 
-/// Whether somebody waits there to be spoken to, be it the calling process; not one whose end of a connection happens to
-/// have that port.
+/// Whether any process, including this one, listens on the port. The local port of a connection doesn't count.
 pub(crate) fn is_listened_on(protocol: Protocol, port: u16) -> bool {
     let waits = match protocol {
         Protocol::Tcp => LISTEN,
@@ -117,7 +116,7 @@ pub(crate) fn read_socket(line: &str) -> Option<Socket> {
         .transpose()
         .ok()?;
     Some(Socket {
-        // The kernel prints the four bytes as one number of the machine's order.
+        // The kernel prints the four bytes as one number in host byte order.
         address: address.map(|number| Ipv4Addr::from(number.to_ne_bytes())),
         port: u16::from_str_radix(port, 16).ok()?,
         state: u8::from_str_radix(fields.get(3)?, 16).ok()?,

@@ -1,4 +1,4 @@
-//! An endpoint comes: address, bridge, veth pair, routes, ports, names. Whatever fails, what was done is undone.
+//! Connects an endpoint: address, bridge, veth pair, routes, ports, names. A failure undoes all earlier steps.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -38,7 +38,7 @@ impl Networks {
             .and_then(|()| self.publish(&endpoint))
             .and_then(|()| self.serve_names(&network, &endpoint));
         if let Err(error) = plugged {
-            // The first error is the one to tell.
+            // Report the first error.
             let _ = route.delete_link(&endpoint.host_ifname);
             let _ = self.release_endpoint(&endpoint);
             let _ = self.sweep();
@@ -72,7 +72,7 @@ impl Networks {
                 network: network.name,
             });
         }
-        // The lease first: should we die on the way, it tells that something may be left.
+        // Lease first: if this process is killed, the lease shows that there may be leftovers.
         let lease = |address| self.state.lease(&network, spec.id, address);
         let (ip, gateway) = match (spec.ip, network.driver) {
             (None, Driver::Bridge) => lease(spec.former_ip).or_else(|_| lease(None))?,
@@ -81,7 +81,7 @@ impl Networks {
         match self.make_room(spec, &network, (ip, gateway), route, warnings) {
             Ok((bridge, endpoint)) => Ok((network, bridge, endpoint)),
             Err(error) => {
-                // The first error is the one to tell.
+                // Report the first error.
                 drop(lock);
                 let _ = self.sweep();
                 let _ = self.state.unlease(&network.id, ip, spec.id);
@@ -90,7 +90,7 @@ impl Networks {
         }
     }
 
-    /// Bridge, forwarding, record, table. The lock is held.
+    /// Sets up the bridge, forwarding, the record and the table. The lock is held.
     fn make_room(
         &self,
         spec: &EndpointSpec<'_>,
@@ -124,7 +124,7 @@ impl Networks {
         }
     }
 
-    /// The network as it is now that nobody can change it.
+    /// Reads the network again, now that the lock prevents changes.
     fn settled(&self, name_or_id: &str, route: &mut Route) -> Result<Network> {
         let network = self.get(name_or_id)?;
         if !network.default {
@@ -136,7 +136,7 @@ impl Networks {
         {
             return Ok(settled);
         }
-        // A bridge of a former life may have another subnet's address.
+        // A leftover bridge may have the address of another subnet.
         if let Some(link) = route
             .link(names::DEFAULT_BRIDGE)?
             .filter(names::is_our_bridge)
@@ -149,7 +149,7 @@ impl Networks {
         Ok(network)
     }
 
-    /// The network's bridge. It is brought up last, so that one which is up is whole. The lock is held.
+    /// The network's bridge. It is brought up last, so that a bridge that is up is fully configured. The lock is held.
     pub(crate) fn ensure_bridge(&self, network: &Network, route: &mut Route) -> Result<Link> {
         let name = &network.bridge;
         let mut found = route.link(name)?;
@@ -235,8 +235,7 @@ impl Networks {
         Ok((Ruleset::of(&networks, &endpoints), endpoints))
     }
 
-    /// Puts right what somebody else has changed of the table, or of the rules that firewalls of others have of us, and starts the
-    /// resolver if it is needed and gone. Whether the table was changed.
+    /// Repairs external changes to the table and to our rules in other firewalls, and restarts the resolver if it is needed. Returns whether the table was changed.
     pub fn mend(&self) -> Result<bool> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(Networks::mend);
@@ -266,7 +265,7 @@ impl Networks {
         Ok(true)
     }
 
-    /// Nothing was promised about the tables of others: that they can't be read is no reason to fail.
+    /// Opens other firewalls and returns warnings. An unreadable table is not an error.
     fn pass_firewalls_or_warn(&self) -> Vec<String> {
         match self.pass_firewalls() {
             Ok(problems) => [problems.blocking, problems.unreadable].concat(),
@@ -274,7 +273,7 @@ impl Networks {
         }
     }
 
-    /// A sentence for each name that no question can hold.
+    /// A warning for each name that is not a valid DNS name.
     fn invalid_names(&self, network: &Network, endpoint: &Endpoint) -> Vec<String> {
         let named = self.is_named(network);
         let names = std::iter::once(&endpoint.hostname)
@@ -352,7 +351,7 @@ fn describe(
     }
 }
 
-/// Where no route leads out, any size will do: Ethernet's.
+/// The MTU to use if the host has no default route.
 pub(crate) const ETHERNET_MTU: u32 = 1500;
 
 fn plug(
@@ -374,7 +373,7 @@ fn plug(
     })?;
     sysctl::without_ipv6(&endpoint.host_ifname)?;
     if sysctl::bridges_call_iptables() {
-        // br_netfilter bridges a packet whose translated destination is on the same bridge, be it on the same port.
+        // br_netfilter bridges a packet whose translated destination is on the same bridge, even on the same port.
         route.set_hairpin(&endpoint.host_ifname)?;
     }
     let gone = || {
@@ -396,7 +395,7 @@ fn plug(
             }
         }
     }
-    // The bridge's own follows from its port's.
+    // The bridge's carrier follows that of its port.
     route.notice_carrier(&endpoint.host_ifname)?;
     route.notice_carrier(&network.bridge)?;
     // Set again, now that the link works, to announce it: neighbours may remember another one for this IP address.
@@ -407,7 +406,7 @@ fn mac_of(spec: &EndpointSpec<'_>, ip: Ipv4Addr) -> MacAddr {
     spec.mac.map_or_else(|| names::mac_of(ip), MacAddr)
 }
 
-/// Forgets the flows to published UDP ports that others answer: a client that goes on to send would be sent there for as long.
+/// Deletes flows to published UDP ports that lead to the wrong target. They would last as long as their client keeps sending.
 pub(crate) fn forget_misdirected(endpoints: &[Endpoint]) -> Result<()> {
     let published = endpoints.iter().flat_map(|endpoint| {
         let udp = |port: &&PortMapping| port.protocol == Protocol::Udp;

@@ -1,6 +1,4 @@
-//! Flows as connection tracking knows them: counted, and forgotten. A UDP "connection" lives as long as its client keeps
-//! sending, so a client that knew an endpoint which is gone, or that sent before a port was published, would stay with
-//! the old target for ever; and a TCP client that waits for a dead endpoint would ask it again and again.
+//! Counts and deletes conntrack flows. A UDP flow lasts as long as its client keeps sending, so it would keep its old target after an endpoint is removed or a port is published. A TCP client would keep retransmitting to a dead endpoint.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -28,22 +26,22 @@ pub struct Flow {
     pub answered_by: (IpAddr, u16),
     /// `enum tcp_conntrack`.
     pub tcp_state: Option<u8>,
-    /// Whether both sides have been heard.
+    /// Whether packets were seen in both directions.
     pub answered: bool,
     /// Whether both sides have sent more than once.
     pub assured: bool,
-    /// Seconds until it is forgotten, if nothing is sent any more.
+    /// Seconds until it expires, if nothing more is sent.
     pub remaining: u32,
 }
 
-/// Which flows the kernel is to tell of. It looks at all that a host has each time; but to be told of all takes ten times longer.
+/// Which flows the kernel returns. It always scans all flows of the host, but returning them all takes ten times longer.
 #[derive(Debug, Clone, Copy)]
 pub enum FlowFilter<'a> {
     /// Those that one of these addresses answers.
     AnsweredBy(&'a BTreeSet<IpAddr>),
-    /// Those of UDP.
+    /// UDP flows.
     Udp,
-    /// Those that nobody has answered yet.
+    /// Flows without a reply yet.
     Unanswered,
 }
 
@@ -65,7 +63,7 @@ pub fn forget(filter: FlowFilter, unwanted: impl Fn(&Flow) -> bool) -> Result<()
         socket
             .send(&request, 0)
             .map_err(Error::system("forget", "a flow"))?;
-        // The answer says at worst that the flow has ended by itself.
+        // At worst, the reply says that the flow has already ended.
         let _ = recv(socket.as_raw_fd(), &mut [0; 4096], MsgFlags::empty());
     }
     Ok(())
@@ -120,7 +118,7 @@ const SEEN_REPLY: u32 = 1 << 1;
 /// `IPS_ASSURED`.
 const ASSURED: u32 = 1 << 2;
 
-/// For more addresses of IPv4 than this it takes less to be told of all flows.
+/// With more IPv4 addresses than this, it is faster to dump all flows.
 const ONE_BY_ONE: usize = 8;
 
 /// Flows, each with the tuple of its answers and its id (as attributes, ready to be sent back).
@@ -128,7 +126,7 @@ type Found = Vec<(Flow, Vec<u8>)>;
 
 /// The flows that `wanted` picks.
 fn list(socket: &Socket, filter: FlowFilter, wanted: impl Fn(&Flow) -> bool) -> io::Result<Found> {
-    // Kernels tell of more than they are asked for if they don't know a filter.
+    // A kernel that doesn't know a filter returns more flows than requested.
     let is_meant = |flow: &Flow| match filter {
         FlowFilter::AnsweredBy(addresses) => addresses.contains(&flow.answered_by.0),
         FlowFilter::Udp => flow.protocol == Protocol::Udp,
@@ -139,7 +137,7 @@ fn list(socket: &Socket, filter: FlowFilter, wanted: impl Fn(&Flow) -> bool) -> 
     for (family, filter) in questions(filter) {
         let before = found.len();
         match dump(socket, family, &filter, wanted, &mut found) {
-            // Or of nothing (before Linux 5.8).
+            // Before Linux 5.8, it may refuse the request instead.
             Err(error) if matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EOPNOTSUPP)) => {
                 found.truncate(before);
                 dump(socket, family, &[], wanted, &mut found)?;
@@ -164,12 +162,12 @@ fn questions(filter: FlowFilter) -> Vec<(u8, Vec<u8>)> {
             if questions.len() > ONE_BY_ONE {
                 questions = vec![(AF_INET, Vec::new())];
             }
-            // Asked for one address of IPv6, kernels tell of all others: the comparison is the wrong way round.
+            // A filter for one IPv6 address returns all others: the kernel's comparison is inverted.
             let all = addresses.iter().any(IpAddr::is_ipv6);
             questions.extend(all.then(|| (AF_INET6, Vec::new())));
             questions
         }
-        // Of a tuple they want to know the family.
+        // A tuple filter needs an address family.
         FlowFilter::Udp => [AF_INET, AF_INET6]
             .map(|family| (family, answers(PROTOCOL, &[UDP], FILTER_PROTOCOL)))
             .into(),
@@ -182,7 +180,7 @@ fn questions(filter: FlowFilter) -> Vec<(u8, Vec<u8>)> {
     }
 }
 
-/// A filter for one thing in the tuple of answers.
+/// A filter for one field of the reply tuple.
 fn answers(part: u16, value: &[u8], field: u32) -> Vec<u8> {
     let mut filter = Attributes::default();
     filter.nest(TUPLE_REPLY, |tuple| {
@@ -249,8 +247,7 @@ fn dump(
     }
 }
 
-/// What a flow is known by. By its original tuple it could be another one by now, answered by somebody else: a client's port is used again
-/// and again, and so is an id.
+/// Identifies a flow. The original tuple is not enough: client ports and ids are reused, so it may by now match a flow with another target.
 struct KnownBy<'a> {
     answers: &'a [u8],
     id: Option<&'a [u8]>,
@@ -270,7 +267,7 @@ impl KnownBy<'_> {
 }
 
 fn read_flow(payload: &[u8]) -> Option<(Flow, KnownBy<'_>)> {
-    // Once over all of them: there may be a hundred thousand flows.
+    // A single pass over the attributes: there may be a hundred thousand flows.
     let (mut question, mut answers, mut id) = (None, None, None);
     let (mut status, mut remaining, mut tcp_state) = (0, 0, None);
     for (kind, value) in attributes(payload) {
@@ -320,7 +317,7 @@ fn read_tuple(tuple: &[u8]) -> Option<Tuple> {
         libc::IPPROTO_UDP => Protocol::Udp,
         _ => return None,
     };
-    // Those of IPv6 have the two numbers that follow.
+    // The IPv6 attributes have the next two numbers.
     let address = |number| match find(ip, number) {
         Some(bytes) => Some(Ipv4Addr::from(<[u8; 4]>::try_from(bytes).ok()?).into()),
         None => {

@@ -1,4 +1,4 @@
-//! What can go wrong, each naming the operation and the object.
+//! The errors of this crate. Each names the operation and the object.
 
 use std::fmt;
 use std::io;
@@ -22,7 +22,7 @@ pub enum Error {
         what: &'static str,
         /// The value as it was given.
         value: String,
-        /// Why it is refused and what would do.
+        /// Why it is refused and what is valid.
         reason: String,
     },
 
@@ -205,7 +205,7 @@ pub enum Error {
         operation: &'static str,
         /// To what.
         object: String,
-        /// The refusal.
+        /// The cause.
         source: io::Error,
     },
 }
@@ -244,11 +244,11 @@ impl fmt::Display for Held<'_> {
     }
 }
 
-/// What a caller does about an error: one word for exit codes and retries.
+/// The class of an error, which decides exit codes and retries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ErrorKind {
-    /// The person asked for something that cannot be meant.
+    /// The request is invalid.
     Invalid,
     /// The object does not exist.
     NotFound,
@@ -295,7 +295,7 @@ impl Error {
         }
     }
 
-    /// In one sentence, with the refusal that is behind it.
+    /// The message with its cause, in one sentence.
     pub fn in_full(&self) -> String {
         match std::error::Error::source(self) {
             Some(cause) => format!("{self}: {cause}"),

@@ -1,4 +1,4 @@
-//! Taking away what callers that died have left behind.
+//! Removes the leftovers of callers that died.
 
 use std::collections::BTreeSet;
 
@@ -7,12 +7,12 @@ use crate::netlink::Route;
 use crate::networks::Networks;
 use crate::{state, sysctl, transport};
 
-/// What [`Networks::heal`] found and took away.
+/// What [`Networks::heal`] found and removed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HealReport {
     /// Ids whose endpoints or leases were left over.
     pub dropped: Vec<String>,
-    /// Whether the nftables table was flushed or changed by somebody else, and had to be written anew.
+    /// Whether another program had flushed or changed the nftables table, so that it was rewritten.
     pub table_rewritten: bool,
 }
 
@@ -44,7 +44,7 @@ impl Networks {
             if is_live(&id) {
                 continue;
             }
-            // Asked again where nobody can come to life: addresses are leased under the lock.
+            // Check again under the lock, where no new address can be leased.
             let _lock = self.state.lock()?;
             if !is_live(&id) && state::lease_owner(&file).as_ref() == Some(&id) {
                 // Its caller died before the record was written, or after it was removed.

@@ -1,4 +1,4 @@
-//! Which subnet, which address: pure choices.
+//! Chooses subnets and addresses. Pure.
 
 use std::net::Ipv4Addr;
 
@@ -42,7 +42,7 @@ pub(crate) fn overlap(a: &IpNet, b: &IpNet) -> bool {
     a.contains(b) || b.contains(a)
 }
 
-/// The first of some ranges that shares an address with one in use; that one, and whose it is.
+/// The first range that overlaps one in use, with the range that it overlaps and its owner.
 pub(crate) fn collision(
     mut ranges: impl Iterator<Item = IpNet>,
     used: &[(IpNet, String)],
@@ -53,9 +53,9 @@ pub(crate) fn collision(
     })
 }
 
-/// With more ranges than this a host is summed up in wider ones.
+/// Above this number, a host's ranges are merged into wider ones.
 const MANY: usize = 64;
-/// Where networks are: a host may have hundreds of thousands of routes to other addresses.
+/// Only private ranges matter: a host may have hundreds of thousands of routes to other addresses.
 const PRIVATE: [([u8; 4], u8); 4] = [
     ([10, 0, 0, 0], 8),
     ([100, 64, 0, 0], 10),
@@ -63,7 +63,7 @@ const PRIVATE: [([u8; 4], u8); 4] = [
     ([192, 168, 0, 0], 16),
 ];
 
-/// The private ones of these ranges, in order, without those that are within others; where there are many, the wider ones that they are in.
+/// The private ranges among these, sorted and without nested ones. If there are many, they are merged into wider ones.
 pub(crate) fn summary(mut ranges: Vec<Ipv4Net>) -> Vec<Ipv4Net> {
     let private = PRIVATE.map(|(first, length)| Ipv4Net::new_assert(first.into(), length));
     ranges.retain(|range| {
@@ -90,8 +90,7 @@ pub(crate) fn is_catch_all(route: &IpNet) -> bool {
     route.prefix_len() < 4
 }
 
-/// Every address that an endpoint may have, once, beginning behind `last`: an address that was just given back is the
-/// last to be given again.
+/// Every usable address once, starting after `last`, so that a released address is reused last.
 pub(crate) fn candidates(
     subnet: Ipv4Net,
     gateway: Ipv4Addr,

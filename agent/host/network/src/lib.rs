@@ -11,8 +11,7 @@
 //!
 //! Invariants:
 //! - The crate knows neither containers nor clusters: an endpoint is an ID, a namespace and a list of ports.
-//! - The nftables table `ip mini` is owned whole (a [`Switch`] has `bridge mini` in its own namespace). Chains of others that would drop our packets
-//!   get rules with a comment that says whose they are; nothing else of others is ever changed.
+//! - The crate owns the whole nftables table `ip mini` (a [`Switch`] has `bridge mini` in its own namespace). Other programs' chains that would drop our packets get rules with a comment that marks them as ours; nothing else in their tables is changed.
 //! - Everything is a netlink message. No program is started except the resolver's command, which the caller gives, and `iptables-legacy` on hosts
 //!   that have tables of it. An ordinary user's networks also need an uplink ([`Networks::rootless`]).
 //! - An address is a lease file, a network a definition file: each is created by one system call that only one process

@@ -1,8 +1,6 @@
 //! Endpoints whose owner has ended, and whose namespace still delivers what was written to its connections.
 //!
-//! Whoever keeps such a namespace locks its file ([`Networks::linger_file`]). An endpoint that is released meanwhile loses
-//! its names and published ports at once; its link, its address, and the bridge and the rules of its network stay until the
-//! lock is free, or until somebody needs the address.
+//! The process that keeps such a namespace locks its file ([`Networks::linger_file`]). An endpoint that is released meanwhile loses its names and published ports at once; its link, its address, and the bridge and the rules of its network stay until the lock is free, or until the address is needed.
 
 use std::fs::{self, File};
 use std::net::Ipv4Addr;
@@ -21,19 +19,19 @@ use crate::netlink::Route;
 use crate::networks::Networks;
 use crate::state::{self, State, entries, make_dir, remove};
 
-/// How long who needs the very address waits for what is still being delivered from it.
+/// How long a caller that needs a lingering address waits for its data to be delivered.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// An endpoint that lingers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lingering {
-    /// Without its ports, which may be somebody else's by now.
+    /// Without its ports, which may belong to another endpoint by now.
     pub(crate) endpoint: Endpoint,
     /// Its network, which may be removed meanwhile.
     pub(crate) network: Network,
 }
 
-/// What names a network namespace for as long as there is something in it or a descriptor of it.
+/// The inode of a network namespace, which identifies it as long as it exists.
 pub(crate) fn number_of(netns: impl AsFd) -> Result<u64> {
     let failed = Error::system("stat", "network namespace");
     let file = netns.as_fd().try_clone_to_owned().map(File::from);
@@ -64,7 +62,7 @@ impl State {
         self.lingering_dir().join(name)
     }
 
-    /// Whether somebody keeps the endpoint's namespace although its owner has ended.
+    /// Whether a process keeps the endpoint's namespace although its owner has ended.
     fn is_kept(&self, endpoint: &Endpoint) -> bool {
         is_held(&self.linger_file(endpoint.netns)).unwrap_or(false)
     }
@@ -86,7 +84,7 @@ impl State {
     }
 }
 
-/// Removes the file of a namespace unless somebody has it locked. Whoever locks it next sees that it was removed.
+/// Removes the file of a namespace unless it is locked. The next process to lock it sees that it was removed.
 fn remove_if_free(path: &Path) -> Result<()> {
     match File::open(path).and_then(Lock::attempt) {
         Ok(Some(_held)) => remove(path),
@@ -95,8 +93,7 @@ fn remove_if_free(path: &Path) -> Result<()> {
 }
 
 impl Networks {
-    /// The file that is to be locked by whoever keeps this namespace after the end of its owner, from before the endpoints
-    /// are [released](Self::release). Once the lock is free, [`tidy`](Self::tidy) takes away what is left of them.
+    /// The file that a process must lock to keep this namespace after its owner ends. Lock it before the endpoints are [released](Self::release). Once the lock is free, [`tidy`](Self::tidy) removes what is left of them.
     pub fn linger_file(&self, netns: impl AsFd) -> Result<PathBuf> {
         make_dir(&self.state.linger_dir())?;
         Ok(self.state.linger_file(number_of(netns)?))
@@ -114,13 +111,12 @@ impl Networks {
         }
     }
 
-    /// Takes away what is left of endpoints whose namespaces nobody keeps any more. Costs one look into a directory when there
-    /// are none.
+    /// Removes lingering endpoints whose namespaces are no longer kept. Costs one directory read if there are none.
     pub fn tidy(&self) -> Result<()> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(Networks::tidy);
         }
-        // Left by who was killed.
+        // Leftovers of killed processes.
         for path in entries(&self.state.linger_dir())? {
             remove_if_free(&path)?;
         }
@@ -131,7 +127,7 @@ impl Networks {
         Ok(())
     }
 
-    /// Makes an address free that lingers: waits a little for what is still being delivered, and no longer.
+    /// Frees a lingering address, after a short wait for its data to be delivered.
     pub(crate) fn free_address(&self, network: &str, address: Ipv4Addr) -> Result<()> {
         let holds = |lingering: &Lingering| {
             lingering.endpoint.ip == address
@@ -172,13 +168,13 @@ impl Networks {
         Ok(())
     }
 
-    /// Whether there were any.
+    /// Removes the matching lingering endpoints. Returns whether there were any.
     fn end_lingering(&self, which: impl Fn(&Lingering) -> bool) -> Result<bool> {
         let _lock = self.state.lock()?;
         self.end_these(which)
     }
 
-    /// The lock is held. The record goes last: whoever dies on the way leaves it to the next one.
+    /// The lock is held. The record is removed last, so that the next caller can finish an interrupted removal.
     fn end_these(&self, which: impl Fn(&Lingering) -> bool) -> Result<bool> {
         let mut all = self.state.lingering()?;
         all.retain(which);
@@ -200,15 +196,14 @@ impl Networks {
         for Lingering { endpoint, .. } in all {
             let is_same = |left: &Lingering| left.endpoint.netns == endpoint.netns;
             if !left.iter().any(is_same) {
-                // Whoever keeps the namespace sees that it is needed no longer.
+                // This tells the process that keeps the namespace to release it.
                 remove(&self.state.linger_file(endpoint.netns))?;
             }
         }
         Ok(true)
     }
 
-    /// Everything that the kernel's bridges and rules are for: networks with endpoints, and the endpoints. Those that linger
-    /// are among them.
+    /// The networks and endpoints that need bridges and rules, including lingering ones.
     pub(crate) fn occupied(&self) -> Result<(Vec<Network>, Vec<Endpoint>)> {
         let mut endpoints = self.state.endpoints()?;
         let mut networks = self.list()?;

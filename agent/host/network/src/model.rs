@@ -1,4 +1,4 @@
-//! The nouns: networks, endpoints, port mappings.
+//! The data types: networks, endpoints, port mappings.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -49,22 +49,22 @@ pub struct Network {
     pub slices: Vec<Ipv4Net>,
     /// The host's address on the bridge; with several slices that of the first.
     pub gateway: Ipv4Addr,
-    /// The first 96 bits of the addresses of IPv6 on a network of the cluster, which end in those of IPv4; none where it has no IPv6.
+    /// The first 96 bits of the IPv6 addresses on a network of the cluster, which end in the IPv4 addresses; none where it has no IPv6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ipv6: Option<Ipv6Addr>,
     /// Whether the network has no way out.
     #[serde(default)]
     pub internal: bool,
-    /// Whether endpoints that are none of the cluster's may join a network of the cluster.
+    /// Whether standalone endpoints may join a network of the cluster.
     #[serde(default)]
     pub attachable: bool,
     /// Whether what crosses hosts on a network of the cluster is encrypted.
     #[serde(default)]
     pub encrypted: bool,
-    /// Bytes; `None` takes that of the host's default route when the bridge is made.
+    /// The MTU in bytes; `None` uses that of the host's default route when the bridge is created.
     #[serde(default)]
     pub mtu: Option<u32>,
-    /// A person's labels.
+    /// The user's labels.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
     /// Driver options as given (`com.docker.network.driver.mtu`, `mtu`).
@@ -78,7 +78,7 @@ pub struct Network {
 }
 
 impl Network {
-    /// Whether an endpoint may join, be it one that the cluster has asked for or not.
+    /// Whether an endpoint may join. `of_cluster` says whether the cluster has asked for it.
     pub fn admits(&self, of_cluster: bool) -> bool {
         self.driver == Driver::Bridge || self.attachable || of_cluster
     }
@@ -117,19 +117,19 @@ impl Network {
     }
 }
 
-/// The address of IPv6 that goes with one of IPv4: the same 32 bits behind a prefix.
+/// The IPv6 address for an IPv4 address: the same 32 bits after a prefix.
 pub fn embed_ipv4(prefix: Ipv6Addr, address: Ipv4Addr) -> Ipv6Addr {
     const LAST: u128 = u32::MAX as u128;
     Ipv6Addr::from(u128::from(prefix) & !LAST | u128::from(u32::from(address)))
 }
 
-/// The range of IPv6 that goes with one of IPv4.
+/// The IPv6 range for an IPv4 range.
 pub(crate) fn embed_range(prefix: Ipv6Addr, range: Ipv4Net) -> Ipv6Net {
     let first = embed_ipv4(prefix, range.network());
     Ipv6Net::new_assert(first, 96 + range.prefix_len())
 }
 
-/// All addresses of a network that has a range of IPv4, and one of IPv6 beside it if it has such a prefix.
+/// The IPv4 range of a network, and its IPv6 range if it has a prefix.
 pub(crate) fn all_ranges(subnet: Ipv4Net, ipv6: Option<Ipv6Addr>) -> impl Iterator<Item = IpNet> {
     let subnet = subnet.trunc();
     let ipv6 = ipv6.map(|prefix| embed_range(prefix, subnet).into());
@@ -152,21 +152,21 @@ pub struct OverlaySpec {
     pub subnet: Ipv4Net,
     /// The parts of it that are this host's, at least one.
     pub slices: Vec<Ipv4Net>,
-    /// The first 96 bits of its addresses of IPv6, which end in those of IPv4; none where it has no IPv6.
+    /// The first 96 bits of its IPv6 addresses, which end in the IPv4 addresses; none where it has no IPv6.
     pub ipv6: Option<Ipv6Addr>,
     /// No way out of the network.
     pub internal: bool,
-    /// Whether endpoints that are none of the cluster's may join.
+    /// Whether standalone endpoints may join.
     pub attachable: bool,
     /// Whether what crosses hosts is encrypted.
     pub encrypted: bool,
-    /// Bytes; `None` takes what fits into a packet between hosts, which is the most there can be.
+    /// The MTU in bytes; `None` uses the largest that fits into a packet between hosts.
     pub mtu: Option<u32>,
-    /// A person's labels.
+    /// The user's labels.
     pub labels: BTreeMap<String, String>,
 }
 
-/// Something of the cluster's networks that this host does without, while everything else works.
+/// A part of the cluster's networks that doesn't work on this host, while the rest does.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Problem {
     /// The id of the network that it belongs to; none where it may concern any.
@@ -186,7 +186,7 @@ pub struct NetworkSpec {
     pub gateway: Option<Ipv4Addr>,
     /// No way out of the network.
     pub internal: bool,
-    /// A person's labels.
+    /// The user's labels.
     pub labels: BTreeMap<String, String>,
     /// Driver options; `mtu` and `com.docker.network.driver.mtu` are honoured, others refused.
     pub options: BTreeMap<String, String>,
@@ -276,7 +276,7 @@ pub struct EndpointSpec<'a> {
     pub hostname: String,
     /// Further names; several endpoints may share one.
     pub aliases: Vec<String>,
-    /// Name servers that answer it for names that are none of its networks'; empty takes the host's.
+    /// Name servers for names outside its networks; if empty, the host's are used.
     pub dns: Vec<IpAddr>,
     /// A fixed address; `None` takes the next free one.
     pub ip: Option<Ipv4Addr>,
@@ -299,7 +299,7 @@ pub struct Attachment {
     pub endpoint: Endpoint,
     /// The network it joined.
     pub network: Network,
-    /// What a person should know though it works (or may not work), one sentence each.
+    /// Warnings for the user, one sentence each.
     pub warnings: Vec<String>,
 }
 
@@ -324,7 +324,7 @@ pub struct Endpoint {
     /// Further names.
     #[serde(default)]
     pub aliases: Vec<String>,
-    /// Name servers that answer it for names that are none of its networks'; empty where the host's do.
+    /// Name servers for names outside its networks; if empty, the host's are used.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dns: Vec<IpAddr>,
     /// The inode of its network namespace.
@@ -332,7 +332,7 @@ pub struct Endpoint {
     pub netns: u64,
     /// Its address.
     pub ip: Ipv4Addr,
-    /// Its address of IPv6, where the network has such.
+    /// Its IPv6 address, if the network has IPv6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ipv6: Option<Ipv6Addr>,
     /// The subnet's prefix length.
@@ -341,7 +341,7 @@ pub struct Endpoint {
     pub gateway: Ipv4Addr,
     /// Six bytes in hexadecimal with colons.
     pub mac: String,
-    /// Bytes.
+    /// The MTU in bytes.
     pub mtu: u32,
     /// What it publishes.
     #[serde(default)]
@@ -354,7 +354,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// What this record tells of its network, which is a bridge on this host.
+    /// Reconstructs its network, a bridge on this host, from this record.
     pub(crate) fn recorded_network(&self) -> Network {
         let subnet = Ipv4Net::new(self.gateway, self.prefix_len);
         Network {

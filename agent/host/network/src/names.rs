@@ -1,4 +1,4 @@
-//! Names and numbers that are derived or checked: pure, but for the random ones.
+//! Names and numbers that are derived or checked: pure, except for the random ones.
 
 use std::fs::File;
 use std::io::Read;
@@ -75,7 +75,7 @@ pub(crate) fn bridge_of(id: &str) -> String {
     format!("mini-{}", id.get(..10).unwrap_or(id))
 }
 
-/// The bridge of the cluster's network with this id, whose letters may be any: 15 characters too.
+/// The bridge of the cluster's network with this id, which may contain any letters: also 15 characters.
 pub fn overlay_bridge(id: &str) -> String {
     // FNV-1a, of which 40 bits are taken.
     let hash = id.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
@@ -106,13 +106,13 @@ fn is_hex(text: &str, length: usize) -> bool {
     text.len() == length && text.bytes().all(|b| b.is_ascii_hexdigit())
 }
 
-/// A link's address follows from its IP address: a neighbour's table is never wrong after an address was given on.
+/// Derives the Ethernet address from the IP address, so that neighbour tables stay correct when an address is reused.
 pub(crate) fn mac_of(ip: Ipv4Addr) -> MacAddr {
     let [a, b, c, d] = ip.octets();
     MacAddr([0x02, 0x4d, a, b, c, d])
 }
 
-/// The same for a host's link to encrypted networks: another one, so that frames tell by which link they came.
+/// The same for a host's encrypted link. It differs, so that a frame shows which link it came from.
 pub(crate) fn encrypted_mac_of(ip: Ipv4Addr) -> MacAddr {
     let [a, b, c, d] = ip.octets();
     MacAddr([0x02, 0x57, a, b, c, d])

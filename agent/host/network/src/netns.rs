@@ -50,7 +50,7 @@ fn set_defaults() -> Result<()> {
     let _turn = netlink::rtnl_turn();
     Route::open()?.set_up("lo")?;
     for (path, value) in DEFAULTS {
-        // A kernel without IPv6 has no such file; and without these the namespace is still whole.
+        // A kernel without IPv6 has no such file, and the namespace works without these settings.
         let _ = File::options()
             .write(true)
             .open(path)

@@ -1,5 +1,4 @@
-//! The façade, and its first half: networks are listed, made and removed here. Endpoints come in `connect`, go in
-//! `release`.
+//! [`Networks`]: lists, creates and removes networks. Endpoints are added in `connect` and removed in `release`.
 
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
@@ -39,7 +38,7 @@ pub struct Options {
 pub struct Networks {
     pub(crate) options: Options,
     pub(crate) state: State,
-    /// Opened once and kept: to close such a socket soon after a deletion waits for the kernel to clear up (10 ms).
+    /// Kept open, because closing the socket soon after a deletion waits for the kernel to clean up (10 ms).
     nft: Arc<Mutex<Option<Nft>>>,
     /// Set for an ordinary user. Every public operation that changes links or nftables must then go through it.
     pub(crate) rootless: Option<Arc<Rootless>>,
@@ -78,7 +77,7 @@ impl Networks {
         Ok(self.state.defined()?.1)
     }
 
-    /// The network of this name or of the one id that starts so.
+    /// The network with this name or unique id prefix.
     pub fn get(&self, name_or_id: &str) -> Result<Network> {
         if name_or_id == DEFAULT_NETWORK {
             return self.default_network();
@@ -114,7 +113,7 @@ impl Networks {
         }
     }
 
-    /// Chooses the predefined network's subnet anew.
+    /// Chooses the predefined network's subnet again.
     pub(crate) fn choose_default(&self) -> Result<Network> {
         let taken = self.taken(names::DEFAULT_BRIDGE)?;
         let subnets: Vec<IpNet> = taken.into_iter().map(|(subnet, _)| subnet).collect();
@@ -144,7 +143,7 @@ impl Networks {
     pub fn create(&self, spec: &NetworkSpec) -> Result<Network> {
         names::check_network_name(&spec.name)?;
         let mtu = read_options(spec)?;
-        // Two at once must not choose the same subnet.
+        // Concurrent callers must not choose the same subnet.
         let _lock = self.state.lock()?;
         if let Some(subnet) = spec.subnet {
             self.free_range(subnet, "")?;
@@ -209,7 +208,7 @@ impl Networks {
         Ok(())
     }
 
-    /// Refuses what can't be done to a network that has endpoints. The lock is held.
+    /// Fails if the network has endpoints. The lock is held.
     fn check_unused(&self, name: &str, is_on: impl Fn(&Endpoint) -> bool) -> Result<()> {
         let mut endpoints = self.state.endpoints()?;
         endpoints.retain(is_on);
@@ -239,7 +238,7 @@ impl Networks {
         is_named.then_some(endpoint.gateway)
     }
 
-    /// The file with the id of the process that answers for names.
+    /// The resolver's PID file.
     pub fn resolver_file(&self) -> PathBuf {
         self.state.resolver_lock()
     }
@@ -254,14 +253,14 @@ impl Networks {
         !network.default && !self.options.resolver.is_empty()
     }
 
-    /// What is in use on this host: networks of ours, routes (but for those of the links whose name is `besides` or
+    /// What is in use on this host: our networks, routes (except for those of the links whose name is `besides` or
     /// of a bridge of ours), name servers.
     fn taken(&self, besides: &str) -> Result<Vec<(IpNet, String)>> {
         let mut taken: Vec<(IpNet, String)> = Vec::new();
         for network in self.state.networks()? {
             taken.push((network.subnet.into(), format!("network {:?}", network.name)));
         }
-        // One that was removed while something is still delivered on it has its bridge until then.
+        // A removed network keeps its bridge while endpoints linger on it.
         for lingering in self.state.lingering()? {
             let (subnet, name) = (lingering.network.subnet, lingering.network.name);
             if lingering.network.bridge != besides {
@@ -272,7 +271,7 @@ impl Networks {
         Ok(taken)
     }
 
-    /// The ranges of IPv4 that this host uses for something other than the cluster's networks, in order; none is within another.
+    /// The IPv4 ranges that this host uses for something other than the cluster's networks, in order; none is within another.
     pub fn ranges_of_host(&self) -> Result<Vec<Ipv4Net>> {
         let mut local = self.state.networks()?;
         local.retain(|network| network.driver != Driver::Overlay);
@@ -286,7 +285,7 @@ impl Networks {
         Ok(ipam::summary(ranges))
     }
 
-    /// What a person should know of this host's networks and can't be mended here, one sentence each. What can be is.
+    /// Repairs what it can, and returns the remaining problems of this host's networks, one sentence each.
     pub fn problems(&self) -> Result<Vec<String>> {
         if let Some(rootless) = &self.rootless {
             return rootless.problems();
@@ -309,7 +308,7 @@ impl Networks {
     fn local(&self, route: &mut Route) -> Result<Vec<Network>> {
         let mut local = self.state.networks()?;
         local.retain(|network| network.driver != Driver::Overlay);
-        // As long as it has no endpoint the predefined network gives way.
+        // The predefined network can move to another subnet while it has no endpoints.
         local.extend(self.state.default_network()?.filter(|_| {
             let link = route.link(names::DEFAULT_BRIDGE);
             link.is_ok_and(|link| link.is_some())
@@ -317,7 +316,7 @@ impl Networks {
         Ok(local)
     }
 
-    /// The ranges that this host uses for something other than the cluster's networks, each with whose it is.
+    /// The ranges that this host uses for something other than the cluster's networks, each with its owner.
     pub fn ranges_in_use(&self, route: &mut Route) -> Result<Vec<(IpNet, String)>> {
         let local = self.local(route)?.into_iter();
         let mut used: Vec<(IpNet, String)> = local
@@ -328,7 +327,7 @@ impl Networks {
     }
 }
 
-/// What is told of a network whose range something else on this host uses by now: a VPN, or a link that came later.
+/// The warning for a network whose range something else on this host uses by now: a VPN, or a link that came later.
 fn overlapped(network: &Network, used: &[(IpNet, String)]) -> Option<String> {
     let ranges = std::iter::once(network.subnet.into());
     let (range, other, owner) = ipam::collision(ranges, used)?;
@@ -344,7 +343,7 @@ fn overlapped(network: &Network, used: &[(IpNet, String)]) -> Option<String> {
     ))
 }
 
-/// Addresses and routes, but for those of the links whose names are `besides` or of a bridge of ours, and name servers.
+/// Addresses and routes, except for those of the links whose names are `besides` or of a bridge of ours, and name servers.
 fn used_by_host(route: &mut Route, besides: &[&str]) -> Result<Vec<(IpNet, String)>> {
     // Other processes add and delete our bridges meanwhile. The links are listed last, so one that is missing from the list is gone, and
     // its routes and addresses with it.
@@ -365,7 +364,7 @@ fn used_by_host(route: &mut Route, besides: &[&str]) -> Result<Vec<(IpNet, Strin
         };
         used.push((entry.destination, owner));
     }
-    // A host may have an address and no route to what is beside it.
+    // A host may have an address without a route to its subnet.
     for (index, address, _) in addresses {
         if other_link(index).is_some_and(|link| !is_transport(link)) && !address.is_loopback() {
             let owner = "an address of this host".to_owned();
@@ -438,7 +437,7 @@ fn choose_gateway(spec: &NetworkSpec, subnet: Ipv4Net) -> Result<Ipv4Addr> {
     })
 }
 
-/// The MTU out of the options, in bytes; an option that nobody would honour is refused.
+/// Reads the MTU from the options, in bytes. Unsupported options are refused.
 fn read_options(spec: &NetworkSpec) -> Result<Option<u32>> {
     let mut mtu = None;
     for (key, value) in &spec.options {

@@ -19,7 +19,7 @@ use crate::resolver::SharedNames;
 use crate::sysctl;
 use crate::transport::{IPV6_MIN_MTU, Transport};
 
-/// Rules of an endpoint's namespace are asked in this order, before its main table.
+/// The priority of source rules in an endpoint's namespace: before its main table.
 const BY_SOURCE: u32 = 900;
 
 impl Networks {
@@ -33,8 +33,7 @@ impl Networks {
         self.state.remove_shared_names()
     }
 
-    /// Makes a network of the cluster known on this host, or makes of it what it is now. Endpoints that it has keep their
-    /// addresses, also those of a slice that is not this host's any more.
+    /// Defines or updates a network of the cluster on this host. Its endpoints keep their addresses, even in a slice that this host no longer has.
     ///
     /// Refused where the host uses the range for something else, and where it has a network of its own of that name.
     pub fn put_overlay(&self, spec: &OverlaySpec) -> Result<Network> {
@@ -75,7 +74,7 @@ impl Networks {
         Ok((here, problems))
     }
 
-    /// Writes a definition, and makes of its bridge and of the table what it says. The lock is held.
+    /// Writes a definition, and updates the bridge and the table to match. The lock is held.
     fn redefine(&self, network: &Network) -> Result<()> {
         let (_, mut endpoints) = self.occupied()?;
         endpoints.retain(|endpoint| endpoint.network_id == network.id);
@@ -147,8 +146,7 @@ impl Networks {
         }
     }
 
-    /// Restores the bridges of the cluster's networks where somebody has deleted or changed them. Returns what went wrong with single
-    /// networks.
+    /// Restores the bridges of the cluster's networks if another program has deleted or changed them. Returns what went wrong with single networks.
     pub fn restore_overlays(&self, route: &mut Route) -> Result<Vec<Problem>> {
         let _lock = self.state.lock()?;
         let all = self.state.endpoints()?;
@@ -213,7 +211,7 @@ impl Networks {
     }
 }
 
-/// The first range of a network of the cluster that overlaps one in use; that one, and whose it is.
+/// The first range of a cluster network that overlaps one in use, with the range that it overlaps and its owner.
 pub fn find_overlap(
     subnet: Ipv4Net,
     ipv6: Option<Ipv6Addr>,
@@ -233,7 +231,7 @@ fn problem(network: &Network, error: &Error) -> Problem {
     }
 }
 
-/// Bytes that a bridge of the cluster's networks carries: what the link to other hosts does, or less where that is asked for.
+/// The MTU of a cluster network's bridge: that of the link to other hosts, or less if requested.
 pub(crate) fn mtu(network: &Network, route: &mut Route) -> Result<u32> {
     let transport = Transport::of(network.encrypted);
     let most = match route.link(transport.link())? {
@@ -278,12 +276,12 @@ pub(crate) fn set_addresses(
     Ok(())
 }
 
-/// The first bits of the addresses of IPv6 that endpoints on a bridge have; none where they have none.
+/// The IPv6 prefix of the endpoints on a bridge, if they have IPv6.
 pub(crate) fn prefix(network: &Network, bridge: &Link) -> Option<Ipv6Addr> {
     network.ipv6.filter(|_| bridge.mtu >= IPV6_MIN_MTU)
 }
 
-/// Whether a bridge has IPv6: to be said before it is up.
+/// Enables or disables IPv6 on a bridge. Call it before the bridge is up.
 pub(crate) fn allow_ipv6(network: &Network, bridge: &Link) -> Result<()> {
     match prefix(network, bridge) {
         Some(_) => sysctl::with_ipv6(&bridge.name),
@@ -291,8 +289,7 @@ pub(crate) fn allow_ipv6(network: &Network, bridge: &Link) -> Result<()> {
     }
 }
 
-/// Gives a bridge that is up an address of IPv6 beside each that it has of IPv4. They are of the network's whole range: what has no way
-/// to another host ends at the bridge, and goes nowhere else.
+/// Gives a bridge that is up an IPv6 address for each IPv4 address. Their prefix covers the whole network, so packets without a route to another host end at the bridge.
 pub(crate) fn set_ipv6(route: &mut Route, network: &Network, bridge: &Link) -> Result<()> {
     allow_ipv6(network, bridge)?;
     let Some(prefix) = prefix(network, bridge) else {
@@ -355,7 +352,7 @@ fn route(
     if network.internal || inside.add_default_route(gateway, Some(link))? {
         return Ok(());
     }
-    // The way out is by another network; who asks by this one is answered by it nevertheless.
+    // The default route uses another network, but requests that arrive on this one must be answered on it.
     let table = u32::from(endpoint.ip);
     let rule = Rule {
         ipv6: own.is_ipv6(),
@@ -439,7 +436,7 @@ fn of(spec: &OverlaySpec) -> Network {
     }
 }
 
-/// Whether nothing has changed; the order of slices says nothing.
+/// Whether nothing has changed; the order of slices doesn't matter.
 fn same(known: &Network, spec: &OverlaySpec) -> bool {
     let wanted = of(spec);
     is_same_set(&wanted.slices, &known.slices)

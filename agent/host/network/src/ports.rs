@@ -1,5 +1,4 @@
-//! Reserving host ports. For IPv4, a bound socket that never listens makes the port "in use" for everybody else, without a process that
-//! passes the data on. For IPv6, the socket takes clients, and its holder forwards them to the IPv4 side: see [`forward_target`].
+//! Reserving host ports. For IPv4, a bound socket that never listens makes the port "in use" for other processes, without a process that passes the data on. For IPv6, the socket takes clients, and its holder forwards them to the IPv4 side: see [`forward_target`].
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -77,8 +76,7 @@ impl Networks {
         Ok(self.reserve(&mapping, Reuse::No, Ipv6Clients::Refused)?.0)
     }
 
-    /// Whether somebody on this host waits at a port to be spoken to, be it the calling process. One whose end of a
-    /// connection happens to have that port doesn't; a port that is held isn't waited at.
+    /// Whether any process on this host, including this one, listens on a port. Local ports of connections and ports that are only reserved don't count.
     pub fn is_listened_on(&self, protocol: Protocol, port: u16) -> bool {
         conflict::is_listened_on(protocol, port)
     }
@@ -150,7 +148,7 @@ pub fn allow_sharing(reservations: &[OwnedFd]) -> Result<()> {
     Ok(())
 }
 
-/// How often a port is chosen that is free for IPv4, and then isn't for IPv6.
+/// How often to choose another port if one is free for IPv4 but not for IPv6.
 const CHOICES: usize = 100;
 /// The port of a service that never answers.
 const DISCARD: u16 = 9;
@@ -239,7 +237,7 @@ fn bound_ipv6(
     reuse: Reuse,
     clients: Ipv6Clients,
 ) -> Result<OwnedFd, Errno> {
-    // Nobody can take the port from a listener. Its connections inherit the option, so that they don't block the next one.
+    // No process can take the port from a listener. Its connections inherit the option, so that they don't block the next one.
     let listens = protocol == Protocol::Tcp && clients == Ipv6Clients::Forwarded;
     let socket = unbound(AddressFamily::Inet6, protocol, reuse)?;
     if listens {
@@ -250,8 +248,7 @@ fn bound_ipv6(
     if listens {
         listen(&socket, Backlog::MAXALLOWABLE)?;
     } else if protocol == Protocol::Udp && clients == Ipv6Clients::Refused {
-        // It would take in what clients send to `localhost`, and nobody would read it. Connected to nobody it is passed by: they are
-        // refused, and try IPv4.
+        // The socket would swallow datagrams to `localhost`. Once it is connected to a dummy peer, clients are refused, and try IPv4.
         let nobody = SocketAddrV6::new(Ipv6Addr::LOCALHOST, DISCARD, 0, 0);
         connect(socket.as_raw_fd(), &SockaddrIn6::from(nobody))?;
     }

@@ -1,4 +1,4 @@
-//! An endpoint goes: first what is quick and matters to others, then what the kernel takes its time for.
+//! Releases an endpoint: first the quick steps that affect other endpoints, then those that are slow in the kernel.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -25,9 +25,7 @@ impl Networks {
         self.take_down(&endpoints)
     }
 
-    /// The quick half of [`disconnect`](Self::disconnect), for an endpoint whose namespace is going: published ports,
-    /// names, address and record go; the link dies with its namespace. Says whether there was anything. Bridges stay
-    /// until [`sweep`](Self::sweep). Where somebody [keeps the namespace](Self::linger_file), address and link stay as long.
+    /// The quick half of [`disconnect`](Self::disconnect), for an endpoint whose namespace is going: published ports, names, address and record go; the link dies with its namespace. Returns whether there was anything. Bridges stay until [`sweep`](Self::sweep). While a process [keeps the namespace](Self::linger_file), address and link stay too.
     pub fn release(&self, id: &str) -> Result<bool> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(|networks| networks.release(id));
@@ -37,7 +35,7 @@ impl Networks {
             self.release_endpoint(endpoint)?;
         }
         if endpoints.is_empty() {
-            // Who connected or released it before may have been killed half-way.
+            // An earlier connect or release may have been killed half-way.
             self.state.unlease_strays(id)?;
         }
         self.state.forget_drafts(id)?;
@@ -56,14 +54,13 @@ impl Networks {
         self.sweep()
     }
 
-    /// The record goes after the ports and before the address: whatever is left by a caller that dies on the way, what
-    /// is left of the files still tells of it.
+    /// Removes the ports, then the record, then the lease. If the caller is killed, the remaining files show what is left to remove.
     pub(crate) fn release_endpoint(&self, endpoint: &Endpoint) -> Result<()> {
         {
             // Under the lock, else a rewrite of the table could bring back what is deleted here.
             let _lock = self.state.lock()?;
             if !self.state.endpoints_of(&endpoint.id)?.contains(endpoint) {
-                // Somebody else was quicker; a record of that name is by now that of a new life.
+                // Another process has released it already; a record with that name belongs to a new endpoint.
                 return Ok(());
             }
             let ports = Ruleset::ports_of(endpoint);
@@ -117,15 +114,14 @@ impl Networks {
         }
         let mut route = Route::open()?;
         self.forget_neighbours(&mut route)?;
-        // A look without the lock first: mostly there is nothing to do, and others should not wait for that.
+        // Check without the lock first: usually there is nothing to do.
         if !self.idle_bridges(&mut route)?.is_empty() || self.occupied()?.1.is_empty() {
             self.sweep_locked(&mut route)?;
         }
         Ok(())
     }
 
-    /// Forgets at which Ethernet addresses this host has found endpoints that are gone. It would go on to send there, and who connects to
-    /// such an address would wait for a minute and a half, in place of hearing after three seconds that there is no host.
+    /// Deletes the neighbour entries of removed endpoints. Otherwise the host would keep sending to them, and clients would wait for a minute and a half instead of getting "no route to host" after three seconds.
     fn forget_neighbours(&self, route: &mut Route) -> Result<()> {
         let found = route.found_neighbours()?;
         if found.is_empty() {
@@ -144,7 +140,7 @@ impl Networks {
         if gone.is_empty() {
             return Ok(());
         }
-        // The kernel takes its time with namespaces: until the link is gone, the endpoint would be found again.
+        // The kernel destroys namespaces with a delay: until the link is gone, the endpoint would be resolved again.
         self.delete_stray_links()?;
         route.forget_neighbours(&gone)
     }
@@ -173,7 +169,7 @@ impl Networks {
         }
     }
 
-    /// The bridges of ours that no endpoint needs.
+    /// Our bridges that no endpoint needs.
     pub(crate) fn idle_bridges(&self, route: &mut Route) -> Result<Vec<String>> {
         let links = route.links()?;
         let (used, _) = self.occupied()?;
@@ -186,8 +182,7 @@ impl Networks {
             .collect())
     }
 
-    /// Deletes the links of ours that no record tells of: of endpoints whose record was lost, or whose namespace is
-    /// kept open by somebody. (A record is written before its link is made.)
+    /// Deletes our links that have no record: it was lost, or a process keeps the namespace open. (A record is written before its link is created.)
     pub(crate) fn delete_stray_links(&self) -> Result<()> {
         let mut route = Route::open()?;
         let links = route.links()?;

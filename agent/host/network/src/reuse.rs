@@ -26,12 +26,12 @@ pub(crate) fn recently_released(directory: &Path) -> Result<Vec<Ipv4Addr>> {
     let mut recent = Vec::new();
     for path in entries(directory)? {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        // One that vanished in between is none.
+        // Skip a file that was removed meanwhile.
         let since = fs::metadata(&path).and_then(|metadata| metadata.modified());
         let (Ok(address), Ok(since)) = (name.parse::<Ipv4Addr>(), since) else {
             continue;
         };
-        // After the clock was set back, it would take long.
+        // A time in the future means that the clock was set back: don't wait for it.
         match SystemTime::now().duration_since(since) {
             Ok(age) if age < REUSE_DELAY => recent.push((since, address)),
             _ => remove(&path)?,

@@ -67,7 +67,7 @@ impl State {
         remove(&self.run.join(SHARED_NAMES))
     }
 
-    /// Published ports of TCP that a process of this host answers on.
+    /// Published TCP ports that a process of this host answers on.
     pub(crate) fn open_ports(&self) -> Result<BTreeSet<u16>> {
         Ok(read(&self.open_ports_file())?.unwrap_or_default())
     }
@@ -85,7 +85,7 @@ impl State {
         self.run.join("open-ports.json")
     }
 
-    /// Held by the resolver for life, with its id in it.
+    /// Locked by the resolver while it runs. Contains its PID.
     pub(crate) fn resolver_lock(&self) -> PathBuf {
         self.run.join("resolver.lock")
     }
@@ -99,8 +99,7 @@ impl State {
             .map_err(Error::system("lock", path.display()))
     }
 
-    /// The networks but for the predefined one, by name. One whose definition is damaged is there as long as it has endpoints: whoever is
-    /// connected stays so.
+    /// All networks except the predefined one, by name. One with a damaged definition is included while it has endpoints, so that they stay connected.
     pub(crate) fn networks(&self) -> Result<Vec<Network>> {
         let (mut all, damaged) = self.defined()?;
         let overlays = self.overlays()?;
@@ -238,7 +237,7 @@ impl State {
         remove(&self.endpoint_file(endpoint))
     }
 
-    /// Removes what a writer of an endpoint's record has left that was killed. Only for whoever knows that none is writing.
+    /// Removes the temporary files of killed writers of an endpoint's record. No writer may be running.
     pub(crate) fn forget_drafts(&self, id: &str) -> Result<()> {
         let prefix = format!(".{id}@");
         for path in entries(&self.endpoints_dir())? {
@@ -260,7 +259,7 @@ impl State {
             .join(format!("{}@{}.json", endpoint.id, endpoint.network))
     }
 
-    /// Leases the address asked for, or the next free one, to `id`. Says by which gateway it is reached, too.
+    /// Leases the address asked for, or the next free one, to `id`. Also returns its gateway.
     pub(crate) fn lease(
         &self,
         network: &Network,
@@ -317,7 +316,7 @@ impl State {
             .map(|owner| owner.display().to_string())
             .unwrap_or_default();
         if owner == id {
-            // Left over from a former life of the same endpoint.
+            // Left over from an earlier run of the same endpoint.
             return Ok((address, gateway));
         }
         Err(Error::AddressTaken {
@@ -337,7 +336,7 @@ impl State {
         }
     }
 
-    /// Gives back the leases of `id` that none of its endpoints has. Only for whoever knows that none is being taken.
+    /// Releases the leases of `id` that none of its endpoints has. No lease may be taken for it concurrently.
     pub(crate) fn unlease_strays(&self, id: &str) -> Result<()> {
         let endpoints = self.endpoints_of(id)?;
         let lease = |of: &Endpoint| self.leases_of(&of.network_id).join(of.ip.to_string());
@@ -403,7 +402,7 @@ fn short(id: &str) -> &str {
     id.get(..12).unwrap_or(id)
 }
 
-/// A lease is a symlink to its owner's id: made in one step that only one can win, owner included.
+/// A lease is a symlink to its owner's id, so it is created atomically with its owner, and only one caller succeeds.
 fn claim(file: &Path, id: &str) -> Result<bool> {
     match symlink(id, file) {
         Ok(()) => Ok(true),
@@ -442,7 +441,7 @@ pub(crate) fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
 pub(crate) fn read_all<T: DeserializeOwned>(directory: &Path) -> Result<Vec<T>> {
     let mut all = Vec::new();
     for path in records(directory)? {
-        // One that vanished in between is none.
+        // Skip a file that was removed meanwhile.
         all.extend(read(&path)?);
     }
     Ok(all)

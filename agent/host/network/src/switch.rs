@@ -1,5 +1,4 @@
-//! A switch for hosts that are network namespaces: a bridge in a namespace of its own, which can be told to lose what
-//! goes between two of its ports.
+//! A switch for hosts that are network namespaces: a bridge in a namespace of its own, which can drop the packets between two of its ports.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -37,7 +36,7 @@ pub struct Plug<'a> {
 }
 
 const BRIDGE: &str = "switch";
-/// Bytes; what Ethernet has.
+/// Ethernet's MTU.
 const MTU: u32 = 1500;
 const CUT: &str = "cut";
 
@@ -91,11 +90,9 @@ impl Switch {
         self.route.notice_carrier(plug.port)
     }
 
-    /// From now on loses every IPv4 packet between the ports of these pairs, whichever way it goes, and no other: what
-    /// was cut before and is not named is whole again. Nobody is told: a connection across a cut falls silent.
+    /// Silently drops all IPv4 packets between the ports of these pairs, in both directions. Earlier cuts that are not listed are removed.
     ///
-    /// ARP goes through. A host that cannot even resolve its neighbour's address is told "no route to host" by its
-    /// own kernel after three seconds, which nobody is told whose peer is behind a router that lost its way.
+    /// ARP still passes. Otherwise a host would get "no route to host" from its own kernel after three seconds, unlike in a partition behind a router.
     pub fn cut(&self, pairs: &BTreeSet<(String, String)>) -> Result<()> {
         let table = cut_table(pairs);
         Netns::enter(self.netns.as_fd(), || Nft::open()?.replace(&table))

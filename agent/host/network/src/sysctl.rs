@@ -1,4 +1,4 @@
-//! Kernel settings: changed on demand, remembered where they outlive what needed them.
+//! Kernel settings, changed on demand. The old values of host-wide settings are saved, so that they can be restored.
 
 use std::fs;
 use std::io;
@@ -18,8 +18,7 @@ const FORWARD_IPV6: &str = "net/ipv6/conf/all/forwarding";
 /// The settings of each link.
 const LINKS: &str = "net/ipv6/conf";
 
-/// Sets what a link needs whose endpoints reach each other through this host: packets may come by another way than answers
-/// go, and nobody is told of a shorter way, even between two endpoints of one link. It goes with the link.
+/// Configures a link whose endpoints are routed through this host: allows asymmetric routes, and sends no ICMP redirects. The settings are removed with the link.
 pub fn routed(link: &str) -> Result<()> {
     for (setting, value) in [
         ("forwarding", "1"),
@@ -31,8 +30,7 @@ pub fn routed(link: &str) -> Result<()> {
     Ok(())
 }
 
-/// Lets packets in by a link whose source this host itself knows no way to: another one hands them over, and their answers go
-/// back by that. Where the host checks sources on every link, all that can be had is that some way is known.
+/// Turns off reverse path filtering on a link, for packets that another host forwards and whose replies return through it. If the host filters on all links, loose mode is the most that can be set.
 pub fn any_source(link: &str) -> Result<()> {
     let everywhere = read("net/ipv4/conf/all/rp_filter");
     let checked = everywhere.is_ok_and(|value| value != "0");
@@ -45,7 +43,7 @@ pub fn answer_loopback(link: &str) -> Result<()> {
     write(&format!("net/ipv4/conf/{link}/route_localnet"), "1")
 }
 
-/// Whether this host passes packets of IPv4 on between its links.
+/// Whether this host passes IPv4 packets on between its links.
 pub(crate) fn forwards() -> bool {
     !read(IP_FORWARD).is_ok_and(|value| value == "0")
 }
@@ -55,7 +53,7 @@ pub fn has_ipv6() -> bool {
     read("net/ipv6/conf/all/disable_ipv6").is_ok_and(|disabled| disabled == "0")
 }
 
-/// Lets a link of ours have IPv6: with addresses that are given, used at once, and no others.
+/// Enables IPv6 on one of our links, without router advertisements, redirects or duplicate address detection.
 pub fn with_ipv6(link: &str) -> Result<()> {
     for (setting, value) in [
         ("accept_ra", "0"),
@@ -68,8 +66,7 @@ pub fn with_ipv6(link: &str) -> Result<()> {
     Ok(())
 }
 
-/// Has the host pass packets of IPv6 on between its links. What routers tell it on links where it listens to them it goes on to
-/// follow, which the kernel ends otherwise.
+/// Enables IPv6 forwarding. Links that accept router advertisements keep doing so, which the kernel would otherwise stop.
 pub(crate) fn forward_ipv6(marks: &Path) -> Result<()> {
     const ALSO_AS_ROUTER: &str = "2";
     if read(FORWARD_IPV6).is_ok_and(|value| value == "0") {
@@ -106,7 +103,7 @@ pub(crate) fn change(setting: &str, value: &str, marks: &Path) -> Result<()> {
     if before == value {
         return Ok(());
     }
-    // The mark first: if we die in between, a restore writes what is there anyway.
+    // Save the old value first: if we are killed in between, restoring it does no harm.
     let mark = marks.join(name_of_mark(setting));
     make_dir(marks)?;
     fs::write(&mark, format!("{value}\n{before}"))
@@ -119,7 +116,7 @@ pub(crate) fn is_changed(marks: &Path) -> bool {
     entries(marks).is_ok_and(|marks| !marks.is_empty())
 }
 
-/// Puts back what [`change`] changed, where nobody has changed it since.
+/// Restores what [`change`] changed, unless another program has changed it since.
 pub(crate) fn restore(marks: &Path) -> Result<()> {
     for mark in entries(marks)? {
         let setting = setting_of_mark(&mark.file_name().unwrap_or_default().to_string_lossy());

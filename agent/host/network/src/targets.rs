@@ -25,7 +25,7 @@ pub(crate) fn targets<K: Ord>(
         let group = &endpoint.port_group;
         for mapping in &endpoint.ports {
             let targets = all.entry(key(mapping)).or_default();
-            // An earlier endpoint of another group is going, and has not said so yet.
+            // An earlier endpoint of another group has ended, but is not released yet.
             targets.retain(|earlier| group.is_some() && earlier.endpoint.port_group == *group);
             let address = SocketAddrV4::new(endpoint.ip, mapping.container_port);
             targets.push(Target { endpoint, address });

@@ -1,7 +1,7 @@
 //! How packets of the cluster's networks go to other hosts: by one of two VXLAN links. One carries them as they are, the other one within an
 //! encrypted tunnel. A packet's link tells how it came, and its answer goes back the same way.
 //!
-//! What these links carry is up to whoever joins this host to others. A host's own bridges, tables and firewalls have to know that they are there.
+//! The crate `fabric` sets these links up. They are defined here because a host's own bridges, tables and firewalls refer to them.
 
 use std::net::Ipv4Addr;
 
@@ -61,7 +61,7 @@ impl Transport {
         }
     }
 
-    /// The link's alias, which says whose it is.
+    /// The link's alias, which names its owner.
     pub fn alias(self) -> &'static str {
         match self {
             Transport::Plain => "mini: networks of the cluster",

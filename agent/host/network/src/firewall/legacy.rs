@@ -1,4 +1,4 @@
-//! The tables of `iptables-legacy`. The kernel has no other way to them than that program's, and tells nobody when they change.
+//! The tables of `iptables-legacy`. They are accessed through that program, and the kernel sends no notification when they change.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -24,7 +24,7 @@ const PROGRAMS: [(Family, &str, &str); 2] = [
         "/proc/thread-self/net/ip6_tables_names",
     ),
 ];
-/// A command without `PATH` finds it too.
+/// Where to look for the program, even without `PATH`.
 const DIRECTORIES: [&str; 4] = ["/usr/sbin", "/sbin", "/usr/local/sbin", "/usr/bin"];
 /// How many seconds the program may wait for others that change its tables: meanwhile no container gets a network.
 const PATIENCE: &str = "5";
@@ -74,7 +74,7 @@ pub(super) fn carry_out(program: &str, chain: &str, edit: &Edit) -> Result<()> {
     Ok(())
 }
 
-/// Rules are known by their number in the chain, which changes when one before it goes.
+/// Rules are addressed by position, which shifts when an earlier rule is deleted.
 fn commands(chain: &str, edit: &Edit) -> Vec<Vec<String>> {
     let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
     let last_first = edit.remove.iter().rev();
@@ -152,7 +152,7 @@ fn read(listing: &str) -> (Vec<Rule>, Vec<String>) {
     (rules, dropping)
 }
 
-/// The note of a rule of ours: it has spaces, so it stands in quotation marks.
+/// The comment of one of our rules. It is quoted, because it contains spaces.
 fn note(rule: &str) -> String {
     let quoted = rule.split('"').nth(1);
     let ours = quoted.filter(|note| note.starts_with(OURS));

@@ -1,8 +1,7 @@
-//! Firewalls of others: ufw, firewalld, what Docker leaves behind, rules of the administrator. A packet passes only if each of them lets it
-//! pass, so an accept in our own tables doesn't help where another chain drops. Such a chain gets rules of ours, as it gets those of Docker.
+//! Other firewalls: ufw, firewalld, what Docker leaves behind, rules of the administrator. A packet passes only if each of them lets it
+//! pass, so an accept in our own tables doesn't help where another chain drops. Such a chain gets our rules, as it gets those of Docker.
 //!
-//! They stand behind all rules that somebody wrote on purpose, right before the chain drops the rest: who blocks an address blocks it for
-//! containers too. Each carries a note by which it is known again. They go with the last endpoint, or when this host shares no networks any more.
+//! Our rules come after all specific rules, just before the chain drops the rest, so a blocked address stays blocked for containers. Each is identified by its comment. They are removed with the last endpoint, or when this host no longer shares networks.
 //!
 //! [`plan`] decides. nftables, which `iptables` writes to as well on current systems, is changed over netlink; the tables of
 //! `iptables-legacy` are changed by that program, since the kernel offers no other way.
@@ -32,7 +31,7 @@ struct Needs {
     transport: bool,
     /// Some of those have IPv6.
     ipv6: bool,
-    /// Published ports of TCP that a process of this host answers on.
+    /// Published TCP ports that a process of this host answers on.
     ports: BTreeSet<u16>,
 }
 
@@ -53,7 +52,7 @@ enum Place {
     Legacy(&'static str),
 }
 
-/// What is wrong with the firewalls of others, one sentence each.
+/// What is wrong with other firewalls, one sentence each.
 #[derive(Debug, Default)]
 pub struct FirewallProblems {
     /// Chains that drop our packets and can't be changed.
@@ -72,10 +71,9 @@ struct Change {
 }
 
 impl Networks {
-    /// Adds rules to the firewalls of others that let pass what is needed now, and removes rules of ours that are not needed any more. The lock
-    /// must not be held.
+    /// Adds the accept rules that are needed now to other firewalls, and removes our rules that are no longer needed. The lock must not be held.
     pub fn pass_firewalls(&self) -> Result<FirewallProblems> {
-        // A look without the lock first: mostly there is nothing to do, and others should not wait for that.
+        // Check without the lock first: usually there is nothing to do.
         let needs = self.needs()?;
         let (changes, unreadable) = self.nft(|nft| changes(nft, &needs))?;
         if changes.is_empty() {
@@ -88,14 +86,14 @@ impl Networks {
         self.pass_firewalls_locked()
     }
 
-    /// The same for who holds the lock.
+    /// The same, for callers that hold the lock.
     pub(crate) fn pass_firewalls_locked(&self) -> Result<FirewallProblems> {
         let needs = self.needs()?;
         self.nft(|nft| {
             let (changes, unreadable) = changes(nft, &needs)?;
             let mut blocking = Vec::new();
             for change in &changes {
-                // A rule of ours that stays though nobody needs it blocks nothing.
+                // A leftover accept rule blocks nothing.
                 if let Err(error) = change.carry_out(nft)
                     && !change.edit.add.is_empty()
                 {
@@ -109,7 +107,7 @@ impl Networks {
         })
     }
 
-    /// The chains of others that drop forwarded packets unless rules of ours are added, each in words. Changes nothing.
+    /// Other programs' chains that drop forwarded packets unless our rules are added, each in words. Changes nothing.
     pub fn dropping_chains(&self) -> Result<Vec<String>> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(Networks::dropping_chains);
@@ -149,8 +147,7 @@ impl Networks {
         })
     }
 
-    /// Names the published TCP ports that a process of this host answers on, in place of those named before: other firewalls let pass
-    /// what comes to them.
+    /// Replaces the set of published TCP ports that a process of this host serves. Other firewalls are opened for them.
     pub fn open_ports(&self, ports: &BTreeSet<u16>) -> Result<()> {
         if self.state.open_ports()? == *ports {
             return Ok(());
@@ -163,7 +160,7 @@ impl Networks {
 /// What is to be changed, and a sentence for each table that can't be looked at.
 fn changes(nft: &mut Nft, needs: &Needs) -> Result<(Vec<Change>, Vec<String>)> {
     let mut changes = Vec::new();
-    // Those of the table that was read last: the chains of a table follow each other.
+    // Caches the rules of the last table: the chains of a table are listed together.
     let (mut rules, mut read) = (Vec::new(), None);
     for chain in nft.base_chains()? {
         let hook = match chain.hook {
@@ -214,7 +211,7 @@ impl Change {
         }
     }
 
-    /// Explains to a person that the change was refused. Newer versions of firewalld let nobody else change their table.
+    /// Explains to a person that the change was refused. Newer versions of firewalld don't let other programs change their table.
     fn failure(&self, error: &Error) -> String {
         let (chain, openings) = (&self.chain, &self.edit.add);
         let (what, then) = match self.hook {

@@ -1,4 +1,4 @@
-//! What is let pass: each becomes one rule.
+//! The traffic that other firewalls must accept. Each opening becomes one rule.
 
 use std::borrow::Cow;
 
@@ -10,17 +10,17 @@ use crate::nft::wire::Family;
 use crate::protocol::Protocol;
 use crate::transport::{INNER_PORT, TUNNEL_PORT, Transport};
 
-/// How a note of ours begins.
+/// The prefix of our rules' comments.
 pub(super) const OURS: &str = "mini: ";
-/// Where nodes ask each other whether they are there.
+/// The port on which nodes probe each other.
 const GOSSIP_PORT: u16 = 7946;
 /// Where nodes download layers from each other.
 const IMAGE_PORT: u16 = 7949;
 
-/// Packets that a chain lets pass.
+/// Packets that a chain accepts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Opening {
-    /// What it is for. Stands beside the rule wherever that is listed.
+    /// Its purpose, shown as the rule's comment.
     pub(crate) note: Cow<'static, str>,
     link: Link,
     port: Option<(Protocol, u16)>,
@@ -28,14 +28,14 @@ pub(crate) struct Opening {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Link {
-    /// They come by a link of ours.
+    /// They arrive on one of our links.
     In,
     /// They leave by a link of ours.
     Out,
     Any,
 }
 
-/// What a chain has to let pass, in this order.
+/// What a chain has to accept, in this order.
 pub(super) fn wanted(hook: Hook, family: Family, needs: &Needs) -> Vec<Opening> {
     let opening = |note: &'static str, link, port| Opening {
         note: note.into(),
@@ -52,7 +52,7 @@ pub(super) fn wanted(hook: Hook, family: Family, needs: &Needs) -> Vec<Opening> 
         ]),
         Hook::Forward => {}
         Hook::Input => {
-            // Nodes reach each other by IPv4, and names are asked for by it.
+            // Traffic between nodes and DNS queries use IPv4.
             let by_ipv4 = family != Family::Ip6;
             if needs.endpoints && by_ipv4 {
                 const NAMES: &str = "mini: names, asked for by containers";
@@ -69,7 +69,7 @@ pub(super) fn wanted(hook: Hook, family: Family, needs: &Needs) -> Vec<Opening> 
                     port(GOSSIP, Link::Any, Protocol::Udp, GOSSIP_PORT),
                     port(GOSSIP, Link::Any, Protocol::Tcp, GOSSIP_PORT),
                     port(IMAGES, Link::Any, Protocol::Tcp, IMAGE_PORT),
-                    // Our own table drops frames of ours that don't come from a node.
+                    // Our own table drops our VXLAN packets that don't come from a node.
                     port(NETWORKS, Link::Any, Protocol::Udp, Transport::Plain.port()),
                     port(NETWORKS, Link::Any, Protocol::Udp, TUNNEL_PORT),
                     port(NETWORKS, Link::In, Protocol::Udp, INNER_PORT),
@@ -109,7 +109,7 @@ impl Opening {
         self.note.strip_prefix(OURS).unwrap_or(&self.note)
     }
 
-    /// For `firewall-cmd`, which is told of our links otherwise.
+    /// The option for `firewall-cmd`. None for openings on our links, which are trusted as interfaces.
     pub(super) fn added_port(&self) -> Option<String> {
         let (protocol, port) = self.port.filter(|_| self.link == Link::Any)?;
         Some(format!("--add-port={port}/{protocol}"))

@@ -1,4 +1,4 @@
-//! Where in a chain of somebody else rules of ours have to stand, and what is to be changed for that. Pure.
+//! Decides where our rules belong in another firewall's chain, and what to change. Pure.
 
 use super::Opening;
 use super::opening::OURS;
@@ -7,9 +7,9 @@ use super::opening::OURS;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Rule {
     pub(crate) chain: String,
-    /// By which the table's owner knows it.
+    /// Identifies it in its table.
     pub(crate) handle: u64,
-    /// What somebody noted beside it.
+    /// Its comment.
     pub(crate) note: String,
     pub(crate) outcome: Outcome,
 }
@@ -42,8 +42,7 @@ pub(crate) struct Edit {
 /// How deep chains may lead into each other: more than the kernel allows.
 const DEPTH: usize = 16;
 
-/// What to change so that a chain lets pass what is wanted, and has no other rules of ours; none when it is so. `rules` are those of the
-/// whole table. `drops` is the chain's policy.
+/// The edit after which a chain accepts what is wanted and has none of our other rules; `None` if it already does. `rules` are those of the whole table. `drops` is the chain's policy.
 pub(super) fn edit(rules: &[Rule], chain: &str, drops: bool, wanted: Vec<Opening>) -> Option<Edit> {
     let own: Vec<&Rule> = rules.iter().filter(|rule| rule.chain == chain).collect();
     let place = match end(rules, chain, DEPTH) {
@@ -69,7 +68,7 @@ pub(super) fn edit(rules: &[Rule], chain: &str, drops: bool, wanted: Vec<Opening
     })
 }
 
-/// What a chain does with packets that no rule matches, and by the rule at which place.
+/// What a chain does with packets that no rule matches, and the position of the rule that does it.
 #[derive(Debug, PartialEq, Eq)]
 enum ChainEnd {
     Accepts,
@@ -97,7 +96,7 @@ fn end(rules: &[Rule], chain: &str, depth: usize) -> ChainEnd {
     ChainEnd::Returns(length)
 }
 
-/// ufw writes what it is about to drop to the log: what isn't dropped doesn't belong there.
+/// ufw logs packets just before it drops them. Our rules go first, so that accepted packets aren't logged.
 fn before_it_is_logged(own: &[&Rule], place: usize) -> usize {
     let logs = |rule: &&Rule| matches!(&rule.outcome, Outcome::JumpsTo(chain) if chain.starts_with("ufw-after-logging-"));
     own[..place].iter().position(logs).unwrap_or(place)
@@ -165,7 +164,7 @@ mod tests {
         check(&["f: to a", "a: return", "a: drop"], false, None);
         check(&["f: return", "f: open"], true, Some((&[], Some(100))));
         check(&[], true, Some((&[], None)));
-        // What Docker leaves: the administrator's rules in DOCKER-USER go on to hold.
+        // What Docker leaves: the administrator's rules in DOCKER-USER still apply.
         let docker = ["f: to DOCKER-USER", "f: open", "DOCKER-USER: open"];
         check(&docker, true, Some((&[], None)));
         // An explicit last rule, as on many images of cloud providers.
@@ -181,7 +180,7 @@ mod tests {
         // ufw that drops: before it is logged.
         let ufw = ["f: to before", "f: to ufw-after-logging-forward", "f: open"];
         check(&ufw, true, Some((&[], Some(101))));
-        // A chain that goes round is refused by the kernel; it must not hold us up.
+        // The kernel refuses cycles of chains, but one must not make us loop.
         check(&["f: to a", "a: to b", "b: to a"], false, None);
 
         check(&["f: open", FROM, TO], true, None);

@@ -1,4 +1,4 @@
-//! Many at once, and what dies on the way: healing leaves nothing.
+//! Concurrent and killed callers: healing leaves nothing behind.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ fn a_netns_that_dies_takes_its_link_along() {
         second.endpoint.ip, attachment.endpoint.ip,
         "addresses go round"
     );
-    // The table was flushed by somebody.
+    // Another program has flushed the table.
     host.on(|_| Nft::open().unwrap().remove()).unwrap();
     assert!(
         host.on(|networks| networks.heal(&|_| true))
@@ -140,7 +140,7 @@ fn run_root_is_lost() {
     let _one = host.connect("one", "bridge", &[]);
     std::fs::remove_dir_all(host.roots.path().join("run")).unwrap();
     host.on(|networks| networks.heal(&|_| false)).unwrap();
-    // What sysctls were is lost with it.
+    // The saved sysctl values are lost with it.
     assert!(sh(&host.netns, "echo 0 > /proc/sys/net/ipv4/ip_forward"));
     host.assert_clean();
     let _two = host.connect("two", "bridge", &[]);

@@ -1,4 +1,4 @@
-//! Firewalls of others, and what others do to the tables.
+//! Other firewalls, and external changes to the tables.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -53,14 +53,14 @@ fn firewalls_of_others_let_containers_pass() {
             ask_tcp(&sibling, &direct, wait::timeout()).is_some(),
             "{firewall}"
         );
-        // Whoever blocks an address on purpose goes on to do so.
+        // An address that is blocked on purpose stays blocked.
         if firewall.starts_with("iptables-nft -P FORWARD DROP; ") {
             let block = "iptables-nft -I DOCKER-USER -s 192.0.2.20 -j DROP";
             assert!(sh(&host.netns, block));
             assert_eq!(ask_tcp(&host.outside, "192.0.2.10:8080", IMPATIENCE), None);
             assert!(sh(&host.netns, &block.replace("-I", "-D")));
         }
-        // `iptables` goes on to understand the table.
+        // `iptables` can still read the table.
         assert!(sh(
             &host.netns,
             "! iptables-nft -S 2>&1 | grep -i incompatible"
@@ -145,7 +145,7 @@ fn what_others_change_is_mended() {
         assert_eq!(before, None, "{change}");
         host.on(|networks| networks.mend()).unwrap();
         assert!(passes(&host, &web) && ask(), "{change}");
-        // Once more changes nothing, or the monitors would call each other for ever.
+        // A second repair changes nothing; otherwise the monitors would trigger each other for ever.
         let generation = || host.on(|_| Nft::open().unwrap().generation().unwrap());
         let settled = generation();
         assert!(!host.on(|networks| networks.mend()).unwrap(), "{change}");

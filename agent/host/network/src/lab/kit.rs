@@ -130,7 +130,7 @@ impl Drop for Server {
     }
 }
 
-/// For what must not be answered.
+/// The timeout for requests that must get no answer.
 pub(super) const IMPATIENCE: Duration = Duration::from_millis(300);
 
 /// What a TCP server says to a client in `netns`; `None` when it is not reached.

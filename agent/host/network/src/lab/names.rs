@@ -158,7 +158,7 @@ fn names_on_a_user_made_network() {
     }
     passes_on(&host, &web, red.gateway);
 
-    // kill -9: the next one who connects, or heals, brings it back.
+    // After kill -9, the next connect or heal restarts it.
     kill(first, Signal::SIGKILL).unwrap();
     wait_for_end(&host);
     let (_late, late) = host.connect("late", "red", &[]);
@@ -174,7 +174,7 @@ fn names_on_a_user_made_network() {
         ok(ip(&late))
     );
 
-    // Who is gone has no name.
+    // A disconnected endpoint no longer resolves.
     host.on(|networks| networks.disconnect("late")).unwrap();
     assert_ne!(
         ask(&web, red.gateway, "late.", RecordType::A, false),
@@ -187,7 +187,7 @@ fn names_on_a_user_made_network() {
     host.assert_clean();
 }
 
-/// Other names are asked of the host's resolvers; here the other host plays them.
+/// Other names are forwarded to the host's resolvers, here on the other host.
 fn passes_on(host: &Host, web: &OwnedFd, gateway: Ipv4Addr) {
     let servers: Vec<Ipv4Addr> = NameServers::read().v4().collect();
     if servers.is_empty()

@@ -123,7 +123,7 @@ fn the_way_out_and_the_walls() {
         Some(format!("three {}", a4.endpoint.ip))
     );
     assert!(ask_tcp(&host.netns, &to(&a3), wait::timeout()).is_some());
-    // Never between networks, out of an internal one, or in from a neighbour who knows the way.
+    // Never between networks, out of an internal one, or in from a neighbour that has a route.
     assert_eq!(ask_tcp(&one, &to(&a2), IMPATIENCE), None);
     assert_eq!(ask_tcp(&two, &to(&a1), IMPATIENCE), None);
     assert_eq!(ask_tcp(&two, &to(&a3), IMPATIENCE), None);
@@ -401,7 +401,7 @@ fn networks_are_made_and_refused() {
         .collect();
     assert_eq!(names, ["bridge", "blue", "green", "red"]);
 
-    // A wish for an address, and what cannot be wished.
+    // Requests for a fixed address, valid and invalid.
     let netns = Netns::create().unwrap();
     let wish = |id: &str, ip: &str| {
         host.on(|networks| {
@@ -521,7 +521,7 @@ fn published_ports_go_over_to_another_network() {
     assert!(is_reached());
     leave("red", &web).unwrap();
     assert!(!is_reached());
-    // Somebody was killed who had removed the record, and neither link nor lease.
+    // A caller was killed after it removed the record, but before the link and the lease.
     let again = host.on(|networks| networks.connect(&spec("web", &web, "red", &ports)));
     host.networks
         .state
@@ -548,7 +548,7 @@ fn a_damaged_definition_cuts_nobody_off() {
     let (web, _) = host.connect("web", "red", &[port("", 8080, 80, Protocol::Tcp)]);
     let _server = Server::tcp(&web, "web", 80);
     std::fs::write(host.roots.path().join("data/networks/red.json"), "").unwrap();
-    // Bridges that nobody needs go with the last endpoint of another network.
+    // Unused bridges are removed with the last endpoint of another network.
     let (_other, _) = host.connect("other", "bridge", &[]);
     host.on(|networks| networks.disconnect("other")).unwrap();
     assert!(ask_tcp(&host.outside, "192.0.2.10:8080", wait::timeout()).is_some());

@@ -1,4 +1,4 @@
-//! What coming and going costs, printed with `--nocapture`.
+//! The time to connect and disconnect, printed with `--nocapture`.
 
 use super::*;
 

@@ -29,7 +29,7 @@ pub struct Link {
     pub up: bool,
     /// The index of the bridge it is a port of.
     pub master: Option<u32>,
-    /// A text that says whose it is.
+    /// A text that names its owner.
     pub alias: Option<String>,
 }
 
@@ -44,7 +44,7 @@ impl fmt::Display for MacAddr {
     }
 }
 
-/// A veth pair to be: one end a port of a bridge here, the other inside a namespace.
+/// A veth pair to create: one end a port of a bridge here, the other inside a namespace.
 pub(crate) struct Veth<'a> {
     pub(crate) host_name: &'a str,
     pub(crate) bridge: &'a Link,
@@ -75,10 +75,9 @@ impl Route {
         }
     }
 
-    /// Has the kernel notice now that what a link is connected to has come up. By itself it does so later, after up to a
-    /// second, and until then it drops what is sent by the link.
+    /// Makes the kernel notice at once that a link has a carrier. Otherwise that takes up to a second, during which the link drops outgoing packets.
     pub(crate) fn notice_carrier(&mut self, name: &str) -> Result<()> {
-        // To be asked makes it look.
+        // Querying the link makes the kernel update its state.
         self.link(name).map(drop)
     }
 
@@ -196,7 +195,7 @@ impl Route {
             .map_err(Error::system("bring up link", name))
     }
 
-    /// Brings a link up, and lets it say whose it is (`ip link` shows that as its alias).
+    /// Brings a link up, and sets its alias, which names its owner in `ip link`.
     pub fn set_up_as(&mut self, name: &str, alias: &str) -> Result<()> {
         let mut message = by_name(name);
         set_flags(&mut message, LinkFlags::Up);
@@ -228,7 +227,7 @@ impl Route {
             .map_err(Error::system("set the MTU of link", name))
     }
 
-    /// Deletes a link (with it the other end of a pair); one that is gone is well gone.
+    /// Deletes a link, and its peer if it is a veth. A missing link is not an error.
     pub fn delete_link(&mut self, name: &str) -> Result<()> {
         match self.apply(RouteNetlinkMessage::DelLink(by_name(name)), 0) {
             Err(error) if !is_gone(&error) => Err(Error::system("delete link", name)(error)),

@@ -43,7 +43,7 @@ pub struct Request {
     object: String,
 }
 
-/// So many requests are sent before their answers are read: the answers fit into a socket's buffer.
+/// How many requests are sent before their replies are read, so that the replies fit into the socket's buffer.
 const AT_ONCE: usize = 64;
 
 /// The kernel has one lock for the links of all namespaces (RTNL). A process that sends a netlink message sleeps until it is free; one that writes
@@ -53,7 +53,7 @@ pub(crate) fn rtnl_turn() -> MutexGuard<'static, ()> {
     TURN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A conversation with the kernel about the links, addresses and routes of one network namespace.
+/// A netlink socket for the links, addresses and routes of one network namespace.
 pub struct Route {
     socket: Socket,
     sequence: u32,
@@ -73,8 +73,7 @@ impl Route {
         })
     }
 
-    /// Opens a socket in `netns`, for use from wherever the caller is: a netlink socket speaks for the namespace that
-    /// it was made in.
+    /// Opens a socket in `netns`, for use from wherever the caller is: a netlink socket belongs to the namespace that it was made in.
     pub fn open_in(netns: &OwnedFd) -> Result<Route> {
         Netns::enter(netns, Route::open)
     }
@@ -85,7 +84,7 @@ impl Route {
             .map(drop)
     }
 
-    /// Carries out all requests. The first refusal is told when all were tried.
+    /// Tries all requests, and returns the first error.
     pub fn apply_all(&mut self, requests: Vec<Request>) -> Result<()> {
         let refused = self.apply_each(requests)?;
         refused.into_iter().next().map_or(Ok(()), Err)
@@ -183,7 +182,7 @@ impl Route {
             let mut rest = &buffer[..received];
             while let Some((one, next)) = split_message(rest) {
                 rest = next;
-                // What this library cannot read is a kind of link or route that is none of ours.
+                // A message that the library can't parse is about a kind of link or route that we don't use.
                 let Ok(message) = NetlinkMessage::<RouteNetlinkMessage>::deserialize(one) else {
                     continue;
                 };

@@ -1,4 +1,4 @@
-//! Notifications when somebody changes the network in the kernel, so that nobody has to look again and again.
+//! Notifications of network changes in the kernel, which avoid polling.
 
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 
@@ -15,8 +15,7 @@ const TABLES: u32 = 7;
 const LINKS: u32 = 1;
 const ADDRESSES: u32 = 5;
 
-/// Watches one kind of object in the network namespace that it was opened in. Its descriptor is readable if there were changes since the last
-/// [`drain`](Monitor::drain), whoever made them.
+/// Watches one kind of object in the network namespace that it was opened in. Its descriptor is readable if there were changes since the last [`drain`](Monitor::drain), including our own.
 pub struct Monitor(Socket);
 
 impl Monitor {
@@ -49,7 +48,7 @@ impl Monitor {
     /// Discards all notifications. Returns whether there were any.
     pub fn drain(&self) -> bool {
         let mut changed = false;
-        // Notifications are longer than this. The kernel drops the rest, which nobody reads.
+        // Notifications are longer than this. The kernel drops the rest, which we don't need.
         let mut message = [0; 64];
         loop {
             match recv(self.0.as_raw_fd(), &mut message, MsgFlags::empty()) {

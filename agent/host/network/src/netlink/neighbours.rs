@@ -11,7 +11,7 @@ use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 use super::{MacAddr, Request, Route};
 use crate::error::{Error, Result};
 
-/// A permanent entry of the kernel's about a neighbour.
+/// A permanent neighbour entry in the kernel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Neighbour {
     /// A forwarding entry of a VXLAN link: frames to this Ethernet address are carried to that host.
@@ -21,7 +21,7 @@ pub enum Neighbour {
 }
 
 impl Neighbour {
-    /// Makes it known on a link, in place of what was known. Frames to another host leave by the link `over`, if there is one.
+    /// Adds or replaces the entry on a link. Frames to another host leave by the link `over`, if there is one.
     pub fn put(&self, link: u32, over: Option<u32>) -> Request {
         Request {
             message: RouteNetlinkMessage::NewNeighbour(self.message(link, over)),
@@ -32,7 +32,7 @@ impl Neighbour {
         }
     }
 
-    /// Forgets it.
+    /// Deletes the entry.
     pub fn delete(&self, link: u32, over: Option<u32>) -> Request {
         Request {
             message: RouteNetlinkMessage::DelNeighbour(self.message(link, over)),
@@ -84,7 +84,7 @@ impl std::fmt::Display for Neighbour {
 }
 
 impl Route {
-    /// The neighbours that the kernel has found by asking for them: link and address.
+    /// The neighbours that the kernel has resolved itself: link and address.
     pub(crate) fn found_neighbours(&mut self) -> Result<Vec<(u32, IpAddr)>> {
         let found = |answer| match answer {
             RouteNetlinkMessage::NewNeighbour(message) => by_asking(&message),
@@ -102,7 +102,7 @@ impl Route {
         Ok(neighbours)
     }
 
-    /// Forgets neighbours: the kernel asks for them anew.
+    /// Deletes neighbour entries, so that the kernel resolves them again.
     pub(crate) fn forget_neighbours(&mut self, neighbours: &[(u32, IpAddr)]) -> Result<()> {
         let forget = |(link, address): &(u32, IpAddr)| {
             // The Ethernet address doesn't matter to the kernel.
@@ -111,7 +111,7 @@ impl Route {
         self.apply_all(neighbours.iter().map(forget).collect())
     }
 
-    /// What is known for good of the neighbours on a link, but for hosts to which frames leave by another link than `over`.
+    /// The permanent neighbours on a link, except hosts whose frames leave by another link than `over`.
     pub fn neighbours(&mut self, link: u32, over: Option<u32>) -> Result<Vec<Neighbour>> {
         let mut found = Vec::new();
         for family in [
@@ -147,7 +147,7 @@ fn by_asking(message: &NeighbourMessage) -> Option<(u32, IpAddr)> {
             NeighbourAttribute::Destination(NeighbourAddress::Inet6(ip)) => Some(IpAddr::V6(*ip)),
             _ => None,
         });
-    // Each link of an endpoint has an address of IPv6 for itself, which no record tells of.
+    // Each link of an endpoint has a link-local IPv6 address, which is in no record.
     let address =
         address.filter(|ip| !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local()))?;
     Some((message.header.ifindex, address))

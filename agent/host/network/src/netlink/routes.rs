@@ -23,7 +23,7 @@ use crate::error::{Error, Result};
 pub struct HostRoute {
     /// The range that it leads to.
     pub destination: IpNet,
-    /// The index of the link it leaves by.
+    /// The index of the output link.
     pub link: Option<u32>,
     /// Of several routes to a range, the one with the lowest is taken.
     pub metric: u32,
@@ -31,7 +31,7 @@ pub struct HostRoute {
     pub protocol: u8,
 }
 
-/// The table of routes that every packet is looked up in.
+/// The routing table that every packet is looked up in.
 pub const MAIN_TABLE: u32 = RouteHeader::RT_TABLE_MAIN as u32;
 
 /// A route by a next hop that is taken to be a neighbour on the link, whatever its address.
@@ -41,17 +41,17 @@ pub struct OnlinkRoute {
     pub destination: IpNet,
     /// The next hop.
     pub gateway: IpAddr,
-    /// The table of routes that it is in.
+    /// The routing table that it is in.
     pub table: u32,
 }
 
-/// The table of routes to this host's own addresses.
+/// The routing table for this host's own addresses.
 const LOCAL_TABLE: u8 = 255;
-/// From this metric on `::1` is known by links of ours: after that by `lo`, which this host itself takes.
+/// The lowest metric of routes to `::1` on our links. The route on `lo`, which the host itself uses, comes first.
 const LATE: u32 = 4096;
 
 impl OnlinkRoute {
-    /// The route to everything.
+    /// A default route.
     pub fn default_by(gateway: impl Into<IpAddr>, table: u32) -> OnlinkRoute {
         let gateway = gateway.into();
         OnlinkRoute {
@@ -135,7 +135,7 @@ impl Route {
         message.header.scope = AddressScope::Universe;
         message.header.index = link.index;
         if address.is_ipv6() {
-            // It is nobody else's, and is used from now on.
+            // The address is unique, so skip duplicate address detection and use it at once.
             message.header.flags = AddressHeaderFlags::Nodad;
         }
         message.attributes.extend([
@@ -160,8 +160,7 @@ impl Route {
         ))
     }
 
-    /// Adds the default route, unless the namespace has one; says whether it has not had one. Where a link is named, the
-    /// gateway is taken to be a neighbour on it.
+    /// Adds the default route, unless the namespace has one; returns whether it was added. Where a link is named, the gateway is taken to be a neighbour on it.
     pub fn add_default_route(
         &mut self,
         gateway: impl Into<IpAddr>,
@@ -192,7 +191,7 @@ impl Route {
         }
     }
 
-    /// Takes an address off a link; one that is not there is well gone.
+    /// Removes an address from a link. A missing address is not an error.
     pub fn delete_address(
         &mut self,
         link: &Link,
@@ -226,7 +225,7 @@ impl Route {
         Ok(ipv4.collect())
     }
 
-    /// The same of IPv4 and IPv6.
+    /// The same for IPv4 and IPv6.
     pub fn all_addresses(&mut self) -> Result<Vec<(u32, IpAddr, u8)>> {
         self.addresses_of(AddressFamily::Unspec)
     }
@@ -240,8 +239,7 @@ impl Route {
         Ok(answers.into_iter().filter_map(read_address).collect())
     }
 
-    /// Gives a link these addresses of IPv6 and no others, but for those that the kernel gives by itself. From `::1` this host
-    /// may send by it then, and hear the answers.
+    /// Gives a link exactly these IPv6 addresses, besides link-local ones. Also lets this host send from `::1` on the link, and receive the replies.
     pub fn set_ipv6(&mut self, link: &Link, wanted: &BTreeSet<(Ipv6Addr, u8)>) -> Result<()> {
         let found = self.addresses_of(AddressFamily::Inet6)?.into_iter();
         let found: BTreeSet<(Ipv6Addr, u8)> = found
@@ -267,7 +265,7 @@ impl Route {
         message.attributes = vec![
             RouteAttribute::Destination(RouteAddress::Inet6(Ipv6Addr::LOCALHOST)),
             RouteAttribute::Oif(link.index),
-            // Another one for each link: none takes another's place.
+            // Each link gets its own metric, so that the routes don't replace each other.
             RouteAttribute::Priority(LATE + link.index),
         ];
         self.apply(
@@ -291,7 +289,7 @@ impl Route {
         Ok(answers.into_iter().filter_map(read_route).collect())
     }
 
-    /// The routes of ours by a link, of IPv4 and IPv6.
+    /// Our routes by a link, of IPv4 and IPv6.
     pub fn routes_by(&mut self, link: u32) -> Result<Vec<OnlinkRoute>> {
         let mut found = Vec::new();
         for family in [AddressFamily::Inet, AddressFamily::Inet6] {
@@ -308,7 +306,7 @@ impl Route {
         Ok(found)
     }
 
-    /// The route of IPv4 to everything that is taken first.
+    /// The preferred IPv4 default route.
     pub fn default_route(&mut self) -> Result<Option<HostRoute>> {
         let routes = self.routes_of(AddressFamily::Inet)?.into_iter();
         let default = routes.filter(|r| r.destination.prefix_len() == 0 && r.protocol != OURS);
@@ -335,7 +333,7 @@ fn read_address(message: RouteNetlinkMessage) -> Option<(u32, IpAddr, u8)> {
     let RouteNetlinkMessage::NewAddress(message) = message else {
         return None;
     };
-    // The kernel says `Local` of addresses of IPv4, and of those of IPv6 only where they lead to one neighbour.
+    // The kernel sets `Local` for all IPv4 addresses, but for IPv6 only on point-to-point addresses.
     let of = |attribute: &AddressAttribute| match attribute {
         AddressAttribute::Local(address) => Some(*address),
         AddressAttribute::Address(address @ IpAddr::V6(_)) => Some(*address),

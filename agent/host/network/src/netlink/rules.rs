@@ -1,4 +1,4 @@
-//! Rules that say in which table of routes a packet is looked up (`ip-rule(8)`).
+//! Rules that say in which routing table a packet is looked up (`ip-rule(8)`).
 
 use std::fmt;
 use std::net::IpAddr;
@@ -14,9 +14,9 @@ use crate::error::{Error, Result};
 /// A rule of ours.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rule {
-    /// Whether it is for packets of IPv6, and not for those of IPv4.
+    /// Whether it is for IPv6 instead of IPv4.
     pub ipv6: bool,
-    /// Rules are asked from the lowest on.
+    /// Rules are tried in ascending order of priority.
     pub priority: u32,
     /// Packets of this source alone.
     pub source: Option<IpAddr>,
@@ -31,7 +31,7 @@ pub struct Rule {
 /// What a rule does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Action {
-    /// Look the packet up in a table of routes; if there is no route, the next rule is tried.
+    /// Look the packet up in a routing table; if there is no route, the next rule is tried.
     Lookup(u32),
     /// Continue with the rule of this priority.
     Goto(u32),
@@ -100,7 +100,7 @@ impl Rule {
 }
 
 impl fmt::Display for Rule {
-    /// As `ip rule` shows it; of IPv6 it says so.
+    /// As `ip rule` shows it, with a note if it is for IPv6.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.ipv6 {
             f.write_str("ipv6 ")?;
@@ -125,7 +125,7 @@ impl fmt::Display for Rule {
 }
 
 impl Route {
-    /// The rules of ours.
+    /// Our rules.
     pub fn rules(&mut self) -> Result<Vec<Rule>> {
         let mut found = Vec::new();
         for ipv6 in [false, true] {
@@ -135,7 +135,7 @@ impl Route {
                 .dump(RouteNetlinkMessage::GetRule(message))
                 .map_err(Error::system("list", "rules"))?;
             let rules = answers.into_iter().filter_map(read);
-            // Asked for those of a family that it does not know, the kernel tells all.
+            // For a family that it does not know, the kernel returns the rules of all families.
             found.extend(rules.filter(|rule| rule.ipv6 == ipv6));
         }
         Ok(found)

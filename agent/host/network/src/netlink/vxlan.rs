@@ -21,7 +21,7 @@ pub struct Vxlan {
     pub local: Option<Ipv4Addr>,
     /// The link's own Ethernet address.
     pub mac: MacAddr,
-    /// The index of the link by which everything that it sends leaves, whatever routes say; with that link it goes.
+    /// The index of the link that carries all its packets, regardless of routes. Deleting that link deletes this one.
     pub over: Option<u32>,
 }
 
@@ -51,7 +51,7 @@ impl Route {
         .map_err(Error::system("create vxlan link", name))
     }
 
-    /// The VXLAN link of this name as it is; none where there is none, or where it learns.
+    /// The settings of the VXLAN link with this name; `None` if it is missing or has learning enabled.
     pub fn vxlan(&mut self, name: &str) -> Result<Option<Vxlan>> {
         match self.get(RouteNetlinkMessage::GetLink(by_name(name))) {
             Ok(answer) => Ok(answer.and_then(read)),

@@ -9,21 +9,21 @@ use super::expression::*;
 /// One part of a rule, in the order they are tried.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Clause {
-    /// The link it came in by has (or has not) this name, or one that begins so, where it ends in `*`.
+    /// The input link has (or doesn't have) this name. A final `*` matches any suffix.
     InLink(Is, String),
-    /// The link it leaves by has (or has not) this name, or one that begins so.
+    /// The same for the output link.
     OutLink(Is, String),
-    /// The link it came in by is in a set of names.
+    /// The input link is in a set of names.
     InLinkIn(&'static str),
-    /// The link it came in by is not in a set of names.
+    /// The input link is not in a set of names.
     InLinkNotIn(&'static str),
-    /// The link it leaves by is in a set of names.
+    /// The output link is in a set of names.
     OutLinkIn(&'static str),
-    /// The link it leaves by is not in a set of names.
+    /// The output link is not in a set of names.
     OutLinkNotIn(&'static str),
     /// The pair of both links is in a set.
     LinksIn(&'static str),
-    /// What a map says of the link it came in by.
+    /// Looks up the input link in a verdict map.
     FollowInLink(&'static str),
     /// The frame carries an IPv4 packet.
     Ipv4,
@@ -43,7 +43,7 @@ pub enum Clause {
     TcpSourceIn(&'static str),
     /// Source and port of a TCP packet are not in a set.
     TcpSourceNotIn(&'static str),
-    /// Puts source and port of a TCP packet into a set that forgets, unless they are there.
+    /// Puts source and port of a TCP packet into a set with a timeout, unless they are there.
     RememberTcpSource(&'static str),
     /// The destination address lies in a subnet.
     Destination(IpNet),
@@ -51,13 +51,13 @@ pub enum Clause {
     DestinationNot(IpNet),
     /// The destination address is in a set.
     DestinationIn(&'static str),
-    /// What a map says of the destination address.
+    /// Looks up the destination address in a verdict map.
     FollowDestination(&'static str),
     /// The destination is an address of this host.
     DestinationLocal,
     /// Protocol and destination port are in a set.
     PortIn(&'static str),
-    /// What a map says of protocol and destination port.
+    /// Looks up protocol and destination port in a verdict map.
     FollowPort(&'static str),
     /// A TCP packet.
     Tcp,
@@ -65,19 +65,19 @@ pub enum Clause {
     TcpTo(u16),
     /// A UDP packet to this port.
     UdpTo(u16),
-    /// Of a UDP packet to the port of VXLAN: the number of its network.
+    /// The VXLAN packet has this network identifier (VNI).
     Vxlan(u32),
-    /// The answer to a TCP packet that nobody waits for: a reset, acknowledging, of a connection that never was.
+    /// A TCP reset (RST, ACK) that refuses a new connection.
     TcpRefusal,
     /// The first packet of a connection.
     New,
     /// The connection is known, or belongs to one that is.
     Established,
-    /// Connection tracking can make nothing of the packet.
+    /// Connection tracking considers the packet invalid.
     Untrackable,
-    /// Connection tracking leaves the packet out, or is to.
+    /// The packet is exempt from connection tracking.
     Untracked,
-    /// Connection tracking is to leave the packet out.
+    /// Exempt the packet from connection tracking.
     Untrack,
     /// The connection's destination was (or was not) translated.
     Translated(bool),
@@ -95,37 +95,37 @@ pub enum Clause {
         /// Their value.
         value: u32,
     },
-    /// The connection's mark becomes what a map says of the frame's sender.
+    /// The connection's mark becomes a map's value for the frame's sender.
     FlowMarkOfSender(&'static str),
     /// The packet's mark becomes the connection's.
     MarkOfFlow,
     /// The packet has no mark from here on.
     Unmark,
-    /// Packets that begin connections are tracked in the zone that a map says of the frame's sender.
+    /// Packets that begin connections are tracked in the zone that a map has for the frame's sender.
     ZoneOfSender(&'static str),
-    /// Translate the destination to what a map says of `address . protocol . port`.
+    /// Translate the destination to a map's value for `address . protocol . port`.
     ToAddressAndPortOf(&'static str),
-    /// Translate the destination to what a map says of `protocol . port`.
+    /// Translate the destination to a map's value for `protocol . port`.
     ToPortOf(&'static str),
-    /// Translate the destination to what a map says of `address . random number below`; the port stays.
+    /// Translate the destination to a map's value for `address . random number below`; the port stays.
     ToOneOfAddress(u32, &'static str),
-    /// Translate the destination to what a map says of `protocol . port . random number below`.
+    /// Translate the destination to a map's value for `protocol . port . random number below`.
     ToOneOfPort(u32, &'static str),
-    /// Translate the destination to what a map says of `address . protocol . port . random number below`.
+    /// Translate the destination to a map's value for `address . protocol . port . random number below`.
     ToOneOfAddressAndPort(u32, &'static str),
-    /// Take on the address of the link it leaves by.
+    /// Translate the source to the address of the output link.
     Masquerade,
-    /// Refuse a TCP packet as nobody's.
+    /// Reject with a TCP reset.
     RejectByReset,
-    /// Refuse: the port is nobody's.
+    /// Reject with ICMP "port unreachable".
     RejectPort,
-    /// Go on in another chain, and come back.
+    /// Continue in another chain, and come back.
     Jump(&'static str),
     /// Go back to the chain that jumped here.
     Return,
-    /// Let it pass.
+    /// Accept the packet.
     Accept,
-    /// Let it not pass.
+    /// Drop the packet.
     Drop,
 }
 
@@ -216,7 +216,7 @@ impl fmt::Display for Clause {
     }
 }
 
-/// Of one address alone its length goes without saying.
+/// Displays a range, without the prefix length if it is a single address.
 struct Range<'a>(&'a IpNet);
 
 impl fmt::Display for Range<'_> {
@@ -240,7 +240,7 @@ impl fmt::Display for Is {
 impl Clause {
     /// Appends the clause's expressions to a rule's list.
     pub(crate) fn encode(&self, rule: &mut Expressions) {
-        // Behind an address in the first one.
+        // The first register after an address.
         let next = rule.family.registers();
         match self {
             Clause::InLink(is, name) => rule.meta(META_IIFNAME, 0).compare(*is, &beginning(name)),

@@ -1,12 +1,11 @@
-//! What makes of one table another: only what differs, in one batch. Pure.
+//! The difference between two tables, as one batch. Pure.
 
 use std::collections::BTreeMap;
 
 use super::table::{Chain, Element, Set, Table, add_elements, delete_elements};
 use super::wire::Batch;
 
-/// The messages that make of a table, which the kernel holds, another of the same name; empty when they are equal.
-/// Where a difference cannot be told in small (a set's type, a chain's place), they replace the whole.
+/// The messages that turn the kernel's table `from` into `to`; empty if they are equal. If a difference can't be applied in place (a set's type, a chain's hook), they replace the whole table.
 pub(crate) fn delta(from: &Table, to: &Table) -> Batch<'static> {
     let chains = Difference::of(&from.chains, &to.chains);
     let shape = |table: &Table| {
@@ -27,7 +26,7 @@ pub(crate) fn delta(from: &Table, to: &Table) -> Batch<'static> {
     for chain in &chains.new {
         chain.create(&mut batch);
     }
-    // First of all sets what goes, for one key may go and come, and elements may speak of chains.
+    // Delete elements first: a key may be deleted and added again, and elements may refer to chains.
     let both = || from.sets.iter().zip(&to.sets);
     for (old, new) in both() {
         delete_elements(&mut batch, old.name, without(old, new));
@@ -42,7 +41,7 @@ pub(crate) fn delta(from: &Table, to: &Table) -> Batch<'static> {
     for chain in &chains.new {
         chain.fill(&mut batch);
     }
-    // They may jump to each other: all rules first.
+    // They may jump to each other, so delete all their rules first.
     for chain in &chains.gone {
         chain.clear(&mut batch);
     }
@@ -58,10 +57,10 @@ fn without<'a>(set: &'a Set, other: &'a Set) -> impl Iterator<Item = &'a Element
 
 struct Difference<'a> {
     new: Vec<&'a Chain>,
-    /// As they shall be.
+    /// In their new form.
     changed: Vec<&'a Chain>,
     gone: Vec<&'a Chain>,
-    /// Whether a chain is to be called from elsewhere than it was.
+    /// Whether the hook of a chain has changed.
     moved: bool,
 }
 

@@ -73,7 +73,7 @@ pub(crate) struct Expressions {
 }
 
 impl Expressions {
-    /// Of a rule in a table of this family.
+    /// An empty list, for a table of this family.
     pub(super) fn of(family: Family) -> Expressions {
         Expressions {
             family,
@@ -113,7 +113,7 @@ impl Expressions {
         })
     }
 
-    /// The zone in which the packet's flow is looked up, if it is one of the direction in which flows begin.
+    /// Sets the conntrack zone for the original direction of the flow.
     pub(super) fn set_original_zone(&mut self) -> &mut Self {
         self.add("ct", |a| {
             a.put_u32(2, CT_ZONE).put_u32(4, REGISTERS);
@@ -130,7 +130,7 @@ impl Expressions {
         })
     }
 
-    /// The Ethernet address of who sent the frame.
+    /// Loads the frame's source Ethernet address.
     pub(super) fn sender(&mut self) -> &mut Self {
         self.meta(META_IIFTYPE, 0)
             .compare(Is::Same, &ARPHRD_ETHER.to_ne_bytes())
@@ -163,7 +163,7 @@ impl Expressions {
         self.payload(TRANSPORT_HEADER, 2, 2, register)
     }
 
-    /// The number of a VXLAN, in 3 bytes: behind UDP's header of 8 bytes, and flags (RFC 7348).
+    /// Loads the VNI: 3 bytes after the UDP header of 8 bytes and the flags (RFC 7348).
     pub(super) fn vxlan(&mut self) -> &mut Self {
         self.payload(TRANSPORT_HEADER, 12, 3, 0)
     }
@@ -209,7 +209,7 @@ impl Expressions {
         })
     }
 
-    /// Keeps of the first register, or of the first ones, what a mask has.
+    /// Applies a mask to the first registers.
     pub(super) fn mask(&mut self, mask: &[u8]) -> &mut Self {
         self.add("bitwise", |a| {
             a.put_u32(1, REGISTERS).put_u32(2, REGISTERS);

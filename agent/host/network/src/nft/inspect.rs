@@ -8,11 +8,11 @@ use super::table::{Set, Table, tag};
 use super::wire::{self, Attributes, DUMP, Family, Kind, attributes};
 use crate::error::{Error, Result};
 
-/// How often a reading is tried that others' changes disturb.
+/// How often a read is tried if concurrent changes interrupt it.
 const TRIES: u32 = 5;
 
 impl Nft {
-    /// The number of the rules' generation: another one after every change of any table by anybody.
+    /// The generation of the ruleset, which changes with every change to any table.
     pub fn generation(&mut self) -> Result<u32> {
         let request = wire::request(Kind::GetGeneration, NLM_F_ACK, None, &[]);
         let answers = self
@@ -26,8 +26,7 @@ impl Nft {
         })
     }
 
-    /// Whether the kernel holds this table: all elements and all rules in their order, and no others. What rules put
-    /// into sets is left out, and so are chains and sets that somebody added.
+    /// Whether the kernel holds this table: all elements and all rules in their order, and no others. What rules put into sets is left out, and so are chains and sets that other programs added.
     pub fn holds(&mut self, table: &Table) -> Result<bool> {
         for _ in 0..TRIES {
             let before = self.generation()?;
@@ -57,7 +56,7 @@ impl Nft {
         Ok(true)
     }
 
-    /// What the rules of each chain carry.
+    /// The tags of each chain's rules.
     fn rules(&mut self, family: Family, table: &str) -> io::Result<BTreeMap<String, Vec<Vec<u8>>>> {
         let mut question = Attributes::default();
         question.put_str(1, table);

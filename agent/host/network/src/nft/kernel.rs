@@ -1,4 +1,4 @@
-//! The conversation with nf_tables: batches in, acknowledgement or the first refusal out.
+//! Sends batches to nf_tables, and returns the acknowledgement or the first error.
 
 use std::io;
 use std::os::fd::AsRawFd;
@@ -67,7 +67,7 @@ impl Nft {
                 ));
             }
         }
-        // Whatever else is refused is refused again, and is the error.
+        // Any other refusal occurs again here, and is returned.
         self.replace(table).map(|()| reasons)
     }
 
@@ -81,7 +81,7 @@ impl Nft {
         self.commit("delete", table::removal(family, name))
     }
 
-    /// Makes of one table, which the kernel holds, another of the same name, at once.
+    /// Atomically turns the kernel's table `from` into `to`, which has the same name.
     pub fn change(&mut self, from: &Table, to: &Table) -> Result<()> {
         self.commit("change", delta(from, to))
     }
@@ -95,7 +95,7 @@ impl Nft {
         self.commit("add", batch.finish())
     }
 
-    /// Deletes elements; what is gone already is well gone.
+    /// Deletes elements. Missing ones are not an error.
     pub(crate) fn delete(&mut self, elements: &[(&str, &[Element])]) -> Result<()> {
         let mut batch = Batch::about(Family::Ip, NAME);
         for (set, elements) in elements {
@@ -179,7 +179,7 @@ impl Nft {
             .collect())
     }
 
-    /// Sends a question and collects the answers up to the acknowledgement.
+    /// Sends a request and collects the answers up to the acknowledgement.
     pub(super) fn ask(&mut self, request: &[u8]) -> io::Result<Vec<Vec<u8>>> {
         self.socket.send(request, 0)?;
         let mut answers = Vec::new();
@@ -268,7 +268,7 @@ pub(crate) struct BaseChain {
     pub(crate) hook: u32,
     /// Whether it is there to filter, not to translate.
     pub(crate) filters: bool,
-    /// Whether what no rule lets pass is dropped.
+    /// Whether its policy is to drop.
     pub(crate) drops: bool,
 }
 

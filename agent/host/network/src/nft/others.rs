@@ -1,4 +1,4 @@
-//! Rules in tables of others: reading what becomes of packets there, and putting rules of ours among them.
+//! Reads the rules in other programs' tables, and inserts ours among them.
 
 use super::expression::{Expressions, NF_ACCEPT, NF_DROP, NFT_GOTO, NFT_JUMP, NFT_RETURN};
 use super::inspect::find;
@@ -22,7 +22,7 @@ impl Nft {
         Ok(rules.collect())
     }
 
-    /// Changes a chain at once.
+    /// Changes a chain atomically.
     pub(crate) fn edit(
         &mut self,
         family: Family,
@@ -110,7 +110,7 @@ fn outcome(expressions: &[u8]) -> Outcome {
             "counter" | "log" => {}
             "reject" => return Outcome::Drops,
             "immediate" => return verdict(data),
-            // Of iptables.
+            // An iptables target.
             "target" => match find(data, 1).map(text).as_deref() {
                 Some("REJECT" | "DROP") => return Outcome::Drops,
                 Some("LOG" | "NFLOG") => {}

@@ -1,4 +1,4 @@
-//! For tests: what batches make of tables, without a kernel. As strict as the kernel about what must be there.
+//! For tests: applies batches to tables without a kernel. As strict as the kernel about missing objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use crate::netlink::split_message;
 /// The chains and sets of one table.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Replay {
-    /// What the rules of each chain carry.
+    /// The tags of each chain's rules.
     chains: BTreeMap<String, Vec<Vec<u8>>>,
     sets: BTreeMap<String, BTreeMap<Key, Vec<u8>>>,
 }
@@ -63,7 +63,7 @@ impl Replay {
         }
     }
 
-    /// Whatever elements speak of is there.
+    /// Checks that all chains that elements refer to exist.
     fn check_jumps(&self) {
         let values = self.sets.values().flat_map(BTreeMap::values);
         let chains = values

@@ -12,7 +12,7 @@
 //! | an endpoint that reaches itself or a sibling through a published port | `postrouting`, the second rule of a network |
 //! | 127.0.0.1:port: the packet leaves by the bridge, so it needs a source that can be answered | `postrouting`, third |
 //! | the way out | `postrouting`, first |
-//! | bridges do not see each other, nobody outside reaches what is not published, `internal` | `forward` |
+//! | bridges do not see each other, outsiders reach only published ports, `internal` | `forward` |
 //! | packets that claim 127/8 and come from a wire, which `route_localnet` would let in | `guard` |
 //! | packets of an encrypted network leave by their bridge or encrypted | `leave` |
 //! | names: a gateway's port 53 is the resolver's | `ports`, as for every published port of one address |
@@ -40,7 +40,7 @@ pub(crate) const PORTS_ANY: &str = "ports_any";
 const SHARED: &str = "shared";
 const SHARED_ANY: &str = "shared_any";
 
-/// The rules of the house.
+/// Builds the table `ip mini`.
 pub(crate) enum Ruleset {}
 
 impl Ruleset {
@@ -165,7 +165,7 @@ impl Ruleset {
                         vec![Clause::InLinkIn(INTERNAL), Clause::Drop],
                         vec![Clause::OutLinkIn(INTERNAL), Clause::Drop],
                         vec![Clause::Established, Clause::Accept],
-                        // A packet out of the blue would leave with an address that nobody can answer.
+                        // An untrackable packet would leave with an unroutable source.
                         vec![Clause::InLinkIn(BRIDGES), Clause::Untrackable, Clause::Drop],
                         vec![
                             Clause::OutLinkIn(BRIDGES),
@@ -217,7 +217,7 @@ impl Ruleset {
         table
     }
 
-    /// What is in the table as long as it knows a network: the set and the elements of it.
+    /// The set and the elements whose presence shows that the table includes a network.
     pub(crate) fn markers_of(network: &Network) -> (&'static str, Vec<Element>) {
         match network.driver {
             Driver::Bridge => {
@@ -228,7 +228,7 @@ impl Ruleset {
         }
     }
 
-    /// The map elements that one endpoint's published ports are.
+    /// The map elements for one endpoint's published ports.
     pub(crate) fn ports_of(endpoint: &Endpoint) -> PortElements {
         let mut elements = PortElements::default();
         for port in &endpoint.ports {
@@ -343,7 +343,7 @@ fn outgoing(network: &Network) -> [Vec<Clause>; 3] {
     ]
 }
 
-/// All but the bridge and the link that encrypts is closed to what goes to such a network.
+/// Drops packets to an encrypted network, unless they leave by its bridge or the encrypted link.
 fn encrypted(network: &Network) -> Vec<Clause> {
     let not_by = |link: &str| Clause::OutLink(Is::Other, link.to_owned());
     vec![

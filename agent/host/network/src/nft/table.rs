@@ -19,7 +19,7 @@ pub const NAME: &str = "mini";
 /// The name of the tables for networks that this host shares with others.
 pub const CLUSTER_TABLE: &str = "mini-cluster";
 
-/// The addresses of every host for itself.
+/// The loopback range.
 pub const LOOPBACK: IpNet = IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::new(127, 0, 0, 0), 8));
 
 /// What a table of ours holds. Equal tables have equal text.
@@ -44,7 +44,7 @@ pub struct Set {
     pub key: &'static [Type],
     /// Empty for a set, otherwise what the map's values are made of.
     pub value: &'static [Type],
-    /// Seconds after which the kernel forgets what a rule has put in. Such a set begins empty and is the kernel's.
+    /// Seconds after which elements that rules have added expire. Such a set starts empty, and only the kernel fills it.
     pub timeout: Option<u32>,
     /// What is in it.
     pub elements: BTreeSet<Element>,
@@ -80,9 +80,9 @@ pub enum Datum {
     Mark(u32),
     /// A zone of connection tracking.
     Zone(u16),
-    /// Go on in another chain and come back.
+    /// Continue in another chain and come back.
     Jump(Cow<'static, str>),
-    /// Go on in another chain.
+    /// Continue in another chain.
     Goto(Cow<'static, str>),
 }
 
@@ -153,7 +153,7 @@ pub enum Point {
 const CHUNK: usize = 400;
 
 impl Table {
-    /// The messages that replace whatever is there by this table, at once.
+    /// The messages that atomically replace the kernel's table with this one.
     pub(crate) fn replace(&self) -> Batch<'static> {
         self.replace_with(|batch, set| add_elements(batch, set.name, &set.elements))
     }
@@ -175,7 +175,7 @@ impl Table {
 
     fn replace_with<'a>(&'a self, mut fill: impl FnMut(&mut Batch<'_>, &'a Set)) -> Batch<'static> {
         let mut batch = Batch::about(self.family, self.name);
-        // To delete what may not be there, make it first: the whole batch takes effect at once.
+        // Create the table first, so that deleting it can't fail. The batch is atomic.
         new_table(&mut batch);
         delete_table(&mut batch);
         new_table(&mut batch);
@@ -331,13 +331,13 @@ impl Datum {
             Datum::Ethernet(mac) => out.extend(mac.0),
             Datum::Index(number) | Datum::Mark(number) => out.extend(number.to_ne_bytes()),
             Datum::Zone(zone) => out.extend(zone.to_ne_bytes()),
-            // A verdict is no bytes to the kernel: see `Element::list`.
+            // A verdict is not encoded as bytes: see `Element::list`.
             Datum::Jump(_) | Datum::Goto(_) => {}
         }
     }
 }
 
-/// As a packet has them.
+/// The address in network byte order.
 pub(super) fn octets(address: IpAddr) -> Vec<u8> {
     match address {
         IpAddr::V4(address) => address.octets().to_vec(),
@@ -464,7 +464,7 @@ impl Chain {
         );
     }
 
-    /// Appends all rules. Each carries its own text, by which it is known again.
+    /// Appends all rules. Each carries its own text, which identifies it.
     pub(super) fn fill(&self, batch: &mut Batch<'_>) {
         let (table, family) = (batch.table, batch.family);
         for rule in &self.rules {
@@ -494,7 +494,7 @@ impl Chain {
         });
     }
 
-    /// Deletes the chain, whose rules are gone and which nobody jumps to any more.
+    /// Deletes the chain, which must be empty and not the target of any jump.
     pub(super) fn delete(&self, batch: &mut Batch<'_>) {
         let table = batch.table;
         batch.push(Kind::DelChain, 0, format!("chain {}", self.name), |a| {
@@ -503,7 +503,7 @@ impl Chain {
     }
 }
 
-/// What a rule carries: a type of note that the `nft` tool does not know and leaves alone, and the rule's text.
+/// A rule's tag: its text, as user data of a type that the `nft` tool ignores.
 pub(super) fn tag(rule: &[Clause], family: Family) -> Vec<u8> {
     const OURS: u8 = 0x6d;
     const ROOM: usize = 200;

@@ -165,7 +165,7 @@ fn the_table_of_three_networks() {
     assert_eq!(whole().to_string(), expected);
 }
 
-/// Elements and quotes are written in an order and a width of `nft`'s own.
+/// Normalizes a listing: `nft` has its own order, quoting and line width.
 fn comparable(text: &str) -> Vec<String> {
     let joined = text.replace(",\n", ", ");
     let mut lines: Vec<String> = joined

@@ -1,5 +1,4 @@
-//! Types that the `nft` tool has no name for: it is told of an expression that has the type, and so can read its own
-//! listing again.
+//! Types that the `nft` tool has no name for. They are declared with `typeof` and an expression, so that `nft` can parse its own listing.
 
 use super::table::{Set, Type};
 use super::wire::Family;

@@ -20,13 +20,13 @@ const NLA_F_NESTED: u16 = 0x8000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Family {
-    /// Those of IPv4 and of IPv6. Tables of others only.
+    /// IPv4 and IPv6. Only in other programs' tables.
     Inet = 1,
-    /// Those of IPv4.
+    /// IPv4.
     Ip = 2,
     /// Frames between the ports of a bridge.
     Bridge = 7,
-    /// Those of IPv6.
+    /// IPv6.
     Ip6 = 10,
 }
 
@@ -216,7 +216,7 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// One message outside of a batch, e.g. a question; about every family where none is named.
+/// One message outside a batch, such as a query. Without a family, it applies to all.
 pub(crate) fn request(
     kind: Kind,
     flags: u16,

@@ -1,4 +1,4 @@
-//! A question and a zone become an answer, or "pass it on". Pure.
+//! Answers a query from a zone, or decides to forward it. Pure.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -16,11 +16,11 @@ pub const TTL: u32 = 2;
 pub(crate) enum Resolution {
     /// This is the answer.
     Answer(Box<Message>),
-    /// The client's own name servers know, or those of the host, or nobody.
+    /// Forward it to the client's own name servers, or to the host's.
     Forward,
 }
 
-/// Reads a question. A response gets no answer, whoever sent it here: two servers could go on answering each other for ever.
+/// Parses a query. Responses are ignored: otherwise two servers could answer each other for ever.
 pub(crate) fn read_question(bytes: &[u8]) -> Option<Message> {
     let message = Message::from_vec(bytes).ok()?;
     (message.metadata.message_type == MessageType::Query).then_some(message)
@@ -52,7 +52,7 @@ pub(crate) fn answer(question: &Message, zone: &Zone, turn: usize) -> Resolution
             }
         }
     }
-    // On a network without a way out, names that the host looks up would be one; a client's own servers are its own affair.
+    // On an internal network, lookups by the host would leak data. A client may still use its own servers.
     if zone.way_out || !zone.dns.is_empty() {
         Resolution::Forward
     } else {
@@ -60,7 +60,7 @@ pub(crate) fn answer(question: &Message, zone: &Zone, turn: usize) -> Resolution
     }
 }
 
-/// A response that says only why there is none.
+/// A response with only an error code.
 pub(crate) fn failure(question: &Message, code: ResponseCode) -> Resolution {
     let mut response = respond(question);
     response.metadata.authoritative = false;
@@ -68,7 +68,7 @@ pub(crate) fn failure(question: &Message, code: ResponseCode) -> Resolution {
     Resolution::Answer(Box::new(response))
 }
 
-/// A name of ours: its addresses, and for any other type the word that there is none (NODATA, RFC 2308).
+/// The response for one of our names: its addresses, or NODATA for any other type (RFC 2308).
 fn known(
     question: &Message,
     query: &Query,
@@ -117,7 +117,7 @@ fn respond(question: &Message) -> Message {
     response.metadata.recursion_desired = question.metadata.recursion_desired;
     response.metadata.recursion_available = true;
     response.metadata.authoritative = true;
-    // No more than one is answered, and repeating many could make a response larger than the question.
+    // Only one question is answered, and repeating many could make the response larger than the query.
     response.add_queries(question.queries.iter().take(1).cloned());
     if question.edns.is_some() {
         let mut edns = Edns::new();
@@ -139,7 +139,7 @@ fn reverse(name: &str) -> Option<Ipv4Addr> {
     Some(Ipv4Addr::new(a, b, c, d))
 }
 
-/// The address of IPv4 beside the one in `f.4.2.0. ... .d.f.ip6.arpa`, where that is one of the zone.
+/// The IPv4 address that belongs to the IPv6 address in `f.4.2.0. ... .d.f.ip6.arpa`, if that is in the zone.
 fn reverse_ipv6(name: &str, zone: &Zone) -> Option<Ipv4Addr> {
     let digits: Vec<&str> = name.strip_suffix(".ip6.arpa")?.split('.').collect();
     if digits.len() != 32 || digits.iter().any(|digit| digit.len() != 1) {
@@ -151,7 +151,7 @@ fn reverse_ipv6(name: &str, zone: &Zone) -> Option<Ipv4Addr> {
     (zone.ipv6_of(address) == Some(Ipv6Addr::from(whole))).then_some(address)
 }
 
-/// The bytes of a response, cut down to the truncation mark where it would not fit into `limit`.
+/// Encodes a response. If it exceeds `limit`, it is truncated and marked so.
 pub(crate) fn pack(response: &Message, limit: usize) -> Option<Vec<u8>> {
     let bytes = response.to_vec().ok()?;
     if bytes.len() <= limit {

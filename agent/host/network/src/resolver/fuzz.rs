@@ -1,4 +1,4 @@
-//! What `tests/fuzz` tries with questions that it makes up.
+//! Checks queries from `tests/fuzz`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -17,7 +17,7 @@ use super::zone::Zone;
 pub fn question(data: &[u8]) -> bool {
     let failure = server_failure(data);
     assert!(failure.len() <= 512, "{failure:?}");
-    // The same bytes as what another server answers.
+    // The same bytes as the response of an upstream server.
     let _ = answers(data, data);
     let Some(question) = read_question(data) else {
         return false;

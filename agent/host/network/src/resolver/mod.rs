@@ -5,8 +5,8 @@
 //! `kill -9` the monitors of containers have it started again, or the next connect or heal does.
 //!
 //! - `zone`: which names and addresses an asking endpoint sees. Pure.
-//! - `shared`: the names of networks that hosts share, as whoever knows them has written them.
-//! - `answer`: a question and a zone become an answer, or "pass it on". Pure.
+//! - `shared`: the names on networks that hosts share, as the caller has written them.
+//! - `answer`: answers a query from a zone, or decides to forward it. Pure.
 //! - `upstream`: the servers that other questions are passed on to: the client's own name servers, or those of the host.
 //! - `resolv_conf`: the host's own name servers.
 //! - `server`: the sockets and the loop; `tcp`: connections, one thread each; `relay`: UDP questions passed on.

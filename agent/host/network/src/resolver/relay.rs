@@ -1,4 +1,4 @@
-//! UDP questions that were passed on and wait for an answer: who asked, whom we asked, until when we wait.
+//! Forwarded UDP queries that wait for an answer, each with its client, server and deadline.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
@@ -30,7 +30,7 @@ pub(crate) struct Relay {
     done: bool,
 }
 
-/// How a relay stands.
+/// The state of a relay.
 pub(crate) enum Progress {
     /// Bytes for the client; the relay is done.
     Answered(Vec<u8>),
@@ -78,7 +78,7 @@ impl Relay {
         self.upstream.netns
     }
 
-    /// Too many others wait.
+    /// Gives up, because too many other queries are waiting.
     pub(crate) fn give_up(&self) -> Progress {
         Progress::Answered(server_failure(&self.question))
     }
@@ -92,7 +92,7 @@ impl Relay {
                 if !answers(&buffer, &self.question) {
                     return Progress::Waiting;
                 }
-                // A server that is not able or willing: the next may be. The last one's word counts.
+                // If a server fails or refuses, try the next one. The last server's response is returned.
                 let unable = matches!(buffer[3] & 0x0f, 2 | 4 | 5);
                 if unable && self.turn < self.upstream.servers.len() {
                     self.next(now)
@@ -101,12 +101,12 @@ impl Relay {
                 }
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Progress::Waiting,
-            // Port unreachable: nobody there.
+            // Port unreachable: no server is listening.
             Err(_) => self.next(now),
         }
     }
 
-    /// The server's time is over: the next one has its turn.
+    /// Gives up on this server, and tries the next one.
     pub(crate) fn next(&mut self, now: Instant) -> Progress {
         match ask_in_turn(&self.question, &self.upstream, &mut self.turn) {
             Some(socket) => {
@@ -166,7 +166,7 @@ fn question_end(message: &[u8]) -> Option<usize> {
     (message.len() >= end).then_some(end)
 }
 
-/// The answer "I could not find out".
+/// A SERVFAIL response.
 pub(crate) fn server_failure(question: &[u8]) -> Vec<u8> {
     let Some(message) = read_question(question) else {
         return Vec::new();

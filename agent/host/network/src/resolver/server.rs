@@ -20,7 +20,7 @@ use crate::error::{Error, Result};
 use crate::nft::ruleset::RESOLVER_PORT;
 use crate::state::{SHARED_NAMES, State, make_dir};
 
-/// As many questions are on their way at once; a further one displaces the oldest.
+/// The maximum number of pending queries; a further one displaces the oldest.
 const RELAYS: usize = 512;
 
 /// The server of one host.
@@ -75,7 +75,7 @@ impl Server {
             relays: Vec::new(),
             shared,
         };
-        // What cannot be bound is the starter's business to know; later on it is tried again with every change.
+        // At the start, a failure to bind is returned to the caller. Later, binding is retried with every change.
         server.reload()?;
         Ok(server)
     }
@@ -108,7 +108,7 @@ impl Server {
         Ok(())
     }
 
-    /// Takes in what has changed on the disk.
+    /// Reloads the files that have changed.
     fn follow(&mut self) {
         let (mut records, mut names) = (false, false);
         while let Ok(events) = self.watch.read_events()
@@ -116,7 +116,7 @@ impl Server {
         {
             for InotifyEvent { wd, name, .. } in &events {
                 names |= name.as_deref() == Some(SHARED_NAMES.as_ref());
-                // The kernel says so without a name when there was too much to say.
+                // An event without a name means that the inotify queue has overflowed.
                 records |= *wd == self.records || name.is_none();
             }
         }
@@ -134,7 +134,7 @@ impl Server {
         *current.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(directory);
     }
 
-    /// Takes in the records, and binds and closes sockets as networks come and go.
+    /// Reads the records, and binds and closes sockets as networks come and go.
     fn reload(&mut self) -> Result<()> {
         let shared = self.state.shared_names().ok().flatten().unwrap_or_default();
         let directory = Directory::of(self.state.endpoints()?, shared);

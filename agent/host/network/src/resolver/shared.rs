@@ -1,4 +1,4 @@
-//! Names on networks that this host shares with others. Whoever knows them writes them into one file, which the server watches.
+//! Names on networks that this host shares with others. The caller writes them into one file, which the server watches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -18,13 +18,13 @@ pub struct SharedNames {
 pub struct NetworkNames {
     /// The network's name, which may follow each of the others.
     pub network: String,
-    /// Its whole range: who is asked for an address of it alone answers.
+    /// Its whole range. Reverse lookups in it are never forwarded.
     pub subnet: Ipv4Net,
     /// The addresses of each name, in lower case. One that has none is known, and nothing serves it now.
     pub names: BTreeMap<String, BTreeSet<Ipv4Addr>>,
     /// The name of each address.
     pub addresses: BTreeMap<Ipv4Addr, String>,
-    /// The address of IPv6 beside each that has one.
+    /// The IPv6 address for each IPv4 address that has one.
     #[serde(default)]
     pub ipv6: BTreeMap<Ipv4Addr, Ipv6Addr>,
 }

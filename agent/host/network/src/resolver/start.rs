@@ -23,7 +23,7 @@ use crate::state::{State, make_dir};
 ///
 /// `rootless` says that this process is in the private network namespace of an ordinary user.
 pub fn serve(run_root: &Path, rootless: bool) -> Result<()> {
-    // The definitions are not needed: a record tells all that is to know of its network.
+    // The definitions are not needed: a record says enough about its network.
     let state = State::new(Path::new(""), run_root);
     let Some(mut lock) = only_one(&state)? else {
         return ready();
@@ -46,7 +46,7 @@ fn ready() -> Result<()> {
         .map_err(Error::system("redirect", "the resolver's output"))
 }
 
-/// The lock that makes the server single, or nothing if one is running.
+/// Takes the lock that allows only one server; `None` if one is running.
 fn only_one(state: &State) -> Result<Option<Lock>> {
     let path = state.resolver_lock();
     make_dir(path.parent().unwrap_or(Path::new("/")))?;
@@ -55,14 +55,12 @@ fn only_one(state: &State) -> Result<Option<Lock>> {
         .map_err(Error::system("lock", path.display()))
 }
 
-/// How long a resolver may take to come up, or to take in a new endpoint: seconds where a processor is slow or shared by many. One that
-/// can't come up says so itself, and at once.
+/// How long a resolver may take to start, or to learn of a new endpoint. That can be seconds on a slow or busy machine. A resolver that can't start reports it at once.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// How long one question waits for its answer at most: longer than a busy resolver takes, or none would ever be heard.
+/// The longest timeout of one query. It must exceed the response time of a busy resolver.
 const LONGEST_WAIT: Duration = Duration::from_secs(3);
 
-/// Makes sure that a server is running and knows this endpoint: asks it, and starts one where none is. Done too when the endpoint is
-/// released meanwhile.
+/// Queries the server until it knows this endpoint, and starts it if necessary. Also returns if the endpoint is released meanwhile.
 pub(crate) fn ensure(command: &[OsString], state: &State, endpoint: &Endpoint) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     let failed = |reason: String| Error::Resolver {
@@ -77,11 +75,11 @@ pub(crate) fn ensure(command: &[OsString], state: &State, endpoint: &Endpoint) -
                 endpoint.gateway
             )));
         }
-        // Free: nobody serves. The lock is given back at once; of several starters one wins.
+        // If the lock is free, no server runs. It is released at once; if several servers start, one wins.
         if only_one(state)?.is_some() {
             start(command).map_err(failed)?;
         } else {
-            // One is coming, going, or busy.
+            // A server is starting, exiting or busy.
             std::thread::sleep(Duration::from_millis(2));
             wait = (wait * 2).min(LONGEST_WAIT);
         }

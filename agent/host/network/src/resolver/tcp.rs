@@ -21,7 +21,7 @@ pub(crate) struct Shared {
     connections: AtomicUsize,
 }
 
-/// As many as are served at once.
+/// The maximum number of concurrent connections.
 const CONNECTIONS: usize = 64;
 /// How long a client may be idle.
 const IDLE: Duration = Duration::from_secs(10);
@@ -52,7 +52,7 @@ impl Shared {
         self.directory().zone(gateway, client, is_own)
     }
 
-    /// Whom the questions of a client are passed on to: nobody who would ask us in turn.
+    /// The servers to forward a client's queries to, without those that would loop back to us.
     pub(crate) fn upstream(&self, zone: &Zone) -> Upstream {
         let gateways = self.directory().gateways();
         let host = self
@@ -86,7 +86,7 @@ pub(crate) fn accept(stream: TcpStream, gateway: Ipv4Addr, shared: &Arc<Shared>)
         .name("tcp".into())
         .stack_size(256 * 1024)
         .spawn(move || {
-            // A client that goes away or talks nonsense is closed, and that is all there is to say to it.
+            // If the client disconnects or sends invalid data, the connection is just closed.
             let _ = serve_connection(stream, gateway, &owned);
             owned.connections.fetch_sub(1, Ordering::Relaxed);
         });

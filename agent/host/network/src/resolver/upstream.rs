@@ -14,7 +14,7 @@ use crate::netns::Netns;
 
 const PORT: u16 = 53;
 
-/// Whom a question is passed on to.
+/// Where a query is forwarded to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Upstream {
     /// In the order in which they are asked.
@@ -27,7 +27,7 @@ pub(crate) struct Upstream {
 }
 
 impl Upstream {
-    /// The client's own servers, else those of the host. Whoever names one of our own gateways means the host's.
+    /// The client's own servers, or else the host's. One of our gateways in the list stands for the host's servers.
     pub(crate) fn of(zone: &Zone, is_ours: impl Fn(&IpAddr) -> bool, host: Vec<IpAddr>) -> Self {
         let without_ours = |mut servers: Vec<IpAddr>| {
             servers.retain(|server| !is_ours(server));
@@ -48,7 +48,7 @@ impl Upstream {
         }
     }
 
-    /// A socket that hears this server alone. It does not block.
+    /// A non-blocking socket that is connected to this server.
     pub(crate) fn udp(&self, server: IpAddr) -> io::Result<UdpSocket> {
         self.reach(server, || {
             let any: IpAddr = match server {
@@ -94,8 +94,7 @@ fn has_no_route(error: &io::Error) -> bool {
     )
 }
 
-/// A process that was seen in each namespace: mostly it is there still. A namespace is not kept open for the next question,
-/// since that would keep alive what is connected to it.
+/// Caches a process of each namespace. The namespace itself is not kept open, because that would keep its links alive.
 static SEEN: Mutex<BTreeMap<u64, u32>> = Mutex::new(BTreeMap::new());
 const MOST_SEEN: usize = 4096;
 
@@ -104,7 +103,7 @@ fn namespace(inode: u64) -> io::Result<OwnedFd> {
     let mut seen = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
     let open = |pid: u32| -> Option<OwnedFd> {
         let namespace = OwnedFd::from(File::open(path(pid)).ok()?);
-        // The process may have ended, and its number be another's.
+        // The process may have ended, and its PID been reused.
         (number_of(&namespace).ok()? == inode).then_some(namespace)
     };
     if let Some(namespace) = seen.get(&inode).and_then(|pid| open(*pid)) {

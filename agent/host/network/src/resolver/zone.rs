@@ -27,11 +27,11 @@ pub(crate) struct Zone {
     pub(crate) names: BTreeMap<String, BTreeSet<Ipv4Addr>>,
     /// The name of each address of this host's endpoints.
     pub(crate) addresses: BTreeMap<Ipv4Addr, String>,
-    /// The address of IPv6 beside each of them that has one.
+    /// The IPv6 address for each IPv4 address that has one.
     pub(crate) ipv6: BTreeMap<Ipv4Addr, Ipv6Addr>,
-    /// What is known of all hosts.
+    /// The names on shared networks.
     pub(crate) shared: Vec<Arc<NetworkNames>>,
-    /// What is answered here alone when an address is asked for.
+    /// The ranges whose reverse lookups are never forwarded.
     pub(crate) subnets: Vec<Ipv4Net>,
     /// Whether other names may be looked up outside.
     pub(crate) way_out: bool,
@@ -69,9 +69,7 @@ impl Directory {
         self.endpoints.iter().map(|e| e.netns).collect()
     }
 
-    /// What a client sees that asks at `gateway`: the names of every network that it is on; for the host itself, those of the gateway's
-    /// network. Other machines reach the gateway, too, if they send to it by this host: they see nothing. `is_own` says whether the host has
-    /// an address: what it sends from a gateway's is masqueraded as another one on some networks.
+    /// The zone for a client that queries `gateway`: the names of all its networks; for the host itself, those of the gateway's network. Other machines that route to the gateway see nothing. `is_own` says whether an address is the host's: on some networks, its queries from a gateway address are masqueraded.
     pub(crate) fn zone(
         &self,
         gateway: Ipv4Addr,
@@ -116,7 +114,7 @@ impl Directory {
 }
 
 impl Zone {
-    /// The addresses of a lower-case name; none when nobody here knows it.
+    /// The addresses of a lower-case name; `None` if it is unknown.
     pub(crate) fn find(&self, name: &str) -> Option<Vec<Ipv4Addr>> {
         let shared = self.shared.iter().filter_map(|names| names.find(name));
         let known: Vec<&BTreeSet<Ipv4Addr>> = shared.chain(self.names.get(name)).collect();
@@ -135,7 +133,7 @@ impl Zone {
         known.map(String::as_str)
     }
 
-    /// The address of IPv6 beside one of IPv4.
+    /// The IPv6 address for an IPv4 address.
     pub(crate) fn ipv6_of(&self, address: Ipv4Addr) -> Option<Ipv6Addr> {
         let mut shared = self.shared.iter();
         let known = shared.find_map(|names| names.ipv6.get(&address));
@@ -152,7 +150,7 @@ impl Zone {
             }
             let long = format!("{name}.{network}");
             own.get_or_insert_with(|| long.clone());
-            // Of what serves on all hosts, this host's own part would be half the truth.
+            // A shared name has the addresses on all hosts; the local ones alone would be incomplete.
             if shared.is_some_and(|shared| shared.names.contains_key(&name)) {
                 continue;
             }

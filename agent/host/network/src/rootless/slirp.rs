@@ -58,7 +58,7 @@ impl Slirp {
             let said = String::from_utf8_lossy(&output.stderr);
             return Err(io::Error::other(said.trim().replace('\n', "; ")));
         }
-        // It ignores SIGPIPE. A pipe that nobody reads would block it once it is full.
+        // It ignores SIGPIPE. An unread pipe would block it once it is full.
         drop(child.stderr.take());
         Ok(Slirp {
             pidfd: sys::process::pidfd(child.id().cast_signed())?,

@@ -1,9 +1,7 @@
 //! The uplink: a background process that connects the private network namespace to the host. It runs [slirp4netns](super::slirp) for the
 //! way out, and the [relay](super::relay) of published ports.
 //!
-//! The endpoints' records say what it has to do. Whoever has changed them connects to its socket: it reads them again and answers with the
-//! ports that it can't publish. If there are no endpoints, it removes the socket and exits. Clients take turns, so none meets an uplink
-//! that is about to exit.
+//! The endpoints' records say what it has to do. A process that has changed them connects to its socket: the uplink reads them again and answers with the ports that it can't publish. If there are no endpoints, it removes the socket and exits. Clients take turns, so none meets an uplink that is about to exit.
 
 use std::ffi::OsString;
 use std::fs::File;
