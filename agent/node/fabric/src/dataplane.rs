@@ -260,7 +260,7 @@ impl Dataplane {
         for address in addresses(fabric) {
             departed.remove(&address);
         }
-        // Those of IPv6 follow from them.
+        // The IPv6 addresses are derived from these.
         let departed = departed.into_iter().filter_map(|address| match address {
             IpAddr::V4(address) => Some(address),
             IpAddr::V6(_) => None,

@@ -52,9 +52,7 @@ pub(crate) fn forget_unanswered(addresses: &BTreeSet<IpAddr>) -> Result<()> {
     conntrack::forget(FlowFilter::Udp, is_theirs)
 }
 
-/// Deletes the flows to published ports of this host that have no backend, since the port or the address came after their
-/// first packet: UDP flows, and connections that nobody has answered. These last for two minutes, and a client that uses the same port
-/// again would be refused.
+/// Deletes the flows to published ports of this host that have no backend, since the port or the address came after their first packet: UDP flows, and unanswered connections. These last for two minutes, and a client that uses the same port again would be refused.
 pub(crate) fn forget_unpublished(ports: &BTreeSet<(Protocol, u16)>) -> Result<()> {
     if ports.is_empty() {
         return Ok(());
@@ -86,7 +84,7 @@ fn warning(count: u32, most: u32) -> Option<String> {
     })
 }
 
-/// Seconds, where the kernel does not say.
+/// The timeout in seconds, if the kernel's setting can't be read.
 const UDP_LIFETIME: u32 = 120;
 /// A UDP flow is open if something was sent in the last so many seconds.
 const UDP_RECENT: u32 = 5;

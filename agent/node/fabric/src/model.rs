@@ -59,7 +59,7 @@ pub struct Overlay {
     /// Whether packets between hosts are encrypted.
     #[serde(default)]
     pub encrypted: bool,
-    /// The first 96 bits of its IPv6 addresses, which end in those of IPv4; none if it has no IPv6.
+    /// The first 96 bits of its IPv6 addresses, which end in the IPv4 addresses; none if it has no IPv6.
     #[serde(default)]
     pub ipv6: Option<Ipv6Addr>,
     /// Slices and the number of the host that each is routed to, this one included.

@@ -27,8 +27,7 @@ pub(crate) struct Tables {
     refused: [RefusedElements; 2],
 }
 
-/// The pause before refused elements are tried again, doubled each time. Each try writes the whole table, and notifies everybody who
-/// watches it.
+/// The pause before refused elements are tried again, doubled each time. Each try writes the whole table, and notifies every process that watches it.
 const FIRST_PAUSE: Duration = Duration::from_secs(30);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30 * 60);
 
@@ -177,7 +176,7 @@ impl Tables {
         Ok(found)
     }
 
-    /// A kernel without tables of IPv6 has none of ours.
+    /// A kernel without IPv6 tables has none of ours.
     fn has_ip6(&mut self) -> bool {
         self.nft
             .has_table(Family::Ip6, CLUSTER_TABLE)

@@ -152,8 +152,7 @@ impl Core {
         self.timers.keys().next().map(|(due, _)| *due)
     }
 
-    /// Removes a suspicion from before this node's current life, because nobody will confirm or refute it. The node counts as alive, and is probed like
-    /// any other.
+    /// Removes a suspicion from before this node's current life, because no node will confirm or refute it. The node counts as alive, and is probed like any other.
     fn clear_suspicion(&mut self, node: Node, incarnation: Incarnation) {
         let suspicion = Member::new(node.clone(), incarnation, State::Suspect);
         let stands = {
@@ -281,7 +280,7 @@ mod tests {
             standings.get(&format!("n{of}")).copied()
         }
 
-        /// How long it takes until every other node sees one so: milliseconds.
+        /// Milliseconds until all other nodes see a node in this state.
         fn until(&mut self, of: u16, standing: Liveness, most: u64) -> u64 {
             let begun = self.now;
             loop {

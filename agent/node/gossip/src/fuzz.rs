@@ -35,7 +35,7 @@ pub fn datagram(data: &[u8]) -> bool {
     if data.len() <= MAX_DATAGRAM - SEAL {
         core.receive(now, LATEST, data);
     }
-    // Over TCP everything that is known comes at once.
+    // Over TCP, the complete state arrives at once.
     if let Some(members) = unpack(&ring, &ring.seal(data), now) {
         core.learn(now, LATEST, members);
     }

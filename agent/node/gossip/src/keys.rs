@@ -73,7 +73,7 @@ mod tests {
         let keys: [(&[u8], &[u8]); 3] = [(&old, &[]), (&old, &new), (&new, &[])];
         let keys = keys.map(|(current, next)| Keys::from_bytes(current, next).expect("a key"));
         let second = Duration::from_secs(1);
-        // A node that has been told so much, all of it just now.
+        // A node that has just received this many steps of the rotation.
         let node = |steps: usize| {
             let mut ring = Keyring::new(keys[0].clone());
             for keys in &keys[1..=steps] {

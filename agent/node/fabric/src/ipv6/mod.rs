@@ -107,7 +107,7 @@ impl Mirror {
             .collect()
     }
 
-    /// A table.
+    /// The IPv6 mirror of a table.
     pub(crate) fn table(&self, table: Table) -> Table {
         let sets = table.sets.into_iter().map(|set| Set {
             elements: set.elements.iter().flat_map(|e| self.element(e)).collect(),

@@ -1,4 +1,4 @@
-//! Addresses and their mirrors, and the table of IPv6 as text.
+//! Addresses and their mirrors, and the IPv6 table as text.
 
 use network::transport::Transport;
 
@@ -22,7 +22,7 @@ fn addresses_and_ranges_have_their_mirrors() {
     check("10.20.1.0/24", "fd00:14::a14:100/120");
     check("10.21.0.0/16", "fd00:15::a15:0/112");
     check("192.0.2.1/32", "fd6d:696e:6900::c000:201/128");
-    // Two networks that are one range of IPv4.
+    // Two networks that are one IPv4 range.
     let both = mirror.ranges("10.20.0.0/15".parse().unwrap());
     let both: Vec<String> = both.iter().map(IpNet::to_string).collect();
     assert_eq!(both, ["fd00:14::a14:0/112", "fd00:15::a15:0/112"]);

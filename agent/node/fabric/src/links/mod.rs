@@ -1,8 +1,7 @@
 //! The links of the fabric: a VXLAN link, and another one within the tunnel if a network is encrypted; the [entries](plan) for them in the kernel's
 //! tables; the bridges of networks that have endpoints here, and the kernel's settings for routing between them.
 //!
-//! Everything is replaced, never torn down and made again: a packet on its way notices nothing. What was programmed is
-//! remembered, and a change costs as much as it changes. [`Links::resync`] checks everything.
+//! Entries are replaced, never deleted and recreated, so packets in flight are not affected. The programmed state is remembered, so only differences are sent. [`Links::resync`] checks everything.
 
 mod encrypted;
 pub(crate) mod plan;
@@ -27,7 +26,7 @@ use plan::{Entry, LinkIndexes};
 pub(crate) struct Links {
     networks: Networks,
     route: Route,
-    /// This host's, for encrypted networks.
+    /// This host's key for encrypted networks.
     key: PrivateKey,
     programmed: Option<Programmed>,
 }

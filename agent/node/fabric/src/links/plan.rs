@@ -62,7 +62,7 @@ impl LinkIndexes {
     }
 }
 
-/// The mark of packets that are to go back by the host of this number, and the table of routes by it.
+/// The mark of packets that are to go back by the host of this number, and the number of its routing table.
 pub(crate) fn return_mark(transport: Transport, host: u32) -> u32 {
     return_marks(transport) | host & !TRANSPORT_MASK
 }

@@ -263,7 +263,7 @@ fn a_death_refuses_nobody() {
     stale(&cluster);
     cluster.web(&[("two", 2, &a2, true)]);
     std::thread::sleep(Duration::from_millis(1500));
-    // The address rests.
+    // The address is not reused at once.
     let (three, a3) = cluster.endpoint(1, "three", "front");
     assert_ne!(a3, a1);
     for load in [load, within, own] {
@@ -272,7 +272,7 @@ fn a_death_refuses_nobody() {
         failed.retain(|error| error.contains("refused") || error.contains("timed out"));
         assert_eq!(failed, Vec::<String>::new());
     }
-    // Later on, a port that nobody serves is refused as anywhere.
+    // Later, a port without a listener is refused as usual.
     let mut wait = testkit::Wait::start();
     loop {
         match dial(&three, &format!("{a2}:81"), IMPATIENCE) {

@@ -21,7 +21,7 @@ impl Cluster {
         assert_eq!(self.program(), Vec::<String>::new());
     }
 
-    /// The address of IPv6 of an endpoint.
+    /// The IPv6 address of an endpoint.
     fn ipv6(&mut self, number: u32, id: &str) -> String {
         let endpoints = self.on(number, |_, networks| networks.endpoints_of(id).unwrap());
         endpoints[0].ipv6.unwrap().to_string()

@@ -68,7 +68,7 @@ fn every_host_answers_and_keeps_the_client() {
     for number in 1..=3 {
         let (address, host) = (format!("192.0.2.{number}"), cluster.host(number));
         let published = format!("{address}:8080");
-        // From outside, with the client's address; from the host itself, whatever it calls itself.
+        // From outside, with the client's address; from the host itself, on any of its addresses.
         assert_eq!(
             ask_often(&cluster.client, &published),
             both([CLIENT, CLIENT]),
@@ -103,7 +103,7 @@ fn every_host_answers_and_keeps_the_client() {
     assert_eq!(ask_often(&one, "10.20.0.9:80"), both([gateway, &a1]));
     assert_eq!(ask_often(&one, "192.0.2.1:8080"), both([gateway, &a1]));
     assert_eq!(ask_often(&other, "192.0.2.1:8080"), both([&a4, &a4]));
-    // By those of another host, which sees where it leaves.
+    // By the published ports of another host, which sees the masqueraded address.
     assert_eq!(
         ask_often(&three, "192.0.2.1:8080"),
         both(["192.0.2.3", "192.0.2.3"])
@@ -234,7 +234,7 @@ fn networks_are_apart() {
     let apart = |from: &OwnedFd, address: &str| {
         assert_eq!(ask_tcp(from, &to(address), IMPATIENCE), None, "{address}")
     };
-    // Within a network, here and there; out, in the host's name; and those that lead nowhere.
+    // Within a network, on one host and across hosts; outbound, with the host's address; and on internal networks.
     reach(&one, &a2, &format!("two {a1}"));
     reach(&two, &a1, &format!("one {a2}"));
     reach(&back, &a4, &format!("far {a3}"));
@@ -247,7 +247,7 @@ fn networks_are_apart() {
         "ip route add default via 10.22.1.1 dev eth0 onlink"
     ));
     apart(&inner, CLIENT);
-    // Never from one network into another, by whatever address, here or there.
+    // Never from one network into another, by whatever address, on any host.
     for address in [&a3, &a4, &a5, &a6] {
         apart(&one, address);
         apart(&two, address);
@@ -340,7 +340,7 @@ fn nobody_but_hosts_speaks_as_one() {
     };
     send(cluster.host(2), "192.0.2.1", "a host");
     assert_eq!(receive(), "a host");
-    // Neither a stranger nor an endpoint, near or on another host, which would give it its own address; whichever address they send to.
+    // Neither an outsider nor an endpoint (local, or masqueraded by another host) can inject packets, to any address.
     assert!(sh(cluster.host(1), "ip addr add 192.0.2.201/24 dev eth0"));
     for to in ["192.0.2.1", "192.0.2.201", "192.0.2.255"] {
         send(&cluster.client, to, "a stranger");

@@ -114,7 +114,7 @@ fn peers_and_slices_come_and_go() {
     );
     assert!(!hosts.state(1).contains("10.20.3.0/24 via 192.0.2.3"));
 
-    // A slice is full; the next one that this host gets is taken in, for others as well.
+    // When a slice is full, the host's next slice is used, and other hosts route to it.
     let small = |text: &str| text.parse::<Ipv4Net>().unwrap();
     let front = hosts.fabric.networks.get_mut("front").unwrap();
     front.slices = [(small("10.20.1.0/30"), 1), (small("10.20.2.0/24"), 2)].into();
@@ -154,7 +154,7 @@ fn peers_and_slices_come_and_go() {
         "the resolver's port is known at both gateways"
     );
 
-    // A slice goes that has an endpoint still: it is reached from its host until it ends.
+    // If a slice is removed while it has an endpoint, its own host still reaches that endpoint.
     let front = hosts.fabric.networks.get_mut("front").unwrap();
     front.slices.remove(&small("10.20.1.32/28"));
     hosts.program(1);

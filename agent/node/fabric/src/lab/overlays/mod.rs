@@ -31,7 +31,7 @@ struct Member {
 
 const FRONT: (&str, &str) = ("front", "10.20.0.0/16");
 const BACK: (&str, &str) = ("back", "10.21.0.0/16");
-/// Bytes; less than the switch's, so that it is seen where they come from.
+/// Less than the switch's MTU, so that tests can tell which of the two is used.
 const MTU: u32 = 1400;
 
 impl Hosts {
@@ -95,7 +95,7 @@ impl Hosts {
         inside(&host.netns, || links.resync(&fabric).unwrap())
     }
 
-    /// Makes a network known on a host, as its slices are.
+    /// Defines a network on a host, with that host's slices.
     fn put(&mut self, number: u32, change: &dyn Fn(&mut OverlaySpec)) -> network::Result<Network> {
         let network = &self.fabric.networks["front"];
         let slices = network.slices.iter().filter(|(_, of)| **of == number);
@@ -245,7 +245,7 @@ fn fabric_of(count: u32, networks: &[(&str, &str)]) -> Fabric {
     }
 }
 
-/// The same, from another host's place.
+/// The same fabric, as another host sees it.
 fn seen_by(fabric: &Fabric, number: u32) -> Fabric {
     let mut seen = fabric.clone();
     seen.own = member(number);

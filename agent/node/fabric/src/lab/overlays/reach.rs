@@ -45,7 +45,7 @@ fn endpoints_of_several_hosts_reach_each_other() {
         let refused = fits(&one, target, largest + 1).unwrap_err();
         assert_eq!(refused.raw_os_error(), Some(libc::EMSGSIZE), "{target}");
     }
-    // The hosts themselves reach them, own and others'.
+    // Hosts reach both local and remote endpoints.
     let host = |number: usize| &hosts.all[number - 1].netns;
     for (number, target, source) in [(1, "10.20.1.2", "10.20.1.1"), (1, "10.20.2.2", "192.0.2.1")] {
         let expected = Some(format!("{target} {source}"));

@@ -1,4 +1,4 @@
-//! The kernel, and `nft`, take the table as it is meant.
+//! The kernel and `nft` read the table as intended.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -34,7 +34,7 @@ fn the_kernel_makes_the_whole_of_a_difference() {
     });
 }
 
-/// Elements, quotes and masks are written in an order and a way of `nft`'s own.
+/// Normalizes a listing: `nft` has its own order and notation for elements, quotes and masks.
 fn comparable(text: &str) -> Vec<String> {
     let joined = text.replace(",\n", ", ");
     let lines = joined.lines().map(|line| {
