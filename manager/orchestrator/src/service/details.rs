@@ -1,12 +1,15 @@
 //! The differences between two specifications, one per line, for people. Secrets are hidden: registry credentials, and variables whose
 //! names suggest a secret.
+//!
+//! Each struct is either destructured completely or compared as a whole, so no field is forgotten.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
-    CommandLine, ContainerSpec, Dependency, DependencyCondition, FailureAction, FileReference,
-    HealthCheck, MountSpec, PortProtocol, PortSpec, PublishMode, ResourceSpec, RestartCondition,
-    RestartPolicy, ServiceMode, ServiceSpec, TaskSpec, UpdateConfig, UpdateOrder,
+    Canary, CommandLine, ContainerSpec, Dependency, DependencyCondition, EndpointSpec,
+    FailureAction, FileReference, HealthCheck, MountSpec, NetworkAttachment, Placement,
+    PortProtocol, PortSpec, PublishMode, ResourceSpec, RestartCondition, RestartPolicy,
+    ServiceMode, ServiceSpec, SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder,
 };
 
 /// If the name of a variable contains one of these, its value is hidden.
@@ -19,35 +22,38 @@ pub(super) fn of_new(spec: &ServiceSpec) -> Vec<String> {
 
 /// The changes to a service, one line each: `image: blog:v1 -> blog:v2`.
 pub fn of_change(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
+    let ServiceSpec {
+        name,
+        labels,
+        task,
+        mode,
+        update,
+        rollback,
+        endpoint,
+        depends_on,
+        gate,
+        autoscale,
+        schedule,
+        canary,
+    } = new;
     let mut lines = Lines(Vec::new());
-    lines.value("name", &old.name, &new.name);
-    if old.mode != new.mode {
+    lines.value("name", &old.name, name);
+    if old.mode != *mode {
         match (number(old), number(new)) {
             (Some(old), Some(new)) => lines.value("replicas", &old.to_string(), &new.to_string()),
-            _ => lines.value("mode", &mode(old), &mode(new)),
+            _ => lines.value("mode", &self::mode(old), &self::mode(new)),
         }
     }
-    lines.map("labels", &old.labels, &new.labels);
-    lines.container(&old.task.container, &new.task.container);
-    lines.task(&old.task, &new.task);
-    lines.value("update", &pacing(&old.update), &pacing(&new.update));
-    lines.value("rollback", &pacing(&old.rollback), &pacing(&new.rollback));
-    lines.value("canary", &canary(old), &canary(new));
-    lines.list("ports", &ports(old), &ports(new));
-    lines.differs("endpoint mode", old.endpoint.mode != new.endpoint.mode);
-    let (was, is) = (&old.endpoint, &new.endpoint);
-    lines.value(
-        "prefer_local",
-        &was.prefer_local.to_string(),
-        &is.prefer_local.to_string(),
-    );
-    lines.map("address", &was.addresses, &is.addresses);
-    let drain = |ms: Option<u64>| ms.map_or_else(String::new, time);
-    lines.value("drain", &drain(was.drain_ms), &drain(is.drain_ms));
-    lines.list("depends_on", &dependencies(old), &dependencies(new));
-    lines.differs("gate", old.gate != new.gate);
-    lines.differs("autoscale", old.autoscale != new.autoscale);
-    lines.value("schedule", &old.schedule, &new.schedule);
+    lines.map("labels", &old.labels, labels);
+    lines.task(&old.task, task);
+    lines.described("update", &old.update, update, pacing);
+    lines.described("rollback", &old.rollback, rollback, pacing);
+    lines.described("canary", &old.canary, canary, self::canary);
+    lines.endpoint(&old.endpoint, endpoint);
+    lines.items("depends_on", &old.depends_on, depends_on, dependencies);
+    lines.differs("gate", old.gate != *gate);
+    lines.differs("autoscale", old.autoscale != *autoscale);
+    lines.value("schedule", &old.schedule, schedule);
     lines.0
 }
 
@@ -86,6 +92,26 @@ impl Lines {
         }
     }
 
+    /// Like `value`, and also reports a change that `show` leaves out.
+    fn described<T: PartialEq>(&mut self, what: &str, old: &T, new: &T, show: fn(&T) -> String) {
+        let (was, is) = (show(old), show(new));
+        self.value(what, &was, &is);
+        self.differs(what, was == is && old != new);
+    }
+
+    /// Like `list`, and also reports a change that `show` leaves out.
+    fn items<T: PartialEq>(
+        &mut self,
+        what: &str,
+        old: &[T],
+        new: &[T],
+        show: fn(&[T]) -> Vec<String>,
+    ) {
+        let (were, are) = (show(old), show(new));
+        self.list(what, &were, &are);
+        self.differs(what, were == are && old != new);
+    }
+
     /// Shows new and changed entries with their values, and removed ones by name.
     fn map(&mut self, what: &str, old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) {
         let set = new
@@ -100,122 +126,155 @@ impl Lines {
     }
 
     fn container(&mut self, old: &ContainerSpec, new: &ContainerSpec) {
-        self.value("image", &old.image, &new.image);
-        self.value(
-            "entrypoint",
-            &command_line(&old.entrypoint),
-            &command_line(&new.entrypoint),
-        );
-        self.value(
-            "command",
-            &command_line(&old.command),
-            &command_line(&new.command),
-        );
+        let ContainerSpec {
+            image,
+            entrypoint,
+            command,
+            env,
+            hostname,
+            domainname,
+            labels,
+            dir,
+            user,
+            groups,
+            mounts,
+            stop_grace_ms,
+            stop_signal,
+            tty,
+            open_stdin,
+            healthcheck,
+            secrets,
+            configs,
+            read_only,
+            init,
+            sysctls,
+            cap_add,
+            cap_drop,
+            privileged,
+            ulimits,
+            oom_score_adj,
+            shm_bytes,
+            security_opt,
+            devices,
+            pid,
+            ipc,
+            cgroup_parent,
+            extra_hosts,
+            dns,
+            dns_search,
+            dns_options,
+            log_options,
+            pull,
+            memory_swap_bytes,
+            cpu_shares,
+            // `apply_spec` reports it.
+            registry_auth: _,
+        } = new;
+        self.value("image", &old.image, image);
+        self.described("entrypoint", &old.entrypoint, entrypoint, command_line);
+        self.described("command", &old.command, command, command_line);
         let count = self.0.len();
-        self.map("env", &variables(&old.env), &variables(&new.env));
-        self.differs("env", self.0.len() == count && old.env != new.env);
-        self.value("hostname", &old.hostname, &new.hostname);
-        self.value("domainname", &old.domainname, &new.domainname);
-        self.map("container labels", &old.labels, &new.labels);
-        self.value("working_dir", &old.dir, &new.dir);
-        self.value("user", &old.user, &new.user);
-        self.list("groups", &old.groups, &new.groups);
-        self.list("mounts", &mounts(&old.mounts), &mounts(&new.mounts));
-        self.value("stop_grace_period", &grace(old), &grace(new));
-        self.value("stop_signal", &old.stop_signal, &new.stop_signal);
-        self.differs(
-            "tty",
-            (old.tty, old.open_stdin) != (new.tty, new.open_stdin),
+        self.map("env", &variables(&old.env), &variables(env));
+        self.differs("env", self.0.len() == count && old.env != *env);
+        self.value("hostname", &old.hostname, hostname);
+        self.value("domainname", &old.domainname, domainname);
+        self.map("container labels", &old.labels, labels);
+        self.value("working_dir", &old.dir, dir);
+        self.value("user", &old.user, user);
+        self.list("groups", &old.groups, groups);
+        self.items("mounts", &old.mounts, mounts, self::mounts);
+        self.described(
+            "stop_grace_period",
+            &old.stop_grace_ms,
+            stop_grace_ms,
+            period,
         );
-        self.value(
-            "healthcheck",
-            &health(&old.healthcheck),
-            &health(&new.healthcheck),
-        );
-        self.list("secrets", &files(&old.secrets), &files(&new.secrets));
-        self.list("configs", &files(&old.configs), &files(&new.configs));
-        self.differs("read_only", old.read_only != new.read_only);
-        self.differs("init", old.init != new.init);
-        self.map("sysctls", &old.sysctls, &new.sysctls);
-        self.list("cap_add", &old.cap_add, &new.cap_add);
-        self.list("cap_drop", &old.cap_drop, &new.cap_drop);
-        self.differs("privileged", old.privileged != new.privileged);
-        self.list("ulimits", &old.ulimits, &new.ulimits);
-        self.differs("oom_score_adj", old.oom_score_adj != new.oom_score_adj);
-        self.value(
-            "shm_size",
-            &old.shm_bytes.to_string(),
-            &new.shm_bytes.to_string(),
-        );
-        self.list("security_opt", &old.security_opt, &new.security_opt);
-        self.list("devices", &old.devices, &new.devices);
-        self.value("pid", &old.pid, &new.pid);
-        self.value("ipc", &old.ipc, &new.ipc);
-        self.value("cgroup_parent", &old.cgroup_parent, &new.cgroup_parent);
-        self.list("extra_hosts", &old.extra_hosts, &new.extra_hosts);
-        self.list("dns", &old.dns, &new.dns);
-        self.list("dns_search", &old.dns_search, &new.dns_search);
-        self.list("dns_opt", &old.dns_options, &new.dns_options);
-        self.map("logging", &old.log_options, &new.log_options);
-        self.value(
-            "cpu_shares",
-            &old.cpu_shares.to_string(),
-            &new.cpu_shares.to_string(),
-        );
-        self.value("pull_policy", &old.pull, &new.pull);
-        self.differs(
-            "memswap_limit",
-            old.memory_swap_bytes != new.memory_swap_bytes,
-        );
+        self.value("stop_signal", &old.stop_signal, stop_signal);
+        self.differs("tty", (old.tty, old.open_stdin) != (*tty, *open_stdin));
+        self.described("healthcheck", &old.healthcheck, healthcheck, health);
+        self.items("secrets", &old.secrets, secrets, files);
+        self.items("configs", &old.configs, configs, files);
+        self.differs("read_only", old.read_only != *read_only);
+        self.differs("init", old.init != *init);
+        self.map("sysctls", &old.sysctls, sysctls);
+        self.list("cap_add", &old.cap_add, cap_add);
+        self.list("cap_drop", &old.cap_drop, cap_drop);
+        self.differs("privileged", old.privileged != *privileged);
+        self.list("ulimits", &old.ulimits, ulimits);
+        self.differs("oom_score_adj", old.oom_score_adj != *oom_score_adj);
+        self.described("shm_size", &old.shm_bytes, shm_bytes, u64::to_string);
+        self.list("security_opt", &old.security_opt, security_opt);
+        self.list("devices", &old.devices, devices);
+        self.value("pid", &old.pid, pid);
+        self.value("ipc", &old.ipc, ipc);
+        self.value("cgroup_parent", &old.cgroup_parent, cgroup_parent);
+        self.list("extra_hosts", &old.extra_hosts, extra_hosts);
+        self.list("dns", &old.dns, dns);
+        self.list("dns_search", &old.dns_search, dns_search);
+        self.list("dns_opt", &old.dns_options, dns_options);
+        self.map("logging", &old.log_options, log_options);
+        self.described("cpu_shares", &old.cpu_shares, cpu_shares, u64::to_string);
+        self.value("pull_policy", &old.pull, pull);
+        self.differs("memswap_limit", old.memory_swap_bytes != *memory_swap_bytes);
     }
 
     fn task(&mut self, old: &TaskSpec, new: &TaskSpec) {
-        self.value(
-            "resources",
-            &resources(&old.resources),
-            &resources(&new.resources),
-        );
-        self.value("restart", &restart(&old.restart), &restart(&new.restart));
-        let (was, is) = (&old.placement, &new.placement);
-        self.list("constraints", &was.constraints, &is.constraints);
-        let spread = |task: &TaskSpec| -> Vec<String> {
-            let preferences = task.placement.preferences.iter();
-            preferences
-                .map(|preference| match preference.max_skew {
-                    0 => preference.over.clone(),
-                    skew => format!("{} (at most {skew} apart)", preference.over),
-                })
-                .collect()
-        };
-        self.list("spread", &spread(old), &spread(new));
-        let most = (was.max_replicas_per_node, is.max_replicas_per_node);
-        self.value(
+        let TaskSpec {
+            container,
+            resources,
+            restart,
+            placement,
+            networks,
+            force,
+        } = new;
+        self.container(&old.container, container);
+        self.described("resources", &old.resources, resources, self::resources);
+        self.described("restart", &old.restart, restart, self::restart);
+        self.placement(&old.placement, placement);
+        self.items("networks", &old.networks, networks, self::networks);
+        self.differs("force", old.force != *force);
+    }
+
+    fn placement(&mut self, old: &Placement, new: &Placement) {
+        let Placement {
+            constraints,
+            preferences,
+            max_replicas_per_node,
+            platforms,
+            rebalance,
+            stateless,
+        } = new;
+        self.list("constraints", &old.constraints, constraints);
+        self.items("spread", &old.preferences, preferences, spread);
+        self.described(
             "max_replicas_per_node",
-            &most.0.to_string(),
-            &most.1.to_string(),
+            &old.max_replicas_per_node,
+            max_replicas_per_node,
+            u64::to_string,
         );
-        self.value(
-            "rebalance",
-            &was.rebalance.to_string(),
-            &is.rebalance.to_string(),
+        self.described("rebalance", &old.rebalance, rebalance, bool::to_string);
+        self.described("stateless", &old.stateless, stateless, bool::to_string);
+        self.differs("platforms", old.platforms != *platforms);
+    }
+
+    fn endpoint(&mut self, old: &EndpointSpec, new: &EndpointSpec) {
+        let EndpointSpec {
+            mode,
+            ports,
+            prefer_local,
+            drain_ms,
+            addresses,
+        } = new;
+        self.items("ports", &old.ports, ports, self::ports);
+        self.differs("endpoint mode", old.mode != *mode);
+        self.described(
+            "prefer_local",
+            &old.prefer_local,
+            prefer_local,
+            bool::to_string,
         );
-        self.value(
-            "stateless",
-            &was.stateless.to_string(),
-            &is.stateless.to_string(),
-        );
-        self.differs("platforms", was.platforms != is.platforms);
-        let networks = |task: &TaskSpec| -> Vec<String> {
-            let networks = task.networks.iter();
-            networks
-                .map(|network| match network.aliases.is_empty() {
-                    true => network.network.clone(),
-                    false => format!("{} as {}", network.network, network.aliases.join(",")),
-                })
-                .collect()
-        };
-        self.list("networks", &networks(old), &networks(new));
-        self.differs("force", old.force != new.force);
+        self.map("address", &old.addresses, addresses);
+        self.described("drain", &old.drain_ms, drain_ms, period);
     }
 }
 
@@ -289,8 +348,28 @@ fn files(files: &[FileReference]) -> Vec<String> {
         .collect()
 }
 
-fn grace(container: &ContainerSpec) -> String {
-    container.stop_grace_ms.map_or_else(String::new, time)
+fn spread(preferences: &[SpreadPreference]) -> Vec<String> {
+    preferences
+        .iter()
+        .map(|preference| match preference.max_skew {
+            0 => preference.over.clone(),
+            skew => format!("{} (at most {skew} apart)", preference.over),
+        })
+        .collect()
+}
+
+fn networks(networks: &[NetworkAttachment]) -> Vec<String> {
+    networks
+        .iter()
+        .map(|network| match network.aliases.is_empty() {
+            true => network.network.clone(),
+            false => format!("{} as {}", network.network, network.aliases.join(",")),
+        })
+        .collect()
+}
+
+fn period(ms: &Option<u64>) -> String {
+    ms.map_or_else(String::new, time)
 }
 
 fn health(check: &Option<HealthCheck>) -> String {
@@ -380,15 +459,15 @@ fn pacing(config: &Option<UpdateConfig>) -> String {
     )
 }
 
-fn canary(spec: &ServiceSpec) -> String {
-    match spec.canary {
+fn canary(canary: &Option<Canary>) -> String {
+    match canary {
         None => String::new(),
         Some(canary) if canary.for_ms == 0 => format!("{} until promoted", canary.replicas),
         Some(canary) => format!("{} for {}", canary.replicas, time(canary.for_ms)),
     }
 }
 
-fn ports(spec: &ServiceSpec) -> Vec<String> {
+fn ports(ports: &[PortSpec]) -> Vec<String> {
     let port = |port: &PortSpec| {
         let protocol = match port.protocol() {
             PortProtocol::Tcp => "tcp",
@@ -409,10 +488,10 @@ fn ports(spec: &ServiceSpec) -> Vec<String> {
             published => format!("{address}{published}:{}/{protocol}{host}", port.target),
         }
     };
-    spec.endpoint.ports.iter().map(port).collect()
+    ports.iter().map(port).collect()
 }
 
-fn dependencies(spec: &ServiceSpec) -> Vec<String> {
+fn dependencies(all: &[Dependency]) -> Vec<String> {
     let dependency = |dependency: &Dependency| {
         let condition = match dependency.condition() {
             DependencyCondition::Started => "service_started",
@@ -431,12 +510,35 @@ fn dependencies(spec: &ServiceSpec) -> Vec<String> {
         };
         format!("{} {condition}{optional}{restart}", dependency.service)
     };
-    spec.depends_on.iter().map(dependency).collect()
+    all.iter().map(dependency).collect()
 }
 
 fn time(ms: u64) -> String {
     match ms % 1000 {
         0 => format!("{}s", ms / 1000),
         _ => format!("{ms}ms"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_is_reported_even_if_its_value_is_not_shown() {
+        let mut old = ServiceSpec::default();
+        old.task.container.mounts.push(MountSpec::default());
+        old.task.container.secrets.push(FileReference::default());
+        old.endpoint.ports.push(PortSpec::default());
+        let mut new = old.clone();
+        new.task.container.entrypoint = Some(CommandLine::default());
+        new.task.container.mounts[0].tmpfs_bytes = 1024;
+        new.task.container.secrets[0].mode = Some(0o400);
+        new.endpoint.ports[0].name = "web".to_owned();
+        let expected = ["entrypoint", "mounts", "secrets", "ports"];
+        assert_eq!(
+            of_change(&old, &new),
+            expected.map(|what| format!("{what}: changed"))
+        );
     }
 }
