@@ -47,12 +47,19 @@ impl Runner<'_> {
         hook: &Hook,
         timeout: Option<Duration>,
     ) -> Result<()> {
+        let Hook {
+            command,
+            user,
+            privileged,
+            working_dir,
+            environment,
+        } = hook.clone();
         let spec = ExecSpec {
-            command: hook.command.clone(),
-            user: hook.user.clone(),
-            privileged: hook.privileged,
-            workdir: hook.working_dir.clone(),
-            env: hook.environment.clone(),
+            command,
+            user,
+            privileged,
+            workdir: working_dir,
+            env: environment,
             ..ExecSpec::default()
         };
         let failed = || Error::io("execute", &self.engine.config().minirun);

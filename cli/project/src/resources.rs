@@ -57,10 +57,19 @@ impl Runner<'_> {
     }
 
     fn ensure_network(&self, network: &compose::Network) -> Result<()> {
-        let name = &network.name;
-        let mut options = network.options.clone();
+        let compose::Network {
+            key,
+            name,
+            external,
+            internal,
+            subnet,
+            gateway,
+            labels,
+            options: given,
+        } = network;
+        let mut options = given.clone();
         options.retain(|option, _| NETWORK_OPTIONS.contains(&option.as_str()));
-        let settings = (network.internal, &network.subnet, network.gateway, &options);
+        let settings = (internal, subnet, gateway, &options);
         let hash = desired::digest(serde_json::json!(settings).to_string().as_bytes());
         let networks = self.engine.networks()?;
         if let Some(existing) = networks.iter().find(|other| other.name == *name) {
@@ -69,38 +78,34 @@ impl Runner<'_> {
                 .labels
                 .get(labels::HASH)
                 .is_some_and(|former| *former != hash);
-            if !network.external && self.owns(&existing.labels) && is_changed {
+            if !external && self.owns(&existing.labels) && is_changed {
                 self.warn(&format!(
                     "network {name} keeps its former settings; run `minictl down` to create it again"
                 ));
             }
             return Ok(());
         }
-        if network.external {
+        if *external {
             return Err(Error::Invalid(format!(
                 "the external network {name} does not exist; create it with `minictl network create {name}`"
             )));
         }
-        for option in network
-            .options
-            .keys()
-            .filter(|key| !options.contains_key(*key))
-        {
+        for option in given.keys().filter(|key| !options.contains_key(*key)) {
             self.warn(&format!(
                 "network {name}: the driver option {option} is ignored"
             ));
         }
-        let subnet = network.subnet.as_ref().map(|text| {
+        let subnet = subnet.as_ref().map(|text| {
             let invalid = |_| Error::Invalid(format!("network {name}: invalid subnet {text}"));
             text.parse().map_err(invalid)
         });
-        let mut labels = self.labelled(&network.labels, labels::NETWORK, &network.key);
+        let mut labels = self.labelled(labels, labels::NETWORK, key);
         labels.insert(labels::HASH.to_owned(), hash);
         self.engine.create_network(&NetworkSpec {
             name: name.clone(),
             subnet: subnet.transpose()?,
-            gateway: network.gateway,
-            internal: network.internal,
+            gateway: *gateway,
+            internal: *internal,
             labels,
             options,
         })?;
@@ -109,19 +114,24 @@ impl Runner<'_> {
     }
 
     fn ensure_volume(&self, volume: &compose::Volume) -> Result<()> {
-        let name = &volume.name;
+        let compose::Volume {
+            key,
+            name,
+            external,
+            spec,
+        } = volume;
         match self.engine.volume(name) {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             other => return Ok(other.map(drop)?),
         }
-        if volume.external {
+        if *external {
             return Err(Error::Invalid(format!(
                 "the external volume {name} does not exist; create it with `minictl volume create {name}`"
             )));
         }
         let spec = VolumeSpec {
-            labels: self.labelled(&volume.spec.labels, labels::VOLUME, &volume.key),
-            options: volume.spec.options.clone(),
+            labels: self.labelled(&spec.labels, labels::VOLUME, key),
+            options: spec.options.clone(),
         };
         self.engine.create_volume(Some(name), &spec)?;
         self.tell("Volume", name, "Created");

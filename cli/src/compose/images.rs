@@ -133,7 +133,28 @@ fn request(
     build: &Build,
     options: &BuildOptions,
 ) -> builder::Request {
-    let build = build.clone();
+    let Build {
+        context,
+        dockerfile,
+        dockerfile_inline,
+        args,
+        target,
+        tags,
+        labels,
+        network,
+        extra_hosts,
+        shm_size,
+        ulimits,
+        secrets,
+        ssh,
+        contexts,
+        no_cache,
+        pull,
+        platform,
+        // These say when it is built, not how.
+        always: _,
+        is_only_source: _,
+    } = build.clone();
     let source = |text: &str| {
         let name = text.strip_prefix("service:");
         match project
@@ -151,32 +172,33 @@ fn request(
         BuildSecret::Variable(name) => (id, Secret::Env(name)),
     };
     builder::Request {
-        context: source(&build.context),
-        dockerfile: match (build.dockerfile, build.dockerfile_inline) {
+        context: source(&context),
+        dockerfile: match (dockerfile, dockerfile_inline) {
             (Some(path), _) => Dockerfile::Path(path),
             (None, Some(text)) => Dockerfile::Text(text),
             (None, None) => Dockerfile::Default,
         },
-        contexts: (build.contexts.into_iter())
+        contexts: contexts
+            .into_iter()
             .map(|(name, text)| (name, source(&text)))
             .collect(),
-        args: build.args.into_iter().chain(options.args.clone()).collect(),
-        target: build.target,
-        platform: service.host.platform.clone().or(build.platform),
+        args: args.into_iter().chain(options.args.clone()).collect(),
+        target,
+        platform: service.host.platform.clone().or(platform),
         tags: [image_of(service).to_owned()]
             .into_iter()
-            .chain(build.tags)
+            .chain(tags)
             .collect(),
-        labels: build.labels,
-        pull: build.pull || options.pull,
-        no_cache: build.no_cache || options.no_cache,
-        secrets: build.secrets.into_iter().map(secret).collect(),
-        ssh: build.ssh,
-        allow_host_network: build.network == Some(NetworkAttach::Host),
-        network: build.network,
-        extra_hosts: build.extra_hosts,
-        shm_size: build.shm_size,
-        ulimits: build.ulimits,
+        labels,
+        pull: pull || options.pull,
+        no_cache: no_cache || options.no_cache,
+        secrets: secrets.into_iter().map(secret).collect(),
+        ssh,
+        allow_host_network: network == Some(NetworkAttach::Host),
+        network,
+        extra_hosts,
+        shm_size,
+        ulimits,
         ..builder::Request::default()
     }
 }

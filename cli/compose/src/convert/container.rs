@@ -67,7 +67,11 @@ pub(super) fn container(fields: &Fields<'_>, tables: &mut Tables<'_>) -> Result<
         dns_options: fields.or_default("dns_opt", View::strings)?,
         log_options: fields.or_default("logging", logging)?,
         pull: fields.or_default("pull_policy", pull)?,
-        ..ContainerSpec::default()
+        // The caller sets these.
+        image: String::new(),
+        memory_swap_bytes: 0,
+        // Compose files have no credentials.
+        registry_auth: None,
     })
 }
 

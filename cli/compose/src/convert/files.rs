@@ -112,7 +112,8 @@ impl<'a> Files<'a> {
             uid: fields.or_default("uid", View::string)?,
             gid: fields.or_default("gid", View::string)?,
             mode: fields.maybe("mode", View::mode)?,
-            ..FileReference::default()
+            source: String::new(),
+            target: String::new(),
         };
         fields.finish()?;
         let noun = self.kind.noun();

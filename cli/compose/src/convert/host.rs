@@ -173,7 +173,24 @@ fn resources(fields: &Fields<'_>) -> Result<Resources> {
             .map(u64::cast_signed),
         memory_swappiness: fields.maybe("mem_swappiness", View::number)?,
         oom_kill_disable: fields.or_default("oom_kill_disable", View::boolean)?,
-        ..Resources::default()
+        // Set below.
+        blkio_weight: None,
+        blkio_weight_device: Vec::new(),
+        device_read_bps: Vec::new(),
+        device_write_bps: Vec::new(),
+        device_read_iops: Vec::new(),
+        device_write_iops: Vec::new(),
+        // Read with the limits of the service, where period and quota become `cpus`.
+        memory: None,
+        memory_swap: None,
+        memory_reservation: None,
+        cpus: None,
+        cpu_shares: None,
+        cpu_period: None,
+        cpu_quota: None,
+        pids_limit: None,
+        // Compose files have no key for it.
+        cpuset_mems: None,
     };
     if let Some(view) = fields.get("blkio_config") {
         let fields = view.fields()?;

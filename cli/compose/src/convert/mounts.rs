@@ -83,7 +83,19 @@ impl Volumes {
             target,
             read_only: fields.or_default("read_only", View::boolean)?,
             create_source: kind == Some(MountKind::Bind),
-            ..MountSpec::default()
+            // Set below.
+            kind: 0,
+            source: String::new(),
+            propagation: String::new(),
+            not_recursive: false,
+            no_copy: false,
+            labels: BTreeMap::new(),
+            driver_options: BTreeMap::new(),
+            external: false,
+            tmpfs_bytes: 0,
+            tmpfs_mode: None,
+            // Only the key `tmpfs` of a service has them.
+            tmpfs_options: Vec::new(),
         };
         fields.maybe("bind", |view| bind(view, &mut mount))?;
         fields.maybe("volume", |view| options(view, &mut mount))?;

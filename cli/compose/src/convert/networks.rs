@@ -62,19 +62,26 @@ impl Networks {
         });
         let network = |(key, network): (String, Network)| {
             let external = network.spec.is_none();
-            let spec = network.spec.unwrap_or_default();
+            let NetworkSpec {
+                name: _,
+                labels,
+                internal,
+                subnets,
+                options,
+                // Only for a cluster.
+                attachable: _,
+                ipv6: _,
+                encrypted: _,
+            } = network.spec.unwrap_or_default();
             host::Network {
                 key,
                 name: network.name,
                 external,
-                internal: spec.internal,
-                subnet: spec
-                    .subnets
-                    .into_iter()
-                    .find(|subnet| !subnet.contains(':')),
+                internal,
+                subnet: subnets.into_iter().find(|subnet| !subnet.contains(':')),
                 gateway: network.gateway,
-                labels: spec.labels,
-                options: spec.options,
+                labels,
+                options,
             }
         };
         used.map(network).collect()

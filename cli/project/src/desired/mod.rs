@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use compose::{Owner, Project, Service};
+use compose::{HostOptions, Owner, Project, Service};
 use engine::RunSpec;
 use model::{
-    Dependency, FileKind, MountedFile, NetworkAttachment, ServiceMode, ServiceSpec, UpdateOrder,
+    Dependency, FileKind, MountedFile, NetworkAttachment, ServiceMode, ServiceSpec, TaskSpec,
+    UpdateOrder,
 };
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 use spec::mode::{PullPolicy, Sharing};
 use spec::mount::{MountSource, VolumesFrom};
 use spec::network::{DEFAULT_NETWORK, NetworkAttach};
-use spec::resources::Resources;
 use spec::volume::VolumeSpec;
 
 use crate::error::{Error, Result};
@@ -205,19 +205,48 @@ impl Template<'_> {
 
     /// Everything whose change needs a new container, except the content of the image.
     fn configuration(&self, name: &str) -> Result<RunSpec> {
-        let (task, host) = (&self.service.spec.task, &self.service.host);
+        let TaskSpec {
+            container: requested,
+            resources: limits,
+            networks,
+            // The options of the host have it in the engine's form.
+            restart: _,
+            // Only for a cluster.
+            placement: _,
+            force: _,
+        } = &self.service.spec.task;
+        let HostOptions {
+            restart,
+            ports,
+            expose,
+            network_of,
+            pid_of,
+            ipc_of,
+            volumes_from,
+            resources,
+            uts,
+            cgroupns,
+            userns,
+            runtime,
+            mac_address,
+            discard_logs,
+            device_cgroup_rules,
+            annotations,
+            platform,
+            // Read by `container_name` and `network`.
+            container_name: _,
+            mac_addresses: _,
+            // These say what commands do with the container.
+            is_detached: _,
+            build: _,
+            post_start: _,
+            pre_stop: _,
+            watch: _,
+        } = &self.service.host;
         let id_of = |owner: &Owner| self.owners.get(owner).cloned().unwrap_or_default();
-        let mut container = (task.container.config(&task.resources)).map_err(Error::Invalid)?;
-        let shared = container.resources;
-        container.resources = Resources {
-            cpus: shared.cpus,
-            cpu_shares: shared.cpu_shares,
-            memory: shared.memory,
-            memory_swap: shared.memory_swap,
-            pids_limit: shared.pids_limit,
-            ..host.resources.clone()
-        };
-        container.labels.extend(hooks::labels(host));
+        let mut container = requested.config(limits).map_err(Error::Invalid)?;
+        container.resources = requested.resources(limits, resources.clone());
+        container.labels.extend(hooks::labels(&self.service.host));
         for file in files(self.project, self.service)? {
             let source = match file.original {
                 Some(original) => {
@@ -234,47 +263,45 @@ impl Template<'_> {
             let mount = MountedFile::mount(source, file.mounted.target);
             container.mounts.push(mount);
         }
-        if let Some(owner) = &host.pid_of {
+        if let Some(owner) = pid_of {
             container.pid.0 = Sharing::Container(id_of(owner));
         }
-        if let Some(owner) = &host.ipc_of {
+        if let Some(owner) = ipc_of {
             container.ipc.0 = Sharing::Container(id_of(owner));
         }
-        let networks = match &host.network_of {
+        let networks = match network_of {
             Some(owner) => vec![NetworkAttach::Container(id_of(owner))],
-            None => (task.networks.iter())
+            None => networks
+                .iter()
                 .map(|attachment| self.network(attachment, name))
                 .collect::<Result<_>>()?,
         };
-        let volumes_from = host
-            .volumes_from
-            .iter()
-            .map(|(owner, read_only)| VolumesFrom {
-                container: id_of(owner),
-                read_only: *read_only,
-            });
+        let volumes_from = volumes_from.iter().map(|(owner, read_only)| VolumesFrom {
+            container: id_of(owner),
+            read_only: *read_only,
+        });
         Ok(RunSpec {
             container,
             // The caller has pulled or built it.
             pull: PullPolicy::Never,
-            platform: host.platform.clone(),
-            restart: host.restart,
+            platform: platform.clone(),
+            restart: *restart,
             networks,
             volumes_from: volumes_from.collect(),
-            ports: host.ports.clone(),
+            ports: ports.clone(),
             port_group: Some(format!("{}/{}", self.project.name, self.service.name)),
-            expose: match host.network_of {
+            expose: match network_of {
                 Some(_) => Vec::new(),
-                None => host.expose.clone(),
+                None => expose.clone(),
             },
-            uts: host.uts.clone(),
-            cgroupns: host.cgroupns.clone(),
-            userns: host.userns,
-            runtime: host.runtime.clone(),
-            mac_address: host.mac_address,
-            discard_logs: host.discard_logs,
-            device_cgroup_rules: host.device_cgroup_rules.clone(),
-            annotations: host.annotations.clone(),
+            uts: uts.clone(),
+            cgroupns: cgroupns.clone(),
+            userns: *userns,
+            runtime: runtime.clone(),
+            mac_address: *mac_address,
+            discard_logs: *discard_logs,
+            device_cgroup_rules: device_cgroup_rules.clone(),
+            annotations: annotations.clone(),
             ..RunSpec::default()
         })
     }

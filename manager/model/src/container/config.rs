@@ -16,59 +16,99 @@ use crate::ResourceSpec;
 impl ContainerSpec {
     /// The container as nodes will run it, or why they can't. Placeholders such as `{{.Task.Slot}}` are kept.
     pub fn config(&self, limits: &ResourceSpec) -> Result<ContainerConfig, String> {
+        let ContainerSpec {
+            image,
+            entrypoint,
+            command,
+            env,
+            hostname,
+            domainname,
+            labels,
+            dir,
+            user,
+            groups,
+            mounts,
+            stop_grace_ms,
+            stop_signal,
+            tty,
+            open_stdin,
+            healthcheck,
+            read_only,
+            init,
+            sysctls,
+            cap_add,
+            cap_drop,
+            privileged,
+            ulimits,
+            oom_score_adj,
+            shm_bytes,
+            security_opt,
+            devices,
+            pid,
+            ipc,
+            cgroup_parent,
+            extra_hosts,
+            dns,
+            dns_search,
+            dns_options,
+            log_options,
+            // The caller mounts the files and pulls the image.
+            secrets: _,
+            configs: _,
+            pull: _,
+            registry_auth: _,
+            // `resources` converts these.
+            memory_swap_bytes: _,
+            cpu_shares: _,
+        } = self;
         self.pull_policy()?;
         let words = |words: &super::CommandLine| words.words.clone();
-        let (env, unset_env) = self
-            .env
-            .iter()
-            .cloned()
-            .partition(|entry| entry.contains('='));
-        let mounts = self.mounts.iter().map(MountSpec::config);
-        let sysctls = self.sysctls.iter();
+        let (env, unset_env) = env.iter().cloned().partition(|entry| entry.contains('='));
+        let mounts = mounts.iter().map(MountSpec::config);
+        let sysctls = sysctls.iter();
         let sysctls = sysctls.map(|(name, value)| Sysctl::new(name, value));
         let mut config = ContainerConfig {
-            image: self.image.clone(),
-            command: self.command.as_ref().map(words).unwrap_or_default(),
-            entrypoint: self.entrypoint.as_ref().map(words),
+            image: image.clone(),
+            command: command.as_ref().map(words).unwrap_or_default(),
+            entrypoint: entrypoint.as_ref().map(words),
             env,
             unset_env,
-            labels: self.labels.clone(),
-            user: some(&self.user),
-            group_add: self.groups.clone(),
-            workdir: some(&self.dir),
-            hostname: some(&self.hostname),
-            domainname: some(&self.domainname),
-            tty: self.tty,
-            stdin: self.open_stdin,
-            init: self.init,
+            labels: labels.clone(),
+            user: some(user),
+            group_add: groups.clone(),
+            workdir: some(dir),
+            hostname: some(hostname),
+            domainname: some(domainname),
+            tty: *tty,
+            stdin: *open_stdin,
+            init: *init,
             mounts: mounts.collect::<Result<_, _>>()?,
-            read_only: self.read_only,
-            shm_size: positive(self.shm_bytes).map(ByteSize),
-            dns: each(&self.dns)?,
-            dns_search: self.dns_search.clone(),
-            dns_options: self.dns_options.clone(),
-            extra_hosts: each(&self.extra_hosts)?,
-            resources: self.resources(limits),
-            ulimits: each(&self.ulimits)?,
-            oom_score_adj: self.oom_score_adj,
-            cap_add: each(&self.cap_add)?,
-            cap_drop: each(&self.cap_drop)?,
-            privileged: self.privileged,
-            security_opt: each(&self.security_opt)?,
-            devices: each(&self.devices)?,
+            read_only: *read_only,
+            shm_size: positive(*shm_bytes).map(ByteSize),
+            dns: each(dns)?,
+            dns_search: dns_search.clone(),
+            dns_options: dns_options.clone(),
+            extra_hosts: each(extra_hosts)?,
+            resources: self.resources(limits, resources::Resources::default()),
+            ulimits: each(ulimits)?,
+            oom_score_adj: *oom_score_adj,
+            cap_add: each(cap_add)?,
+            cap_drop: each(cap_drop)?,
+            privileged: *privileged,
+            security_opt: each(security_opt)?,
+            devices: each(devices)?,
             sysctls: sysctls.collect::<Result<_, _>>()?,
-            ipc: self.ipc.parse()?,
-            pid: self.pid.parse()?,
-            cgroup_parent: some(self.cgroup_parent.trim_matches('/')),
-            stop_signal: some(&self.stop_signal),
-            stop_timeout: self
-                .stop_grace_ms
+            ipc: ipc.parse()?,
+            pid: pid.parse()?,
+            cgroup_parent: some(cgroup_parent.trim_matches('/')),
+            stop_signal: some(stop_signal),
+            stop_timeout: stop_grace_ms
                 .map(|grace| i64::try_from(grace.div_ceil(1000)).unwrap_or(i64::MAX)),
-            health: self.healthcheck.as_ref().map(HealthCheck::config),
+            health: healthcheck.as_ref().map(HealthCheck::config),
             log_max_size: None,
             log_max_files: None,
         };
-        for (name, value) in &self.log_options {
+        for (name, value) in log_options {
             config.set_log_option(name, value)?;
         }
         config.check()?;
@@ -83,9 +123,20 @@ impl ContainerSpec {
         }
     }
 
-    fn resources(&self, requested: &ResourceSpec) -> resources::Resources {
+    /// The limits that a service can have, with all others taken from `rest`.
+    pub fn resources(
+        &self,
+        requested: &ResourceSpec,
+        rest: resources::Resources,
+    ) -> resources::Resources {
+        let ResourceSpec {
+            limits,
+            pids,
+            // They are not limits.
+            reservations: _,
+        } = requested;
         resources::Resources {
-            memory: positive(requested.limits.memory_bytes).map(ByteSize),
+            memory: positive(limits.memory_bytes).map(ByteSize),
             memory_swap: match self.memory_swap_bytes {
                 0 => None,
                 total => Some(match positive(total) {
@@ -93,10 +144,10 @@ impl ContainerSpec {
                     None => SwapLimit::Unlimited,
                 }),
             },
-            cpus: positive(requested.limits.nano_cpus).map(Cpus),
+            cpus: positive(limits.nano_cpus).map(Cpus),
             cpu_shares: positive(self.cpu_shares).map(CpuShares),
-            pids_limit: positive(requested.pids).map(|most| PidsLimit(Some(most))),
-            ..resources::Resources::default()
+            pids_limit: positive(*pids).map(|most| PidsLimit(Some(most))),
+            ..rest
         }
     }
 }
@@ -104,14 +155,22 @@ impl ContainerSpec {
 impl HealthCheck {
     /// A 0 means the image's value.
     fn config(&self) -> health::HealthCheck {
+        let HealthCheck {
+            test,
+            interval_ms,
+            timeout_ms,
+            retries,
+            start_period_ms,
+            start_interval_ms,
+        } = self;
         let length = |ms: u64| (ms > 0).then(|| Duration::from_millis(ms));
         health::HealthCheck {
-            test: self.test.clone(),
-            interval: length(self.interval_ms),
-            timeout: length(self.timeout_ms),
-            start_period: length(self.start_period_ms),
-            start_interval: length(self.start_interval_ms),
-            retries: (self.retries > 0).then_some(self.retries),
+            test: test.clone(),
+            interval: length(*interval_ms),
+            timeout: length(*timeout_ms),
+            start_period: length(*start_period_ms),
+            start_interval: length(*start_interval_ms),
+            retries: (*retries > 0).then_some(*retries),
         }
     }
 }
@@ -119,26 +178,43 @@ impl HealthCheck {
 impl MountSpec {
     /// Converts a mount, or says which options conflict.
     pub fn config(&self) -> Result<mount::MountSpec, String> {
+        let MountSpec {
+            source,
+            target,
+            read_only,
+            propagation,
+            no_copy,
+            tmpfs_bytes,
+            tmpfs_mode,
+            labels,
+            driver_options,
+            create_source,
+            not_recursive,
+            tmpfs_options,
+            // Read by `kind()`.
+            kind: _,
+            // It says who creates the volume, not how it is mounted.
+            external: _,
+        } = self;
         let keys = MountKeys {
             kind: match self.kind() {
                 MountKind::Bind => mount::MountKind::Bind,
                 MountKind::Volume => mount::MountKind::Volume,
                 MountKind::Tmpfs => mount::MountKind::Tmpfs,
             },
-            source: some(&self.source),
-            target: self.target.clone(),
-            read_only: self.read_only,
-            propagation: some(&self.propagation),
-            not_recursive: self.not_recursive,
-            create: self.create_source,
-            nocopy: self.no_copy,
-            labels: self.labels.clone(),
-            options: self.driver_options.clone(),
-            size: positive(self.tmpfs_bytes).map(ByteSize),
-            mode: self.tmpfs_mode,
-            tmpfs_options: self.tmpfs_options.clone(),
+            source: some(source),
+            target: target.clone(),
+            read_only: *read_only,
+            propagation: some(propagation),
+            not_recursive: *not_recursive,
+            create: *create_source,
+            nocopy: *no_copy,
+            labels: labels.clone(),
+            options: driver_options.clone(),
+            size: positive(*tmpfs_bytes).map(ByteSize),
+            mode: *tmpfs_mode,
+            tmpfs_options: tmpfs_options.clone(),
         };
-        let target = &self.target;
         keys.check()
             .map_err(|why| format!("mount on `{target}`: {why}"))
     }
