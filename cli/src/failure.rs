@@ -92,6 +92,12 @@ impl From<io::Error> for Failure {
     }
 }
 
+impl From<spec::filter::FilterError> for Failure {
+    fn from(error: spec::filter::FilterError) -> Self {
+        Failure::of(&error)
+    }
+}
+
 impl From<String> for Failure {
     fn from(message: String) -> Self {
         Failure::new(message)

@@ -16,6 +16,35 @@ use crate::size::ByteSize;
 use crate::user::User;
 use crate::{ParseError, environment, signal};
 
+/// Why a container can't work.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ConfigError {
+    /// The name of the image is empty.
+    #[error("it has no image; name one such as `nginx:1.27`")]
+    NoImage,
+    /// The name of the image, with its control characters escaped.
+    #[error("image `{0}` is not a valid image name; use one such as `nginx:1.27`")]
+    Image(String),
+    /// This path is mounted twice.
+    #[error("two mounts have the target `{0}`; give one of them another")]
+    SameTarget(String),
+    /// The adjustment is out of range.
+    #[error("OOM score adjustment is {0}; it must be from -1000 to 1000")]
+    OomScore(i32),
+    /// The host name is invalid.
+    #[error("invalid host name \"{0}\": at most 63 letters, digits and - _ . are allowed")]
+    Hostname(String),
+    /// A value can't be read.
+    #[error(transparent)]
+    Value(#[from] ParseError),
+    /// The health check is invalid.
+    #[error(transparent)]
+    Health(#[from] crate::health::HealthError),
+    /// A limit is invalid.
+    #[error(transparent)]
+    Limit(#[from] crate::resources::LimitError),
+}
+
 /// The configuration of a container. Fields that are `None` or empty use the default of the image or the host.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -115,18 +144,15 @@ impl ContainerConfig {
     }
 
     /// Refuses what can't work on any host. Values may contain placeholders, such as `{{.Task.Slot}}`, which nodes fill in.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), ConfigError> {
         if self.image.is_empty() {
-            return Err("it has no image; name one such as `nginx:1.27`".to_owned());
+            return Err(ConfigError::NoImage);
         }
         if self
             .image
             .contains(|c: char| c.is_whitespace() || c.is_control())
         {
-            return Err(format!(
-                "image `{}` is not a valid image name; use one such as `nginx:1.27`",
-                self.image.escape_debug()
-            ));
+            return Err(ConfigError::Image(self.image.escape_debug().to_string()));
         }
         for entry in &self.env {
             environment::check(entry)?;
@@ -149,34 +175,27 @@ impl ContainerConfig {
         let mut targets = BTreeSet::new();
         for mount in &self.mounts {
             if !targets.insert(&mount.target) {
-                return Err(format!(
-                    "two mounts have the target `{}`; give one of them another",
-                    mount.target.display()
-                ));
+                return Err(ConfigError::SameTarget(mount.target.display().to_string()));
             }
         }
-        self.resources.check()
+        Ok(self.resources.check()?)
     }
 }
 
 /// Refuses scores that the kernel doesn't take.
-pub fn check_oom_score(score: i32) -> Result<(), String> {
+pub fn check_oom_score(score: i32) -> Result<(), ConfigError> {
     match score {
         -1000..=1000 => Ok(()),
-        _ => Err(format!(
-            "OOM score adjustment is {score}; it must be from -1000 to 1000"
-        )),
+        _ => Err(ConfigError::OomScore(score)),
     }
 }
 
-fn check_hostname(hostname: &str) -> Result<(), String> {
+fn check_hostname(hostname: &str) -> Result<(), ConfigError> {
     let plain = without_placeholders(hostname);
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     match !plain.is_empty() && plain.len() <= 63 && plain.bytes().all(fits) {
         true => Ok(()),
-        false => Err(format!(
-            "invalid host name \"{hostname}\": at most 63 letters, digits and - _ . are allowed"
-        )),
+        false => Err(ConfigError::Hostname(hostname.to_owned())),
     }
 }
 
@@ -194,7 +213,7 @@ mod tests {
             change(&mut config);
             match (config.check(), refused) {
                 (Ok(()), None) => {}
-                (Err(why), Some(part)) => assert!(why.contains(part), "{why}"),
+                (Err(why), Some(part)) => assert!(why.to_string().contains(part), "{why}"),
                 (found, expected) => panic!("{found:?}, expected {expected:?}"),
             }
         }

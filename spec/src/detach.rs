@@ -2,6 +2,16 @@
 
 use std::str::FromStr;
 
+/// Keys that can't be read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "invalid detach keys {text:?}: write keys separated by commas, such as ctrl-p,ctrl-q or ctrl-x,a"
+)]
+pub struct DetachKeysError {
+    /// As they were typed.
+    pub text: String,
+}
+
 /// A sequence of keys as `--detach-keys` spells it: letters and `ctrl-X`, separated by commas.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DetachKeys(Vec<u8>);
@@ -14,12 +24,16 @@ impl Default for DetachKeys {
 }
 
 impl FromStr for DetachKeys {
-    type Err = String;
+    type Err = DetachKeysError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        text.split(',').map(key).collect::<Option<Vec<u8>>>().map(DetachKeys).ok_or_else(|| {
-            format!("invalid detach keys {text:?}: write keys separated by commas, such as ctrl-p,ctrl-q or ctrl-x,a")
-        })
+    fn from_str(text: &str) -> Result<Self, DetachKeysError> {
+        text.split(',')
+            .map(key)
+            .collect::<Option<Vec<u8>>>()
+            .map(DetachKeys)
+            .ok_or_else(|| DetachKeysError {
+                text: text.to_owned(),
+            })
     }
 }
 

@@ -1,8 +1,25 @@
 //! Lists of options: `KEY=VALUE,KEY,...`, as in `--mount`, `--secret` and `--publish`.
 
+/// A field that can't be read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum FieldError {
+    /// The text ends within quotes.
+    #[error("{0:?} has a quote that is not closed")]
+    OpenQuote(String),
+    /// The key of a flag, and its value.
+    #[error("{0} is neither true nor false: {1:?}")]
+    NotBoolean(String, String),
+    /// This key needs a value.
+    #[error("{0} has no value")]
+    NoValue(String),
+    /// Nothing is before the `=`.
+    #[error("{0:?} is not valid: use KEY=VALUE")]
+    NoKey(String),
+}
+
 /// Splits the options, with keys in lower case. An option that contains a comma is enclosed in double quotes, and a double quote within it
 /// is doubled.
-pub fn fields(text: &str) -> Result<Vec<(String, Option<String>)>, String> {
+pub fn fields(text: &str) -> Result<Vec<(String, Option<String>)>, FieldError> {
     let mut parts = vec![String::new()];
     let mut quoted = false;
     let mut letters = text.chars().peekable();
@@ -18,7 +35,7 @@ pub fn fields(text: &str) -> Result<Vec<(String, Option<String>)>, String> {
         }
     }
     if quoted {
-        return Err(format!("{text:?} has a quote that is not closed"));
+        return Err(FieldError::OpenQuote(text.to_owned()));
     }
     let split = |part: String| match part.split_once('=') {
         Some((key, value)) => (key.trim().to_lowercase(), Some(value.to_owned())),
@@ -28,26 +45,26 @@ pub fn fields(text: &str) -> Result<Vec<(String, Option<String>)>, String> {
 }
 
 /// A boolean option; without a value it is true.
-pub fn flag(key: &str, value: Option<&str>) -> Result<bool, String> {
+pub fn flag(key: &str, value: Option<&str>) -> Result<bool, FieldError> {
     match value {
         None | Some("true" | "1") => Ok(true),
         Some("false" | "0") => Ok(false),
-        Some(other) => Err(format!("{key} is neither true nor false: {other:?}")),
+        Some(other) => Err(FieldError::NotBoolean(key.to_owned(), other.to_owned())),
     }
 }
 
 /// The value of a key that must have one.
-pub fn needed(key: &str, value: Option<String>) -> Result<String, String> {
+pub fn needed(key: &str, value: Option<String>) -> Result<String, FieldError> {
     value
         .filter(|value| !value.is_empty())
-        .ok_or_else(|| format!("{key} has no value"))
+        .ok_or_else(|| FieldError::NoValue(key.to_owned()))
 }
 
 /// `KEY=VALUE`, or `KEY` for an empty value.
-pub fn pair(text: &str) -> Result<(String, String), String> {
+pub fn pair(text: &str) -> Result<(String, String), FieldError> {
     let (key, value) = text.split_once('=').unwrap_or((text, ""));
     match key {
-        "" => Err(format!("{text:?} is not valid: use KEY=VALUE")),
+        "" => Err(FieldError::NoKey(text.to_owned())),
         key => Ok((key.to_owned(), value.to_owned())),
     }
 }
@@ -92,7 +109,7 @@ mod tests {
 
     #[test]
     fn values_are_read() {
-        fn check<T: PartialEq + std::fmt::Debug>(read: Result<T, String>, expected: Option<T>) {
+        fn check<T: PartialEq + std::fmt::Debug>(read: Result<T, FieldError>, expected: Option<T>) {
             assert_eq!(read.as_ref().ok(), expected.as_ref(), "{read:?}");
         }
         check(flag("ro", None), Some(true));

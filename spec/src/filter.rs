@@ -1,5 +1,22 @@
 //! Filters of lists: `-f KEY=VALUE` on the command line, `filters` in the Docker Engine API.
 
+/// A filter that can't be used.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum FilterError {
+    /// A text without `=`, and a known key.
+    #[error("invalid filter {0:?}: use KEY=VALUE, such as {1}=...")]
+    NoValue(String, String),
+    /// The key, and the known ones.
+    #[error("unknown filter {0:?}: use one of {1}")]
+    UnknownKey(String, String),
+    /// This key was given with different values.
+    #[error("invalid filter {0}: give it only one value")]
+    SeveralValues(String),
+    /// The key of a switch, and its value.
+    #[error("invalid filter {0}={1}: use true or false")]
+    NotBoolean(String, String),
+}
+
 /// One filter as typed.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Filter {
@@ -11,23 +28,17 @@ pub struct Filter {
 
 impl Filter {
     /// Reads `KEY=VALUE` where the key is one of `known`.
-    pub fn parse(text: &str, known: &[&str]) -> Result<Self, String> {
-        let (key, value) = text.split_once('=').ok_or_else(|| {
-            format!(
-                "invalid filter {text:?}: use KEY=VALUE, such as {}=...",
-                known[0]
-            )
-        })?;
+    pub fn parse(text: &str, known: &[&str]) -> Result<Self, FilterError> {
+        let (key, value) = text
+            .split_once('=')
+            .ok_or_else(|| FilterError::NoValue(text.to_owned(), known[0].to_owned()))?;
         Filter::new(key, value, known)
     }
 
     /// Creates a filter. Fails if `key` is not one of `known`.
-    pub fn new(key: &str, value: &str, known: &[&str]) -> Result<Self, String> {
+    pub fn new(key: &str, value: &str, known: &[&str]) -> Result<Self, FilterError> {
         if !known.contains(&key) {
-            return Err(format!(
-                "unknown filter {key:?}: use one of {}",
-                known.join(", ")
-            ));
+            return Err(FilterError::UnknownKey(key.to_owned(), known.join(", ")));
         }
         Ok(Filter {
             key: key.to_owned(),
@@ -37,7 +48,7 @@ impl Filter {
 }
 
 /// Reads all filters of a command line.
-pub fn parse_all(texts: &[String], known: &[&str]) -> Result<Vec<Filter>, String> {
+pub fn parse_all(texts: &[String], known: &[&str]) -> Result<Vec<Filter>, FilterError> {
     texts
         .iter()
         .map(|text| Filter::parse(text, known))
@@ -45,21 +56,21 @@ pub fn parse_all(texts: &[String], known: &[&str]) -> Result<Vec<Filter>, String
 }
 
 /// The value of a filter that can have only one. `keys` are its names.
-pub fn only<'a>(filters: &'a [Filter], keys: &[&str]) -> Result<Option<&'a str>, String> {
+pub fn only<'a>(filters: &'a [Filter], keys: &[&str]) -> Result<Option<&'a str>, FilterError> {
     let mut found = filters.iter().filter(|it| keys.contains(&it.key.as_str()));
     let first = found.next().map(|filter| filter.value.as_str());
     match found.find(|other| Some(other.value.as_str()) != first) {
-        Some(Filter { key, .. }) => Err(format!("invalid filter {key}: give it only one value")),
+        Some(Filter { key, .. }) => Err(FilterError::SeveralValues(key.clone())),
         None => Ok(first),
     }
 }
 
 /// The value of a filter that is true or false, if it is given.
-pub fn switch(filters: &[Filter], key: &str) -> Result<Option<bool>, String> {
+pub fn switch(filters: &[Filter], key: &str) -> Result<Option<bool>, FilterError> {
     let parse = |value: &str| match value.to_ascii_lowercase().as_str() {
         "true" | "1" => Ok(true),
         "false" | "0" => Ok(false),
-        other => Err(format!("invalid filter {key}={other}: use true or false")),
+        other => Err(FilterError::NotBoolean(key.to_owned(), other.to_owned())),
     };
     only(filters, &[key])?.map(parse).transpose()
 }

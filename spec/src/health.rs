@@ -4,6 +4,34 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+/// A health check that can't work.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum HealthError {
+    /// Its command is invalid.
+    #[error("invalid health check: {0}")]
+    Test(TestError),
+    /// The duration with this name is too short.
+    #[error("invalid health check: its {0} must be at least 1ms")]
+    TooShort(&'static str),
+}
+
+/// What is wrong with the command of a health check.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum TestError {
+    /// Words follow `NONE`.
+    #[error("NONE takes no arguments; remove them")]
+    Arguments,
+    /// No program follows `CMD`.
+    #[error("CMD needs a command after it")]
+    NoCommand,
+    /// Not exactly one command follows `CMD-SHELL`.
+    #[error("CMD-SHELL needs one shell command after it")]
+    NoShellCommand,
+    /// The first word is unknown.
+    #[error("it must begin with NONE, CMD or CMD-SHELL, not {0:?}")]
+    UnknownForm(String),
+}
+
 /// The shortest that makes sense.
 const MIN_DURATION: Duration = Duration::from_millis(1);
 
@@ -47,8 +75,8 @@ impl HealthCheck {
     }
 
     /// Refuses what can't be meant.
-    pub fn validate(&self) -> Result<(), String> {
-        check_test(&self.test).map_err(|why| format!("invalid health check: {why}"))?;
+    pub fn validate(&self) -> Result<(), HealthError> {
+        check_test(&self.test).map_err(HealthError::Test)?;
         for (name, length) in [
             ("interval", self.interval),
             ("timeout", self.timeout),
@@ -56,9 +84,7 @@ impl HealthCheck {
             ("start interval", self.start_interval),
         ] {
             if length.is_some_and(|length| !length.is_zero() && length < MIN_DURATION) {
-                return Err(format!(
-                    "invalid health check: its {name} must be at least 1ms"
-                ));
+                return Err(HealthError::TooShort(name));
             }
         }
         Ok(())
@@ -66,20 +92,18 @@ impl HealthCheck {
 }
 
 /// Refuses an invalid test.
-pub fn check_test(test: &[String]) -> Result<(), String> {
+pub fn check_test(test: &[String]) -> Result<(), TestError> {
     let Some((form, words)) = test.split_first() else {
         return Ok(());
     };
     match (form.as_str(), words) {
         ("NONE", []) => Ok(()),
-        ("NONE", _) => Err("NONE takes no arguments; remove them".to_owned()),
+        ("NONE", _) => Err(TestError::Arguments),
         ("CMD", [program, ..]) if !program.is_empty() => Ok(()),
-        ("CMD", _) => Err("CMD needs a command after it".to_owned()),
+        ("CMD", _) => Err(TestError::NoCommand),
         ("CMD-SHELL", [line]) if !line.trim().is_empty() => Ok(()),
-        ("CMD-SHELL", _) => Err("CMD-SHELL needs one shell command after it".to_owned()),
-        _ => Err(format!(
-            "it must begin with NONE, CMD or CMD-SHELL, not {form:?}"
-        )),
+        ("CMD-SHELL", _) => Err(TestError::NoShellCommand),
+        _ => Err(TestError::UnknownForm(form.clone())),
     }
 }
 
@@ -118,7 +142,7 @@ mod tests {
             interval: Some(Duration::from_micros(1)),
             ..HealthCheck::default()
         };
-        let why = check.validate().unwrap_err();
+        let why = check.validate().unwrap_err().to_string();
         assert!(why.contains("interval must be at least 1ms"), "{why}");
     }
 }

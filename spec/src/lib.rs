@@ -67,8 +67,28 @@ impl ParseError {
     }
 }
 
-impl From<ParseError> for String {
-    fn from(error: ParseError) -> String {
-        error.to_string()
-    }
+/// Lets errors without a cause be passed where a message is expected, as `impl Into<String>`.
+#[macro_export]
+macro_rules! into_message {
+    ($($error:ty),+) => {$(
+        impl From<$error> for String {
+            fn from(error: $error) -> String {
+                error.to_string()
+            }
+        }
+    )+};
 }
+
+into_message!(
+    ParseError,
+    container::ConfigError,
+    fields::FieldError,
+    filter::FilterError,
+    health::HealthError,
+    health::TestError,
+    mount::MountError,
+    port::PortError,
+    schedule::ScheduleError,
+    shell_words::SplitError,
+    volume::OptionsError
+);

@@ -7,7 +7,48 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::ParseError;
-use crate::fields::{fields, needed};
+use crate::fields::{FieldError, fields, needed};
+
+/// What is wrong with a port.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum PortError {
+    /// This is not the number of a port.
+    #[error("{0:?} is not a valid port: use a number from 1 to 65535")]
+    Number(String),
+    /// This range ends before it starts.
+    #[error("the end of the range {0} is before its start")]
+    Backwards(String),
+    /// The lengths of the host's range and of the container's.
+    #[error("{0} host ports can't be mapped to {1} container ports")]
+    Lengths(u32, u32),
+    /// The address is invalid.
+    #[error("{0:?} is not an IP address")]
+    Address(String),
+    /// The protocol is unknown.
+    #[error("the protocol {0:?} is not valid: use tcp, udp or sctp")]
+    UnknownProtocol(String),
+    /// The mode is unknown.
+    #[error("the mode {0:?} is not valid: use ingress, host or http")]
+    UnknownMode(String),
+    /// A key of the long form is unknown.
+    #[error("unknown key {0:?}")]
+    UnknownKey(String),
+    /// The port of the container is missing.
+    #[error("target= is missing")]
+    NoTarget,
+    /// HTTP is combined with UDP or SCTP.
+    #[error("mode http always uses tcp: remove protocol=")]
+    HttpWithoutTcp,
+    /// A container asks for SCTP.
+    #[error("the protocol \"sctp\" is not supported: use tcp or udp")]
+    SctpOfContainer,
+    /// A container asks for the HTTP proxy.
+    #[error("only services can have the mode http")]
+    HttpOfContainer,
+    /// A field is malformed.
+    #[error(transparent)]
+    Field(#[from] FieldError),
+}
 
 /// Ports that a container publishes on its host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,15 +129,13 @@ impl FromStr for PortSpec {
 
     /// As for services, but for what only they can have.
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let fail = |why: String| ParseError::new("port", text, why, EXAMPLE);
+        let fail = |why: PortError| ParseError::new("port", text, why, EXAMPLE);
         let read = read(text)?;
         if read.protocol == Protocol::Sctp {
-            return Err(fail(
-                "the protocol \"sctp\" is not supported: use tcp or udp".to_owned(),
-            ));
+            return Err(fail(PortError::SctpOfContainer));
         }
         if read.mode == PublishMode::Http {
-            return Err(fail("only services can have the mode http".to_owned()));
+            return Err(fail(PortError::HttpOfContainer));
         }
         Ok(PortSpec {
             host_ip: read.host_ip.map(|address| address.to_canonical()),
@@ -141,10 +180,7 @@ fn read(text: &str) -> Result<PublishedPorts, ParseError> {
         Some(host) if length(host) != length(ports.container_ports) => {
             match length(ports.container_ports) {
                 1 => Ok(ports),
-                wanted => Err(format!(
-                    "{} host ports can't be mapped to {wanted} container ports",
-                    length(host)
-                )),
+                wanted => Err(PortError::Lengths(length(host), wanted)),
             }
         }
         _ => Ok(ports),
@@ -152,7 +188,7 @@ fn read(text: &str) -> Result<PublishedPorts, ParseError> {
     .map_err(|why| ParseError::new("port", text, why, EXAMPLE))
 }
 
-fn short(text: &str) -> Result<PublishedPorts, String> {
+fn short(text: &str) -> Result<PublishedPorts, PortError> {
     let (ports, protocol) = protocol(text)?;
     let mut parts = ports.rsplitn(3, ':');
     let container_ports = range(parts.next().unwrap_or_default())?;
@@ -168,7 +204,7 @@ fn short(text: &str) -> Result<PublishedPorts, String> {
     })
 }
 
-fn long(text: &str) -> Result<PublishedPorts, String> {
+fn long(text: &str) -> Result<PublishedPorts, PortError> {
     let mut ports = PublishedPorts {
         name: String::new(),
         mode: PublishMode::default(),
@@ -191,37 +227,35 @@ fn long(text: &str) -> Result<PublishedPorts, String> {
                     "host" => PublishMode::Host,
                     "http" => PublishMode::Http,
                     _ => {
-                        return Err(format!(
-                            "the mode {value:?} is not valid: use ingress, host or http"
-                        ));
+                        return Err(PortError::UnknownMode(value));
                     }
                 }
             }
-            _ => return Err(format!("unknown key {key:?}")),
+            _ => return Err(PortError::UnknownKey(key)),
         }
     }
     if ports.container_ports == (0, 0) {
-        return Err("target= is missing".to_owned());
+        return Err(PortError::NoTarget);
     }
     if ports.mode == PublishMode::Http && ports.protocol != Protocol::Tcp {
-        return Err("mode http always uses tcp: remove protocol=".to_owned());
+        return Err(PortError::HttpWithoutTcp);
     }
     Ok(ports)
 }
 
 /// `None` if there is none.
-fn address(text: &str) -> Result<Option<IpAddr>, String> {
+fn address(text: &str) -> Result<Option<IpAddr>, PortError> {
     let address = match text.trim_matches(['[', ']']) {
         "" => return Ok(None),
         "localhost" => IpAddr::from(Ipv4Addr::LOCALHOST),
         bare => bare
             .parse()
-            .map_err(|_| format!("{text:?} is not an IP address"))?,
+            .map_err(|_| PortError::Address(text.to_owned()))?,
     };
     Ok(Some(address))
 }
 
-fn host_range(text: &str) -> Result<Option<(u16, u16)>, String> {
+fn host_range(text: &str) -> Result<Option<(u16, u16)>, PortError> {
     match text {
         "" | "0" => Ok(None),
         text => range(text).map(Some),
@@ -244,7 +278,7 @@ impl FromStr for ExposedPort {
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let fail =
-            |why: String| ParseError::new("exposed port", text, why, "80, 53/udp or 8000-8010");
+            |why: PortError| ParseError::new("exposed port", text, why, "80, 53/udp or 8000-8010");
         let (ports, protocol) = protocol(text).map_err(fail)?;
         let (first, last) = range(ports).map_err(fail)?;
         Ok(ExposedPort {
@@ -265,16 +299,14 @@ impl fmt::Display for ExposedPort {
 }
 
 impl FromStr for Protocol {
-    type Err = String;
+    type Err = PortError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, PortError> {
         match text.to_ascii_lowercase().as_str() {
             "tcp" => Ok(Protocol::Tcp),
             "udp" => Ok(Protocol::Udp),
             "sctp" => Ok(Protocol::Sctp),
-            _ => Err(format!(
-                "the protocol {text:?} is not valid: use tcp, udp or sctp"
-            )),
+            _ => Err(PortError::UnknownProtocol(text.to_owned())),
         }
     }
 }
@@ -289,7 +321,7 @@ impl fmt::Display for Protocol {
     }
 }
 
-fn protocol(text: &str) -> Result<(&str, Protocol), String> {
+fn protocol(text: &str) -> Result<(&str, Protocol), PortError> {
     match text.split_once('/') {
         None => Ok((text, Protocol::Tcp)),
         Some((ports, name)) => Ok((ports, name.parse()?)),
@@ -297,12 +329,10 @@ fn protocol(text: &str) -> Result<(&str, Protocol), String> {
 }
 
 /// `80` or `80-90`, as the first and the last port.
-pub fn range(text: &str) -> Result<(u16, u16), String> {
+pub fn range(text: &str) -> Result<(u16, u16), PortError> {
     let port = |text: &str| match text.parse::<u16>() {
         Ok(port) if port > 0 && text.bytes().all(|b| b.is_ascii_digit()) => Ok(port),
-        _ => Err(format!(
-            "{text:?} is not a valid port: use a number from 1 to 65535"
-        )),
+        _ => Err(PortError::Number(text.to_owned())),
     };
     match text.split_once('-') {
         None => port(text).map(|port| (port, port)),
@@ -310,7 +340,7 @@ pub fn range(text: &str) -> Result<(u16, u16), String> {
             let (first, last) = (port(first)?, port(last)?);
             match first <= last {
                 true => Ok((first, last)),
-                false => Err(format!("the end of the range {text} is before its start")),
+                false => Err(PortError::Backwards(text.to_owned())),
             }
         }
     }

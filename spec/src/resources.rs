@@ -5,6 +5,38 @@ use serde::{Deserialize, Serialize};
 use crate::limit::{CpuList, CpuShares, Cpus, DeviceRate, PidsLimit};
 use crate::size::{ByteSize, SwapLimit};
 
+/// Limits that conflict or are out of range.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum LimitError {
+    /// Swap is limited, but memory is not.
+    #[error("--memory-swap needs --memory")]
+    SwapWithoutMemory,
+    /// The total, and the limit of memory.
+    #[error("--memory-swap {0} is less than --memory {1}: it must include both memory and swap")]
+    SwapBelowMemory(ByteSize, ByteSize),
+    /// No container starts with so little.
+    #[error("--memory {0} is too low: the minimum is 6m")]
+    Memory(ByteSize),
+    /// The reservation, and the limit that it exceeds.
+    #[error("--memory-reservation {0} is more than --memory {1}")]
+    Reservation(ByteSize, ByteSize),
+    /// CPU time is limited in two ways.
+    #[error("--cpus can't be combined with --cpu-quota or --cpu-period")]
+    CpusTwice,
+    /// The period is out of range.
+    #[error("--cpu-period {0}: use 1000 to 1000000 microseconds")]
+    CpuPeriod(u64),
+    /// The quota is too small.
+    #[error("--cpu-quota {0}: use at least 1000 microseconds")]
+    CpuQuota(i64),
+    /// A device, and its weight that is out of range.
+    #[error("--blkio-weight-device {0}:{1}: use a weight from 10 to 1000")]
+    DeviceWeight(String, u64),
+    /// The weight is out of range.
+    #[error("--blkio-weight {0}: use a number from 10 to 1000")]
+    Weight(u16),
+}
+
 /// Docker's minimum memory limit of a container, in bytes.
 pub const MIN_MEMORY: u64 = 6 << 20;
 
@@ -56,61 +88,50 @@ pub struct Resources {
 
 impl Resources {
     /// Refuses limits that contradict each other.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), LimitError> {
         let limit = self.memory.filter(|size| size.0 > 0);
         let total = match self.memory_swap {
             Some(SwapLimit::Total(total)) if total.0 > 0 => Some(total),
             _ => None,
         };
         match (limit, total) {
-            (None, Some(_)) => return Err("--memory-swap needs --memory".to_owned()),
+            (None, Some(_)) => return Err(LimitError::SwapWithoutMemory),
             (Some(limit), Some(total)) if total < limit => {
-                return Err(format!(
-                    "--memory-swap {total} is less than --memory {limit}: it must include both memory and swap"
-                ));
+                return Err(LimitError::SwapBelowMemory(total, limit));
             }
             _ => {}
         }
         if let Some(limit) = limit.filter(|size| size.0 < MIN_MEMORY) {
-            return Err(format!("--memory {limit} is too low: the minimum is 6m"));
+            return Err(LimitError::Memory(limit));
         }
         if let (Some(limit), Some(reservation)) = (limit, self.memory_reservation)
             && reservation > limit
         {
-            return Err(format!(
-                "--memory-reservation {reservation} is more than --memory {limit}"
-            ));
+            return Err(LimitError::Reservation(reservation, limit));
         }
         let has_cpus = self.cpus.is_some_and(|cpus| cpus.0 > 0);
         if has_cpus && (self.cpu_quota.is_some() || self.cpu_period.is_some()) {
-            return Err("--cpus can't be combined with --cpu-quota or --cpu-period".to_owned());
+            return Err(LimitError::CpusTwice);
         }
         if let Some(period) = self
             .cpu_period
             .filter(|period| !matches!(period, 0 | 1000..=1_000_000))
         {
-            return Err(format!(
-                "--cpu-period {period}: use 1000 to 1000000 microseconds"
-            ));
+            return Err(LimitError::CpuPeriod(period));
         }
         if let Some(quota @ 1..1000) = self.cpu_quota {
-            return Err(format!(
-                "--cpu-quota {quota}: use at least 1000 microseconds"
-            ));
+            return Err(LimitError::CpuQuota(quota));
         }
         let mut weights = self.blkio_weight_device.iter();
         if let Some(wrong) = weights.find(|weight| !(10..=1000).contains(&weight.rate)) {
-            return Err(format!(
-                "--blkio-weight-device {}:{}: use a weight from 10 to 1000",
-                wrong.device.display(),
-                wrong.rate
+            return Err(LimitError::DeviceWeight(
+                wrong.device.display().to_string(),
+                wrong.rate,
             ));
         }
         match self.blkio_weight {
             None | Some(0 | 10..=1000) => Ok(()),
-            Some(weight) => Err(format!(
-                "--blkio-weight {weight}: use a number from 10 to 1000"
-            )),
+            Some(weight) => Err(LimitError::Weight(weight)),
         }
     }
 }

@@ -1,7 +1,21 @@
 //! Command lines.
 
+/// A command line that ends too early.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SplitError {
+    /// It ends within single quotes.
+    #[error("`{0}` has no closing '")]
+    SingleQuote(String),
+    /// It ends within double quotes.
+    #[error("`{0}` has no closing \"")]
+    DoubleQuote(String),
+    /// It ends after a backslash.
+    #[error("`{0}` ends with a backslash")]
+    Backslash(String),
+}
+
 /// Splits a command line like a shell.
-pub fn split(text: &str) -> Result<Vec<String>, String> {
+pub fn split(text: &str) -> Result<Vec<String>, SplitError> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
     let mut chars = text.chars();
@@ -13,7 +27,7 @@ pub fn split(text: &str) -> Result<Vec<String>, String> {
                     match chars.next() {
                         Some('\'') => break,
                         Some(c) => word.push(c),
-                        None => return Err(format!("`{text}` has no closing '")),
+                        None => return Err(SplitError::SingleQuote(text.to_owned())),
                     }
                 }
             }
@@ -26,17 +40,17 @@ pub fn split(text: &str) -> Result<Vec<String>, String> {
                             Some(c @ ('"' | '\\' | '$' | '`')) => word.push(c),
                             Some('\n') => {}
                             Some(c) => word.extend(['\\', c]),
-                            None => return Err(format!("`{text}` has no closing \"")),
+                            None => return Err(SplitError::DoubleQuote(text.to_owned())),
                         },
                         Some(c) => word.push(c),
-                        None => return Err(format!("`{text}` has no closing \"")),
+                        None => return Err(SplitError::DoubleQuote(text.to_owned())),
                     }
                 }
             }
             '\\' => match chars.next() {
                 Some('\n') => {}
                 Some(c) => word.get_or_insert_default().push(c),
-                None => return Err(format!("`{text}` ends with a backslash")),
+                None => return Err(SplitError::Backslash(text.to_owned())),
             },
             c if c.is_whitespace() => words.extend(word.take()),
             c => word.get_or_insert_default().push(c),

@@ -6,6 +6,31 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+/// Options that a volume can't have.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum OptionsError {
+    /// A size was given.
+    #[error(
+        "the option `size` needs quotas, which volumes do not have; a volume of type tmpfs takes its size from `o`: o=size=64m"
+    )]
+    Size,
+    /// This option is unknown.
+    #[error("the volume driver `local` has no option `{0}`; it has `type`, `device` and `o`")]
+    Unknown(String),
+    /// This option is needed.
+    #[error("the option `{0}` is missing: a volume with options has both `type` and `device`")]
+    Missing(&'static str),
+    /// The device is empty.
+    #[error("the option `device` is empty")]
+    EmptyDevice,
+    /// The directory is a relative path.
+    #[error("the device `{0}` must be an absolute path")]
+    RelativeDevice(String),
+    /// There is neither a file system type nor `bind`.
+    #[error("a directory of the host needs the option `bind` in `o`: type=none,o=bind")]
+    NoBind,
+}
+
 /// Checked options: either none, for a directory, or at least `type` and `device`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -40,7 +65,7 @@ pub struct VolumeMount {
 
 impl VolumeOptions {
     /// Checks everything that can be checked without the host.
-    pub fn new(options: BTreeMap<String, String>) -> Result<VolumeOptions, String> {
+    pub fn new(options: BTreeMap<String, String>) -> Result<VolumeOptions, OptionsError> {
         if options.is_empty() {
             return Ok(VolumeOptions::default());
         }
@@ -48,28 +73,21 @@ impl VolumeOptions {
             match name.as_str() {
                 "type" | "device" | "o" => {}
                 "size" => {
-                    return Err(
-                        "the option `size` needs quotas, which volumes do not have; a volume of type tmpfs takes its size from `o`: o=size=64m"
-                            .to_owned(),
-                    );
+                    return Err(OptionsError::Size);
                 }
                 _ => {
-                    return Err(format!(
-                        "the volume driver `local` has no option `{name}`; it has `type`, `device` and `o`"
-                    ));
+                    return Err(OptionsError::Unknown(name.clone()));
                 }
             }
         }
         for needed in ["type", "device"] {
             match options.get(needed).map(String::as_str) {
                 None => {
-                    return Err(format!(
-                        "the option `{needed}` is missing: a volume with options has both `type` and `device`"
-                    ));
+                    return Err(OptionsError::Missing(needed));
                 }
                 // A directory needs no type.
                 Some("") if needed == "device" => {
-                    return Err("the option `device` is empty".to_owned());
+                    return Err(OptionsError::EmptyDevice);
                 }
                 Some(_) => {}
             }
@@ -77,16 +95,12 @@ impl VolumeOptions {
         let checked = VolumeOptions(options);
         if checked.is_directory() {
             if !checked.text("device").starts_with(['/', '{']) {
-                return Err(format!(
-                    "the device `{}` must be an absolute path",
-                    checked.text("device")
+                return Err(OptionsError::RelativeDevice(
+                    checked.text("device").to_owned(),
                 ));
             }
         } else if matches!(checked.text("type"), "" | "none" | "bind") {
-            return Err(
-                "a directory of the host needs the option `bind` in `o`: type=none,o=bind"
-                    .to_owned(),
-            );
+            return Err(OptionsError::NoBind);
         }
         Ok(checked)
     }
@@ -214,7 +228,7 @@ fn cifs_server(device: &str) -> Option<&str> {
 mod tests {
     use super::*;
 
-    fn options(text: &str) -> Result<VolumeOptions, String> {
+    fn options(text: &str) -> Result<VolumeOptions, OptionsError> {
         let pairs = text.split_terminator(';').map(|pair| {
             let (name, value) = pair.split_once('=').expect("NAME=VALUE");
             (name.to_owned(), value.to_owned())
@@ -227,7 +241,7 @@ mod tests {
         fn check(text: &str, expected: Result<(), &str>) {
             match (options(text), expected) {
                 (Ok(_), Ok(())) => {}
-                (Err(why), Err(part)) => assert!(why.contains(part), "{text}: {why}"),
+                (Err(why), Err(part)) => assert!(why.to_string().contains(part), "{text}: {why}"),
                 (found, _) => panic!("{text}: {found:?}, expected {expected:?}"),
             }
         }

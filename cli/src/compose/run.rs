@@ -122,7 +122,7 @@ impl Args {
             .map(|text| MountSpec::parse_volume(text, &here));
         let mounts: Vec<MountSpec> = mounts.collect::<Result<_, _>>().map_err(String::from)?;
         let entrypoint = self.entrypoint.as_deref().map(spec::shell_words::split);
-        let entrypoint = entrypoint.transpose()?;
+        let entrypoint = entrypoint.transpose().map_err(String::from)?;
         Ok(move |spec: &mut RunSpec| {
             let (container, process) = (&mut spec.container, &self.process);
             let command = &self.service_and_command[1..];

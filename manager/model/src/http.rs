@@ -2,6 +2,51 @@
 
 use std::collections::BTreeMap;
 
+/// Labels that are not valid HTTP rules.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RulesError {
+    /// An unknown label, and the known ones.
+    #[error("unknown label {0}: use one of {1}")]
+    Unknown(String, String),
+    /// A host name is invalid.
+    #[error("label {HOST}: {0}")]
+    Host(RouteError),
+    /// The path is invalid.
+    #[error("label {PATH}: {0}")]
+    Path(RouteError),
+    /// The number of retries is invalid.
+    #[error("label {RETRIES}: {0:?} is not a number from 0 to {MAX_RETRIES}")]
+    Retries(String),
+    /// The timeout is invalid.
+    #[error("label {TIMEOUT}: {0:?} is not a valid duration up to 24h: use 500ms, 30s or 5m")]
+    Timeout(String),
+    /// The protocol is unknown.
+    #[error("label {PROTOCOL}: {0:?} is not http1 or h2c")]
+    Protocol(String),
+    /// The label of the certificate or of the key is empty.
+    #[error("labels {CERTIFICATE} and {KEY} must each name a secret")]
+    EmptySecret,
+    /// Only one of certificate and key is given.
+    #[error("labels {CERTIFICATE} and {KEY} must be used together")]
+    OneSecret,
+}
+
+/// A host name or a path that requests can't be routed by.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RouteError {
+    /// An invalid host name, and advice.
+    #[error("{0:?} is not a valid host name: {1}")]
+    Host(String, &'static str),
+    /// The path is relative.
+    #[error("{0:?} does not begin with /")]
+    RelativePath(String),
+    /// The path has a character that is not allowed.
+    #[error(
+        "{0:?} is not a valid path: use a prefix without ?, # and *, and encode other characters with %"
+    )]
+    Path(String),
+}
+
 /// The HTTP routing rules of a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpRules {
@@ -90,48 +135,39 @@ impl Default for HttpRules {
 
 /// Parses the labels of a service. Unknown labels that begin with `mini.http.` are refused, because a typo would otherwise go unnoticed.
 /// The error says what to write.
-pub fn rules(labels: &BTreeMap<String, String>) -> Result<HttpRules, String> {
+pub fn rules(labels: &BTreeMap<String, String>) -> Result<HttpRules, RulesError> {
     let mut rules = HttpRules::default();
     if let Some(unknown) = labels
         .keys()
         .find(|name| name.starts_with(PREFIX) && !KNOWN.contains(&name.as_str()))
     {
-        return Err(format!(
-            "unknown label {unknown}: use one of {}",
-            KNOWN.join(", ")
-        ));
+        return Err(RulesError::Unknown(unknown.clone(), KNOWN.join(", ")));
     }
     let of = |name: &str| labels.get(name).map(|value| value.trim());
     if let Some(value) = of(HOST) {
-        rules.hosts = hosts(value).map_err(|reason| format!("label {HOST}: {reason}"))?;
+        rules.hosts = hosts(value).map_err(RulesError::Host)?;
     }
     if let Some(value) = of(PATH) {
-        rules.path_prefix = path(value).map_err(|reason| format!("label {PATH}: {reason}"))?;
+        rules.path_prefix = path(value).map_err(RulesError::Path)?;
     }
     if let Some(value) = of(RETRIES) {
         rules.retries = value
             .parse()
             .ok()
             .filter(|retries| *retries <= MAX_RETRIES)
-            .ok_or_else(|| {
-                format!("label {RETRIES}: {value:?} is not a number from 0 to {MAX_RETRIES}")
-            })?;
+            .ok_or_else(|| RulesError::Retries(value.to_owned()))?;
     }
     if let Some(value) = of(TIMEOUT) {
         rules.timeout_ms = milliseconds(value)
             .filter(|timeout| (1..=MAX_TIMEOUT_MS).contains(timeout))
-            .ok_or_else(|| {
-                format!(
-                    "label {TIMEOUT}: {value:?} is not a valid duration up to 24h: use 500ms, 30s or 5m"
-                )
-            })?;
+            .ok_or_else(|| RulesError::Timeout(value.to_owned()))?;
     }
     if let Some(value) = of(PROTOCOL) {
         rules.protocol = match value {
             "http1" => HttpProtocol::Http1,
             "h2c" => HttpProtocol::H2c,
             other => {
-                return Err(format!("label {PROTOCOL}: {other:?} is not http1 or h2c"));
+                return Err(RulesError::Protocol(other.to_owned()));
             }
         };
     }
@@ -144,20 +180,16 @@ pub fn rules(labels: &BTreeMap<String, String>) -> Result<HttpRules, String> {
             })
         }
         (Some(_), Some(_)) => {
-            return Err(format!(
-                "labels {CERTIFICATE} and {KEY} must each name a secret"
-            ));
+            return Err(RulesError::EmptySecret);
         }
         _ => {
-            return Err(format!(
-                "labels {CERTIFICATE} and {KEY} must be used together"
-            ));
+            return Err(RulesError::OneSecret);
         }
     };
     Ok(rules)
 }
 
-fn hosts(list: &str) -> Result<Vec<String>, String> {
+fn hosts(list: &str) -> Result<Vec<String>, RouteError> {
     let mut hosts: Vec<String> = Vec::new();
     for host in list.split(',') {
         let host = host.trim().to_ascii_lowercase();
@@ -170,7 +202,7 @@ fn hosts(list: &str) -> Result<Vec<String>, String> {
 }
 
 /// Accepts names and addresses that clients can request, such as `example.org`, `*.example.org` or `10.0.0.1`.
-pub fn check_host(host: &str) -> Result<(), String> {
+pub fn check_host(host: &str) -> Result<(), RouteError> {
     let name = host.strip_prefix("*.").unwrap_or(host);
     let part_is_fine = |part: &str| {
         (1..=63).contains(&part.len())
@@ -190,27 +222,25 @@ pub fn check_host(host: &str) -> Result<(), String> {
         _ if !host.is_ascii() => "use its xn-- form",
         _ => "use names such as example.org,*.example.org",
     };
-    Err(format!("{host:?} is not a valid host name: {hint}"))
+    Err(RouteError::Host(host.to_owned(), hint))
 }
 
-fn path(value: &str) -> Result<String, String> {
+fn path(value: &str) -> Result<String, RouteError> {
     check_path(value)?;
     let shortened = value.trim_end_matches('/');
     Ok(if shortened.is_empty() { "/" } else { shortened }.to_owned())
 }
 
 /// Accepts paths with which requests can begin.
-pub fn check_path(path: &str) -> Result<(), String> {
+pub fn check_path(path: &str) -> Result<(), RouteError> {
     if !path.starts_with('/') {
-        return Err(format!("{path:?} does not begin with /"));
+        return Err(RouteError::RelativePath(path.to_owned()));
     }
     let fine = |byte: u8| byte.is_ascii_graphic() && !matches!(byte, b'?' | b'#' | b'"' | b'*');
     if path.bytes().all(fine) {
         return Ok(());
     }
-    Err(format!(
-        "{path:?} is not a valid path: use a prefix without ?, # and *, and encode other characters with %"
-    ))
+    Err(RouteError::Path(path.to_owned()))
 }
 
 /// `500ms`, `30s`, `5m`, `1h`.
@@ -299,7 +329,7 @@ mod tests {
     #[test]
     fn mistakes_are_named() {
         fn check(pairs: &[(&str, &str)], expected: &str) {
-            let refused = rules(&labels(pairs)).expect_err(expected);
+            let refused = rules(&labels(pairs)).expect_err(expected).to_string();
             assert!(refused.contains(expected), "{pairs:?}: {refused}");
         }
         check(&[("mini.http.hosts", "a")], "unknown label mini.http.hosts");

@@ -29,8 +29,8 @@ pub use claim::{ClaimState, DataAccess, DataClaim, anonymous_volume};
 pub use cluster::{Cluster, ClusterSpec, JoinTokens, Revocation, RootCa, RootRotation};
 pub use config::{Config, ConfigSpec};
 pub use container::{
-    CommandLine, ContainerSpec, FileKind, FileReference, HealthCheck, MountKind, MountSpec,
-    MountedFile, RegistryAuth, is_system_path,
+    CommandLine, ContainerError, ContainerSpec, FileError, FileKind, FileReference, HealthCheck,
+    MountKind, MountSpec, MountedFile, RegistryAuth, is_system_path,
 };
 pub use endpoint::{
     Endpoint, EndpointAddress, EndpointState, Peer, ServiceEndpoints, ServiceNetwork,
@@ -44,6 +44,7 @@ pub use node::{
     AddressRange, Availability, Certificate, ManagerMember, Node, NodeDescription, NodeRole,
     NodeSpec, NodeState, NodeStatus, Platform, Resources,
 };
+pub use port::HostIpError;
 pub use rollout::{Rollout, RolloutState};
 pub use secret::{Secret, SecretSpec};
 pub use service::{
@@ -56,6 +57,15 @@ pub use service::{
 pub use stack::{Deployment, STACK_LABEL, Stack, StackSpec};
 pub use storage::NodeStorage;
 pub use task::{Cause, Health, Task, TaskAddress, TaskState, TaskStatus};
+
+spec::into_message!(
+    ContainerError,
+    FileError,
+    HostIpError,
+    http::RulesError,
+    notation::NotationError,
+    notation::SettingError
+);
 
 /// The feature level of this program. The cluster's level is raised when every manager supports it, and a manager refuses to start if the
 /// cluster's level is higher than its own.

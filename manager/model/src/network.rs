@@ -5,6 +5,27 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use crate::Meta;
 
+/// IPv6 settings that a network can't have.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Ipv6Error {
+    /// The MTU is too small.
+    #[error("an mtu of {0} is too small for IPv6, which takes {MIN_MTU} bytes")]
+    Mtu(u32),
+    /// It has this subnet, but IPv6 is off.
+    #[error(
+        "subnet {0} is one of IPv6, which the network is to have none of: ask for it with --ipv6 (compose: enable_ipv6)"
+    )]
+    Disabled(String),
+    /// It has more than one subnet.
+    #[error("a network has one subnet of IPv6")]
+    SeveralSubnets,
+    /// The subnet is invalid, reserved or too small.
+    #[error(
+        "subnet {0} can't be a network's: choose a private one of /{PREFIX} or larger, like fd00:1:2:3::/64"
+    )]
+    Unusable(String),
+}
+
 /// A network that tasks on any node can be attached to.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Network {
@@ -71,14 +92,12 @@ impl Network {
 
 impl NetworkSpec {
     /// Why its IPv6 ranges can't be used, for people.
-    pub fn refuse_ipv6(&self) -> Result<(), String> {
+    pub fn refuse_ipv6(&self) -> Result<(), Ipv6Error> {
         let mut options = self.options.iter();
         let mtu = options.find(|(option, _)| MTU.contains(&option.as_str()));
         let mtu = mtu.and_then(|(_, text)| text.parse::<u32>().ok());
         if let Some(mtu) = mtu.filter(|mtu| self.ipv6 && *mtu < MIN_MTU) {
-            return Err(format!(
-                "an mtu of {mtu} is too small for IPv6, which takes {MIN_MTU} bytes"
-            ));
+            return Err(Ipv6Error::Mtu(mtu));
         }
         let is_ipv6 = |subnet: &&String| subnet.contains(':');
         let mut requested = self.subnets.iter().filter(is_ipv6);
@@ -86,12 +105,10 @@ impl NetworkSpec {
             return Ok(());
         };
         if !self.ipv6 {
-            return Err(format!(
-                "subnet {subnet} is one of IPv6, which the network is to have none of: ask for it with --ipv6 (compose: enable_ipv6)"
-            ));
+            return Err(Ipv6Error::Disabled(subnet.clone()));
         }
         if requested.next().is_some() {
-            return Err("a network has one subnet of IPv6".to_owned());
+            return Err(Ipv6Error::SeveralSubnets);
         }
         let usable = ipv6(subnet).filter(|(first, _)| {
             let group = first.segments()[0];
@@ -102,9 +119,7 @@ impl NetworkSpec {
         });
         match usable {
             Some(_) => Ok(()),
-            None => Err(format!(
-                "subnet {subnet} can't be a network's: choose a private one of /{PREFIX} or larger, like fd00:1:2:3::/64"
-            )),
+            None => Err(Ipv6Error::Unusable(subnet.clone())),
         }
     }
 }
@@ -223,7 +238,7 @@ mod tests {
         fn check(ipv6: bool, subnets: &[&str], expected: Option<&str>) {
             let refused = network(ipv6, subnets).spec.refuse_ipv6().err();
             let matches = match (&refused, expected) {
-                (Some(words), Some(part)) => words.contains(part),
+                (Some(words), Some(part)) => words.to_string().contains(part),
                 (found, expected) => found.is_none() && expected.is_none(),
             };
             assert!(matches, "{subnets:?}: {refused:?}");

@@ -3,14 +3,54 @@
 
 use std::fmt;
 
+use spec::ParseError;
 use spec::duration::milliseconds;
-use spec::fields::{fields, needed};
+use spec::fields::{FieldError, fields, needed};
 use spec::share::share;
 
 use crate::{Autoscale, Canary, Dependency, DependencyCondition};
 
+/// What is wrong with a dependency, or with a setting of autoscaling or canaries.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NotationError {
+    /// The condition of a dependency is unknown.
+    #[error(
+        "the condition {0:?} is not valid: use service_started, service_healthy or \
+             service_completed_successfully, optional and restart"
+    )]
+    UnknownCondition(String),
+    /// A key is unknown.
+    #[error("unknown key {0:?}")]
+    UnknownKey(String),
+    /// Autoscaling has nothing to aim at.
+    #[error("a target is missing: add cpu, memory or requests_per_second")]
+    NoTarget,
+    /// The most and the fewest replicas.
+    #[error("max={0} is below min={1}")]
+    Range(u64, u64),
+    /// A key, its value, and what that should be.
+    #[error("{0}={1:?} is not {2}")]
+    Number(String, String, &'static str),
+    /// A field is malformed.
+    #[error(transparent)]
+    Field(#[from] FieldError),
+    /// A value can't be read.
+    #[error(transparent)]
+    Value(#[from] ParseError),
+}
+
+/// A setting of autoscaling or canaries that can't be read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{why}; use {example}, or none")]
+pub struct SettingError {
+    /// What is wrong with it.
+    pub why: NotationError,
+    /// A correct one.
+    pub example: &'static str,
+}
+
 /// Reads `NAME[:CONDITION][:optional][:restart]`.
-pub fn dependency(text: &str) -> Result<Dependency, String> {
+pub fn dependency(text: &str) -> Result<Dependency, NotationError> {
     let mut parts = text.split(':');
     let mut dependency = Dependency {
         service: needed("the service", parts.next().map(str::to_owned))?,
@@ -26,17 +66,14 @@ pub fn dependency(text: &str) -> Result<Dependency, String> {
     Ok(dependency)
 }
 
-fn condition(word: &str) -> Result<DependencyCondition, String> {
+fn condition(word: &str) -> Result<DependencyCondition, NotationError> {
     match word {
         "service_started" | "started" => Ok(DependencyCondition::Started),
         "service_healthy" | "healthy" => Ok(DependencyCondition::Healthy),
         "service_completed_successfully" | "completed" => {
             Ok(DependencyCondition::CompletedSuccessfully)
         }
-        _ => Err(format!(
-            "the condition {word:?} is not valid: use service_started, service_healthy or \
-             service_completed_successfully, optional and restart"
-        )),
+        _ => Err(NotationError::UnknownCondition(word.to_owned())),
     }
 }
 
@@ -59,16 +96,17 @@ pub enum Scaling {
 }
 
 /// Reads `min=1,max=9,cpu=60%,memory=70%,rps=100,cooldown=1m`, or `none`.
-pub fn scaling(text: &str) -> Result<Scaling, String> {
+pub fn scaling(text: &str) -> Result<Scaling, SettingError> {
     if text == "none" {
         return Ok(Scaling::Off);
     }
-    read(text)
-        .map(Scaling::On)
-        .map_err(|why| format!("{why}; use min=2,max=10,cpu=60%, or none"))
+    read(text).map(Scaling::On).map_err(|why| SettingError {
+        why,
+        example: "min=2,max=10,cpu=60%",
+    })
 }
 
-fn read(text: &str) -> Result<Autoscale, String> {
+fn read(text: &str) -> Result<Autoscale, NotationError> {
     let mut autoscale = Autoscale {
         min: 1,
         ..Autoscale::default()
@@ -78,7 +116,7 @@ fn read(text: &str) -> Result<Autoscale, String> {
         let number = || {
             value
                 .parse::<u64>()
-                .map_err(|_| format!("{key}={value:?} is not a number"))
+                .map_err(|_| NotationError::Number(key.clone(), value.clone(), "a number"))
         };
         match key.as_str() {
             "min" => autoscale.min = number()?,
@@ -90,21 +128,18 @@ fn read(text: &str) -> Result<Autoscale, String> {
                     .parse()
                     .ok()
                     .filter(|rate: &f64| rate.is_finite() && *rate > 0.0)
-                    .ok_or_else(|| format!("{key}={value:?} is not a rate"))?;
+                    .ok_or_else(|| NotationError::Number(key.clone(), value.clone(), "a rate"))?;
             }
             "cooldown" => autoscale.cooldown_ms = milliseconds(&value)?,
-            _ => return Err(format!("unknown key {key:?}")),
+            _ => return Err(NotationError::UnknownKey(key.clone())),
         }
     }
     let aims = autoscale.cpu + autoscale.memory + autoscale.requests_per_second;
     if aims == 0.0 {
-        return Err("a target is missing: add cpu, memory or requests_per_second".to_owned());
+        return Err(NotationError::NoTarget);
     }
     if autoscale.max < autoscale.min || autoscale.max == 0 {
-        return Err(format!(
-            "max={} is below min={}",
-            autoscale.max, autoscale.min
-        ));
+        return Err(NotationError::Range(autoscale.max, autoscale.min));
     }
     Ok(autoscale)
 }
@@ -119,11 +154,11 @@ pub enum Canaries {
 }
 
 /// Reads `replicas=1,for=30s`, or `none`.
-pub fn canary(text: &str) -> Result<Canaries, String> {
+pub fn canary(text: &str) -> Result<Canaries, SettingError> {
     if text == "none" {
         return Ok(Canaries::Off);
     }
-    let read = || -> Result<Canary, String> {
+    let read = || -> Result<Canary, NotationError> {
         let mut canary = Canary {
             replicas: 1,
             for_ms: 0,
@@ -133,18 +168,20 @@ pub fn canary(text: &str) -> Result<Canaries, String> {
             match key.as_str() {
                 "replicas" => {
                     let number = value.parse().ok().filter(|number| *number > 0);
-                    canary.replicas =
-                        number.ok_or_else(|| format!("{key}={value:?} is not a number from 1"))?;
+                    canary.replicas = number.ok_or_else(|| {
+                        NotationError::Number(key.clone(), value.clone(), "a number from 1")
+                    })?;
                 }
                 "for" => canary.for_ms = milliseconds(&value)?,
-                _ => return Err(format!("unknown key {key:?}")),
+                _ => return Err(NotationError::UnknownKey(key.clone())),
             }
         }
         Ok(canary)
     };
-    read()
-        .map(Canaries::On)
-        .map_err(|why| format!("{why}; use replicas=1,for=30s, or none"))
+    read().map(Canaries::On).map_err(|why| SettingError {
+        why,
+        example: "replicas=1,for=30s",
+    })
 }
 
 /// A name for a service that was given none: the last part of the image's name, and the start of a new ID.
@@ -251,7 +288,9 @@ mod tests {
                 (Ok(Scaling::On(read)), Ok(expected)) => {
                     assert_eq!((read.min, read.max, read.cpu), expected, "{text}");
                 }
-                (Err(error), Err(named)) => assert!(error.contains(named), "{text}: {error}"),
+                (Err(error), Err(named)) => {
+                    assert!(error.to_string().contains(named), "{text}: {error}")
+                }
                 (read, expected) => panic!("{text}: {read:?}, expected {expected:?}"),
             }
         }

@@ -4,6 +4,27 @@ use spec::port::{self, PublishedPorts};
 
 use crate::{PortProtocol, PortSpec, PublishMode};
 
+/// An address that a port can't be published on.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum HostIpError {
+    /// It is not an address.
+    #[error("`{0}` is not an IP address")]
+    Invalid(String),
+    /// The mode `host` needs IPv4.
+    #[error("with mode host, a port can be published only on an IPv4 address, not on {0}")]
+    NotIpv4(String),
+    /// The mode `ingress` needs a loopback address.
+    #[error(
+        "a port of every node can be published only on all addresses or on 127.0.0.1: use mode host to publish on {0} of the task's node"
+    )]
+    NotLoopback(String),
+    /// The mode `http` takes no address.
+    #[error(
+        "with mode http, a port is published on all addresses of the nodes, not only on {0}: use mode ingress or host"
+    )]
+    Http(String),
+}
+
 impl PortSpec {
     /// Normalizes `host_ip`: `None` for all addresses, and no brackets.
     pub fn host_ip_of(text: &str) -> &str {
@@ -14,7 +35,7 @@ impl PortSpec {
     }
 
     /// Converts the notation that people write, which may contain ranges, to one entry for each port.
-    pub fn all_of(requested: &PublishedPorts) -> Result<Vec<PortSpec>, String> {
+    pub fn all_of(requested: &PublishedPorts) -> Result<Vec<PortSpec>, HostIpError> {
         let host_ip = requested.host_ip.map(|address| address.to_string());
         let port = |(published, target): (u16, u16)| PortSpec {
             name: requested.name.clone(),
@@ -46,26 +67,20 @@ impl PortSpec {
     }
 
     /// Refuses an address on which the port can't be published.
-    pub fn check_host_ip(&self) -> Result<(), String> {
+    pub fn check_host_ip(&self) -> Result<(), HostIpError> {
         let text = self.host_ip.as_str();
         if text.is_empty() {
             return Ok(());
         }
         let address: std::net::IpAddr = text
             .parse()
-            .map_err(|_| format!("`{text}` is not an IP address"))?;
+            .map_err(|_| HostIpError::Invalid(text.to_owned()))?;
         match self.mode() {
             PublishMode::Host if address.is_ipv4() => Ok(()),
-            PublishMode::Host => Err(format!(
-                "with mode host, a port can be published only on an IPv4 address, not on {text}"
-            )),
+            PublishMode::Host => Err(HostIpError::NotIpv4(text.to_owned())),
             PublishMode::Ingress if address.is_loopback() => Ok(()),
-            PublishMode::Ingress => Err(format!(
-                "a port of every node can be published only on all addresses or on 127.0.0.1: use mode host to publish on {text} of the task's node"
-            )),
-            PublishMode::Http => Err(format!(
-                "with mode http, a port is published on all addresses of the nodes, not only on {text}: use mode ingress or host"
-            )),
+            PublishMode::Ingress => Err(HostIpError::NotLoopback(text.to_owned())),
+            PublishMode::Http => Err(HostIpError::Http(text.to_owned())),
         }
     }
 }

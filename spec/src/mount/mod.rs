@@ -7,10 +7,62 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::ParseError;
-use crate::fields::{fields, flag, needed, pair};
+use crate::fields::{FieldError, fields, flag, needed, pair};
 use crate::mode::file_mode;
 use crate::size::ByteSize;
 use crate::volume::{VolumeOptions, VolumeSpec};
+
+/// What is wrong with a mount.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum MountError {
+    /// An unknown propagation, and the known ones.
+    #[error("the propagation {0:?} is not one of {1}")]
+    Propagation(String, String),
+    /// These keys belong to another type of mount.
+    #[error("{0} can't be used with this type of mount")]
+    OtherType(&'static str),
+    /// A bind mount has no source.
+    #[error("source= is missing")]
+    NoSource,
+    /// The source of a bind mount is a relative path.
+    #[error("the source {0:?} of a bind mount is not an absolute path")]
+    RelativeSource(String),
+    /// There is no target.
+    #[error("target= is missing")]
+    NoTarget,
+    /// The target is a relative path.
+    #[error("the target {0:?} is not an absolute path")]
+    RelativeTarget(String),
+    /// The target is `/`.
+    #[error("nothing can be mounted on / of the container; choose a directory")]
+    RootTarget,
+    /// The type is unknown.
+    #[error("the type {0:?} is not bind, volume or tmpfs")]
+    UnknownType(String),
+    /// The driver is not `local`.
+    #[error("volume driver {0:?} is not supported; use local")]
+    UnknownDriver(String),
+    /// A key of `--mount` is unknown.
+    #[error("the key {0:?} is unknown")]
+    UnknownKey(String),
+    /// The name of the volume is invalid.
+    #[error(
+        "{0:?} is not a valid volume name: use letters, digits and _ . -, and begin with a letter or a digit; for a directory of the host, use an absolute path"
+    )]
+    VolumeName(String),
+    /// An option of a tmpfs is unknown.
+    #[error("the option {0:?} is unknown")]
+    TmpfsOption(String),
+    /// The options of the volume are invalid.
+    #[error(transparent)]
+    Options(#[from] crate::volume::OptionsError),
+    /// A field is malformed.
+    #[error(transparent)]
+    Field(#[from] FieldError),
+    /// A value can't be read.
+    #[error(transparent)]
+    Value(#[from] ParseError),
+}
 
 /// A mount.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,7 +133,7 @@ impl MountSpec {
             [source, target, options] => (Some(*source), *target, *options),
             _ => return Err(fail("it is not SOURCE:TARGET:OPTIONS".to_owned())),
         };
-        let target = absolute(target).map_err(fail)?;
+        let target = absolute(target).map_err(|why| fail(why.into()))?;
         let mut spec = MountSpec {
             source: match source {
                 None => MountSource::Volume {
@@ -96,7 +148,7 @@ impl MountSpec {
                     recursive: true,
                 },
                 Some(name) => MountSource::Volume {
-                    name: Some(volume_name(name).map_err(fail)?),
+                    name: Some(volume_name(name).map_err(|why| fail(why.into()))?),
                     nocopy: false,
                     made: VolumeSpec::default(),
                 },
@@ -135,7 +187,7 @@ impl MountSpec {
 
     /// Reads `--tmpfs`: `TARGET[:OPTIONS]`.
     pub fn parse_tmpfs(text: &str) -> Result<MountSpec, ParseError> {
-        let fail = |why: String| ParseError::new("tmpfs", text, why, TMPFS_EXAMPLE);
+        let fail = |why: MountError| ParseError::new("tmpfs", text, why, TMPFS_EXAMPLE);
         let (target, given) = text.split_once(':').unwrap_or((text, ""));
         let (mut size, mut mode, mut options, mut read_only) = (None, None, Vec::new(), false);
         for option in given.split(',').filter(|option| !option.is_empty()) {
@@ -206,14 +258,14 @@ pub enum MountKind {
 impl MountKeys {
     /// Converts the options to a mount, or says which ones conflict. The name of a volume may contain placeholders, such as
     /// `{{.Task.Slot}}`.
-    pub fn check(self) -> Result<MountSpec, String> {
+    pub fn check(self) -> Result<MountSpec, MountError> {
         let target = absolute(&self.target)?;
         if let Some(wrong) = &self.propagation
             && !PROPAGATIONS.contains(&wrong.as_str())
         {
-            return Err(format!(
-                "the propagation {wrong:?} is not one of {}",
-                PROPAGATIONS.join(", ")
+            return Err(MountError::Propagation(
+                wrong.clone(),
+                PROPAGATIONS.join(", "),
             ));
         }
         let kind = self.kind;
@@ -228,19 +280,17 @@ impl MountKeys {
             (has_source && kind == MountKind::Tmpfs, "source"),
         ];
         if let Some((_, keys)) = alien.iter().find(|(alien, _)| *alien) {
-            return Err(format!("{keys} can't be used with this type of mount"));
+            return Err(MountError::OtherType(keys));
         }
         let source = match (kind, self.source) {
-            (MountKind::Bind, None) => return Err("source= is missing".to_owned()),
+            (MountKind::Bind, None) => return Err(MountError::NoSource),
             (MountKind::Bind, Some(path)) if path.starts_with('/') => MountSource::Bind {
                 source: normal(Path::new(&path)),
                 create: self.create,
                 recursive: !self.not_recursive,
             },
             (MountKind::Bind, Some(path)) => {
-                return Err(format!(
-                    "the source {path:?} of a bind mount is not an absolute path"
-                ));
+                return Err(MountError::RelativeSource(path));
             }
             (MountKind::Volume, name) => {
                 if let Some(name) = &name {
@@ -275,7 +325,7 @@ impl MountKeys {
 }
 
 /// Checks an option of a tmpfs other than its size, its mode, `ro` and `rw`.
-fn tmpfs_option(option: &str) -> Result<String, String> {
+fn tmpfs_option(option: &str) -> Result<String, MountError> {
     const FLAGS: [&str; 8] = [
         "noexec", "exec", "nosuid", "suid", "nodev", "dev", "noatime", "relatime",
     ];
@@ -286,11 +336,11 @@ fn tmpfs_option(option: &str) -> Result<String, String> {
     };
     match is_known {
         true => Ok(option.to_owned()),
-        false => Err(format!("the option {option:?} is unknown")),
+        false => Err(MountError::TmpfsOption(option.to_owned())),
     }
 }
 
-fn read(text: &str, current_dir: Option<&Path>) -> Result<MountKeys, String> {
+fn read(text: &str, current_dir: Option<&Path>) -> Result<MountKeys, MountError> {
     let mut keys = MountKeys::default();
     for (key, value) in fields(text)? {
         match key.as_str() {
@@ -300,7 +350,7 @@ fn read(text: &str, current_dir: Option<&Path>) -> Result<MountKeys, String> {
                     "volume" => MountKind::Volume,
                     "tmpfs" => MountKind::Tmpfs,
                     kind => {
-                        return Err(format!("the type {kind:?} is not bind, volume or tmpfs"));
+                        return Err(MountError::UnknownType(kind.to_owned()));
                     }
                 }
             }
@@ -315,20 +365,18 @@ fn read(text: &str, current_dir: Option<&Path>) -> Result<MountKeys, String> {
             "volume-driver" => match needed(&key, value)?.as_str() {
                 "local" => {}
                 driver => {
-                    return Err(format!(
-                        "volume driver {driver:?} is not supported; use local"
-                    ));
+                    return Err(MountError::UnknownDriver(driver.to_owned()));
                 }
             },
             "tmpfs-size" => keys.size = Some(needed(&key, value)?.parse::<ByteSize>()?),
             "tmpfs-mode" => keys.mode = Some(file_mode(&needed(&key, value)?)?),
             // Only used by Docker Desktop.
             "consistency" => {}
-            _ => return Err(format!("the key {key:?} is unknown")),
+            _ => return Err(MountError::UnknownKey(key)),
         }
     }
     if keys.target.is_empty() {
-        return Err("target= is missing".to_owned());
+        return Err(MountError::NoTarget);
     }
     if let (MountKind::Bind, Some(source), Some(directory)) =
         (keys.kind, &mut keys.source, current_dir)
@@ -374,7 +422,7 @@ impl FromStr for VolumesFrom {
 }
 
 /// Checks a volume's name: letters, digits, `_`, `.` and `-`, beginning with a letter or digit.
-pub fn volume_name(name: &str) -> Result<String, String> {
+pub fn volume_name(name: &str) -> Result<String, MountError> {
     let valid = name.starts_with(|c: char| c.is_ascii_alphanumeric())
         && name.len() <= 200
         && name
@@ -382,19 +430,17 @@ pub fn volume_name(name: &str) -> Result<String, String> {
             .all(|b| b.is_ascii_alphanumeric() || b"_.-".contains(&b));
     match valid {
         true => Ok(name.to_owned()),
-        false => Err(format!(
-            "{name:?} is not a valid volume name: use letters, digits and _ . -, and begin with a letter or a digit; for a directory of the host, use an absolute path"
-        )),
+        false => Err(MountError::VolumeName(name.to_owned())),
     }
 }
 
-fn absolute(target: &str) -> Result<PathBuf, String> {
+fn absolute(target: &str) -> Result<PathBuf, MountError> {
     if !target.starts_with('/') {
-        return Err(format!("the target {target:?} is not an absolute path"));
+        return Err(MountError::RelativeTarget(target.to_owned()));
     }
     let path = normal(Path::new(target));
     match path == Path::new("/") {
-        true => Err("nothing can be mounted on / of the container; choose a directory".to_owned()),
+        true => Err(MountError::RootTarget),
         false => Ok(path),
     }
 }

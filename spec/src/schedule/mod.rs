@@ -1,5 +1,22 @@
 //! Schedules of jobs: the five fields of cron(5), in UTC.
 
+/// A schedule that can't be read, or is never due.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ScheduleError {
+    /// Its day does not exist.
+    #[error("there is no such day in any year")]
+    Never,
+    /// The word after `@` is unknown.
+    #[error("use @hourly, @daily, @weekly, @monthly or @yearly")]
+    UnknownWord,
+    /// It has this many fields.
+    #[error("{0} fields instead of five: minute hour day-of-month month day-of-week")]
+    FieldCount(usize),
+    /// The name of a field, its invalid part, and what is wrong with that.
+    #[error("{0} `{1}`: {2}")]
+    Field(String, String, String),
+}
+
 #[cfg(test)]
 mod tests;
 
@@ -39,15 +56,15 @@ impl Set {
 
 impl Schedule {
     /// Parses a schedule. The error says which field is wrong.
-    pub fn parse(text: &str) -> Result<Schedule, String> {
+    pub fn parse(text: &str) -> Result<Schedule, ScheduleError> {
         let schedule = Schedule::read(text)?;
         match schedule.next_after(0) {
             Some(_) => Ok(schedule),
-            None => Err("there is no such day in any year".to_owned()),
+            None => Err(ScheduleError::Never),
         }
     }
 
-    fn read(text: &str) -> Result<Schedule, String> {
+    fn read(text: &str) -> Result<Schedule, ScheduleError> {
         let text = match text.trim() {
             "@hourly" => "0 * * * *",
             "@daily" | "@midnight" => "0 0 * * *",
@@ -55,16 +72,13 @@ impl Schedule {
             "@monthly" => "0 0 1 * *",
             "@yearly" | "@annually" => "0 0 1 1 *",
             word if word.starts_with('@') => {
-                return Err("use @hourly, @daily, @weekly, @monthly or @yearly".into());
+                return Err(ScheduleError::UnknownWord);
             }
             text => text,
         };
         let fields: Vec<&str> = text.split_whitespace().collect();
         let &[minute, hour, day_of_month, month, day_of_week] = fields.as_slice() else {
-            return Err(format!(
-                "{} fields instead of five: minute hour day-of-month month day-of-week",
-                fields.len()
-            ));
+            return Err(ScheduleError::FieldCount(fields.len()));
         };
         Ok(Schedule {
             minutes: field("minute", minute, 0, 59, &[])?,
@@ -115,10 +129,22 @@ impl Schedule {
 }
 
 /// `*`, `5`, `1-5`, `*/15`, `5/15`, `8-18/2`, `mon`, and several of these with commas between them.
-fn field(name: &str, text: &str, least: u32, most: u32, words: &[&str]) -> Result<Set, String> {
+fn field(
+    name: &str,
+    text: &str,
+    least: u32,
+    most: u32,
+    words: &[&str],
+) -> Result<Set, ScheduleError> {
     let mut set = 0;
     for part in text.split(',') {
-        let wrong = |why: &str| Err(format!("{name} `{part}`: {why}"));
+        let wrong = |why: &str| {
+            Err(ScheduleError::Field(
+                name.to_owned(),
+                part.to_owned(),
+                why.to_owned(),
+            ))
+        };
         let (range, step) = match part.split_once('/') {
             Some((range, step)) => match step.parse::<u32>() {
                 Ok(step) if step > 0 => (range, Some(step)),

@@ -112,7 +112,7 @@ fn nonsense_is_refused() {
         ("0 0 30 feb *", "there is no such day"),
         ("@reboot", "@hourly"),
     ] {
-        let error = Schedule::parse(schedule).expect_err(schedule);
+        let error = Schedule::parse(schedule).expect_err(schedule).to_string();
         assert!(error.contains(why), "{schedule}: {error}");
     }
 }

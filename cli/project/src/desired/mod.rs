@@ -154,7 +154,9 @@ pub(crate) fn files<'a>(project: &'a Project, service: &Service) -> Result<Vec<F
         let (data, labels) =
             content.ok_or_else(|| Error::Invalid(format!("{kind} {source} has no content")))?;
         let original = labels.get(Project::FILE_LABEL).map(Path::new);
-        let mounted = reference.mounted(kind).map_err(Error::Invalid)?;
+        let mounted = reference
+            .mounted(kind)
+            .map_err(|why| Error::Invalid(why.to_string()))?;
         let identity = format!("{source} {} {} {}", mounted.uid, mounted.gid, mounted.mode);
         files.push(File {
             name: format!("{kind}-{}", &digest(identity.as_bytes())[..24]),
@@ -244,7 +246,9 @@ impl Template<'_> {
             watch: _,
         } = &self.service.host;
         let id_of = |owner: &Owner| self.owners.get(owner).cloned().unwrap_or_default();
-        let mut container = requested.config(limits).map_err(Error::Invalid)?;
+        let mut container = requested
+            .config(limits)
+            .map_err(|why| Error::Invalid(why.to_string()))?;
         container.resources = requested.resources(limits, resources.clone());
         container.labels.extend(hooks::labels(&self.service.host));
         for file in files(self.project, self.service)? {

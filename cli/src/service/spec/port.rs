@@ -9,7 +9,7 @@ pub(super) struct Ports(pub(super) Vec<PortSpec>);
 
 pub(super) fn ports(text: &str) -> Result<Ports, String> {
     let ports: PublishedPorts = text.parse()?;
-    PortSpec::all_of(&ports).map(Ports)
+    Ok(Ports(PortSpec::all_of(&ports)?))
 }
 
 /// Puts a port where none asks for the same.

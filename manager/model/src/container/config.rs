@@ -13,9 +13,23 @@ use spec::{ContainerConfig, ParseError, health, resources};
 use super::{ContainerSpec, HealthCheck, MountKind, MountSpec};
 use crate::ResourceSpec;
 
+/// Why nodes can't run a container.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ContainerError {
+    /// The target of a mount, and what is wrong with the mount.
+    #[error("mount on `{0}`: {1}")]
+    Mount(String, mount::MountError),
+    /// A value can't be read.
+    #[error(transparent)]
+    Value(#[from] ParseError),
+    /// The settings can't work.
+    #[error(transparent)]
+    Config(#[from] spec::container::ConfigError),
+}
+
 impl ContainerSpec {
     /// The container as nodes will run it, or why they can't. Placeholders such as `{{.Task.Slot}}` are kept.
-    pub fn config(&self, limits: &ResourceSpec) -> Result<ContainerConfig, String> {
+    pub fn config(&self, limits: &ResourceSpec) -> Result<ContainerConfig, ContainerError> {
         let ContainerSpec {
             image,
             entrypoint,
@@ -177,7 +191,7 @@ impl HealthCheck {
 
 impl MountSpec {
     /// Converts a mount, or says which options conflict.
-    pub fn config(&self) -> Result<mount::MountSpec, String> {
+    pub fn config(&self) -> Result<mount::MountSpec, ContainerError> {
         let MountSpec {
             source,
             target,
@@ -216,7 +230,7 @@ impl MountSpec {
             tmpfs_options: tmpfs_options.clone(),
         };
         keys.check()
-            .map_err(|why| format!("mount on `{target}`: {why}"))
+            .map_err(|why| ContainerError::Mount(target.clone(), why))
     }
 }
 
@@ -295,6 +309,6 @@ mod tests {
         let mut sent = MountSpec::from(tmpfs.clone());
         assert_eq!(sent.config(), Ok(tmpfs));
         sent.tmpfs_options.push("bind".to_owned());
-        assert!(sent.config().unwrap_err().contains("unknown"));
+        assert!(sent.config().unwrap_err().to_string().contains("unknown"));
     }
 }

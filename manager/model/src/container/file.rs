@@ -7,6 +7,17 @@ use spec::mount::{MountSource, MountSpec};
 
 use super::FileReference;
 
+/// A secret or config that can't be mounted. Each case begins with its kind and name.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum FileError {
+    /// The target is not a plain path.
+    #[error("{0} {1}: the target {2} is not the path of a file")]
+    Target(FileKind, String, String),
+    /// The owner or the group is given by name.
+    #[error("{0} {1}: the {2} `{3}` must be a number")]
+    NotNumeric(FileKind, String, String, String),
+}
+
 /// A secret or a config.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileKind {
@@ -61,7 +72,7 @@ impl FileReference {
     }
 
     /// Fills in the defaults. Fails if the target is not the path of a file, or the owner or group is not a number.
-    pub fn mounted(&self, kind: FileKind) -> Result<MountedFile, String> {
+    pub fn mounted(&self, kind: FileKind) -> Result<MountedFile, FileError> {
         let name = &self.source;
         let wanted = match self.target.as_str() {
             "" => name,
@@ -76,15 +87,13 @@ impl FileReference {
             .components()
             .all(|part| matches!(part, Component::RootDir | Component::Normal(_)));
         if !plain || wanted.ends_with('/') {
-            return Err(format!(
-                "{kind} {name}: the target {wanted} is not the path of a file"
-            ));
+            return Err(FileError::Target(kind, name.clone(), wanted.to_owned()));
         }
         let number = |role: &str, text: &str| match text {
             "" => Ok(0),
-            _ => text
-                .parse::<u32>()
-                .map_err(|_| format!("{kind} {name}: the {role} `{text}` must be a number")),
+            _ => text.parse::<u32>().map_err(|_| {
+                FileError::NotNumeric(kind, name.clone(), role.to_owned(), text.to_owned())
+            }),
         };
         Ok(MountedFile {
             target,

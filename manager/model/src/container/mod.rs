@@ -11,7 +11,8 @@ use bytes::Bytes;
 use spec::mount::normal;
 use spec::volume::VolumeOptions;
 
-pub use file::{FileKind, MountedFile};
+pub use config::ContainerError;
+pub use file::{FileError, FileKind, MountedFile};
 
 /// A container. Fields that are empty or 0 use the default of the image or the engine.
 #[derive(Clone, PartialEq, prost::Message)]

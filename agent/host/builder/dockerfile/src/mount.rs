@@ -195,7 +195,8 @@ impl Options<'_> {
         let Some(value) = self.take(names) else {
             return Ok(None);
         };
-        flag(names[0], self.scope.optional(value.as_deref())?.as_deref()).map(Some)
+        let value = self.scope.optional(value.as_deref())?;
+        Ok(Some(flag(names[0], value.as_deref())?))
     }
 
     fn permissions(&mut self, default_mode: u32) -> Result<Permissions, String> {

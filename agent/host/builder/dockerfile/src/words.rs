@@ -118,7 +118,7 @@ impl Flags {
     }
 
     /// The value of a flag that is true or false.
-    pub(crate) fn switch(&self, name: &str) -> Result<Option<bool>, String> {
+    pub(crate) fn switch(&self, name: &str) -> Result<Option<bool>, spec::fields::FieldError> {
         let value = self.values(name).last();
         value
             .map(|value| spec::fields::flag(&format!("--{name}"), value))

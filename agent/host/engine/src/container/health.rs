@@ -46,7 +46,9 @@ pub(crate) fn merge(
     let Some(requested) = requested else {
         return Ok(image);
     };
-    requested.validate().map_err(Error::Invalid)?;
+    requested
+        .validate()
+        .map_err(|why| Error::Invalid(why.to_string()))?;
     if requested.is_disabled() {
         return Ok(Some(requested.clone()));
     }
@@ -98,7 +100,7 @@ pub(crate) fn of_image(config: &[u8], image: &str) -> Result<Option<HealthCheck>
         start_interval: length(found.start_interval)?,
         retries: found.retries.filter(|retries| *retries > 0),
     };
-    check.validate().map_err(broken)?;
+    check.validate().map_err(|why| broken(why.to_string()))?;
     Ok(Some(check))
 }
 

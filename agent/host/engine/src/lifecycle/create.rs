@@ -79,7 +79,9 @@ fn check(engine: &Engine, spec: &RunSpec) -> Result<()> {
     if let Some(name) = &spec.name {
         id::check_name(name)?;
     }
-    spec.container.check().map_err(Error::Invalid)?;
+    spec.container
+        .check()
+        .map_err(|why| Error::Invalid(why.to_string()))?;
     restart::check(spec.restart, spec)?;
     crate::rootless::check(spec)?;
     cdi::edits(&spec.container.devices)?;

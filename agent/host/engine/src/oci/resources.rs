@@ -39,7 +39,9 @@ pub(crate) fn resources(
     block: &BlockDevices,
 ) -> Result<LinuxResources> {
     let requested = &spec.container.resources;
-    requested.check().map_err(Error::Invalid)?;
+    requested
+        .check()
+        .map_err(|why| Error::Invalid(why.to_string()))?;
     let mut result = LinuxResources::default();
     result.set_devices(Some(rules(
         spec.container.privileged,

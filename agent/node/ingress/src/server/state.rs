@@ -191,7 +191,7 @@ impl State {
                 .and_then(|()| check_path(&route.path_prefix));
             if let Err(reason) = checked {
                 self.mistakes
-                    .push(Problem::of_route(listener.port, route, &reason));
+                    .push(Problem::of_route(listener.port, route, &reason.to_string()));
                 continue;
             }
             let counters = self.counters.entry(route.service.clone()).or_default();

@@ -183,7 +183,9 @@ fn planned<'a>(
 ) -> Result<Planned<'a>, Failure> {
     let name = &reference.source;
     Ok(Planned {
-        file: reference.mounted(kind).map_err(Failure::Invalid)?,
+        file: reference
+            .mounted(kind)
+            .map_err(|why| Failure::Invalid(why.to_string()))?,
         data: data
             .ok_or_else(|| Failure::Invalid(format!("{kind} {name} was not sent to this node")))?,
     })

@@ -28,7 +28,7 @@ pub(super) fn run_spec(
     let fill = |values: &TemplateValues<'_>| filled_in(&revision.task.container, values);
     let mut container = with_template_values(assigned, node, fill)?
         .config(&revision.task.resources)
-        .map_err(Failure::Invalid)?;
+        .map_err(|why| Failure::Invalid(why.to_string()))?;
     container.labels.extend(labels(assigned, node, &name));
     container.mounts.extend(files.iter().map(memory_file));
     Ok(RunSpec {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use model::notation::{self, Canaries, Scaling, duration};
 use model::{PublishMode, STACK_LABEL, ServiceSpec};
 use spec::duration::milliseconds;
-use spec::fields::flag;
+use spec::fields::{FieldError, flag};
 
 use crate::cluster::object::some;
 use crate::error::{ApiError, Result};
@@ -129,7 +129,7 @@ fn set<T>(field: &mut T, parsed: Result<T, impl ToString>) -> Result<(), String>
     Ok(())
 }
 
-fn boolean(text: &str) -> Result<bool, String> {
+fn boolean(text: &str) -> Result<bool, FieldError> {
     flag("its value", Some(text))
 }
 
