@@ -207,15 +207,10 @@ pub struct DeviceRate {
     pub rate: u64,
 }
 
-impl FromStr for DeviceRate {
-    type Err = ParseError;
-
-    fn from_str(text: &str) -> Result<Self, ParseError> {
-        let fail =
-            |why: &str| ParseError::new("device rate", text, why, "/dev/sda:1mb or /dev/sda:100");
-        let (device, rate) = text
-            .rsplit_once(':')
-            .ok_or_else(|| fail("it has no rate after a colon"))?;
+impl DeviceRate {
+    /// Checks the path of the device, and reads the rate.
+    pub fn new(device: &str, rate: &str) -> Result<Self, ParseError> {
+        let fail = |why| invalid_rate(&format!("{device}:{rate}"), why);
         if !device.starts_with("/dev/") {
             return Err(fail("the device is not below /dev"));
         }
@@ -225,6 +220,21 @@ impl FromStr for DeviceRate {
             rate: rate.0,
         })
     }
+}
+
+impl FromStr for DeviceRate {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        let (device, rate) = text
+            .rsplit_once(':')
+            .ok_or_else(|| invalid_rate(text, "it has no rate after a colon"))?;
+        DeviceRate::new(device, rate)
+    }
+}
+
+fn invalid_rate(text: &str, why: &str) -> ParseError {
+    ParseError::new("device rate", text, why, "/dev/sda:1mb or /dev/sda:100")
 }
 
 #[cfg(test)]

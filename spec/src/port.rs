@@ -129,19 +129,26 @@ impl FromStr for PortSpec {
 
     /// As for services, but for what only they can have.
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let fail = |why: PortError| ParseError::new("port", text, why, EXAMPLE);
-        let read = read(text)?;
-        if read.protocol == Protocol::Sctp {
-            return Err(fail(PortError::SctpOfContainer));
+        PortSpec::try_from(read(text)?).map_err(|why| ParseError::new("port", text, why, EXAMPLE))
+    }
+}
+
+impl TryFrom<PublishedPorts> for PortSpec {
+    type Error = PortError;
+
+    fn try_from(ports: PublishedPorts) -> Result<Self, PortError> {
+        let ports = check_lengths(ports)?;
+        if ports.protocol == Protocol::Sctp {
+            return Err(PortError::SctpOfContainer);
         }
-        if read.mode == PublishMode::Http {
-            return Err(fail(PortError::HttpOfContainer));
+        if ports.mode == PublishMode::Http {
+            return Err(PortError::HttpOfContainer);
         }
         Ok(PortSpec {
-            host_ip: read.host_ip.map(|address| address.to_canonical()),
-            host_ports: read.host_ports,
-            container_ports: read.container_ports,
-            protocol: read.protocol,
+            host_ip: ports.host_ip.map(|address| address.to_canonical()),
+            host_ports: ports.host_ports,
+            container_ports: ports.container_ports,
+            protocol: ports.protocol,
         })
     }
 }
@@ -176,7 +183,12 @@ fn read(text: &str) -> Result<PublishedPorts, ParseError> {
         true => long(text),
         false => short(text),
     };
-    read.and_then(|ports| match ports.host_ports {
+    read.and_then(check_lengths)
+        .map_err(|why| ParseError::new("port", text, why, EXAMPLE))
+}
+
+fn check_lengths(ports: PublishedPorts) -> Result<PublishedPorts, PortError> {
+    match ports.host_ports {
         Some(host) if length(host) != length(ports.container_ports) => {
             match length(ports.container_ports) {
                 1 => Ok(ports),
@@ -184,8 +196,7 @@ fn read(text: &str) -> Result<PublishedPorts, ParseError> {
             }
         }
         _ => Ok(ports),
-    })
-    .map_err(|why| ParseError::new("port", text, why, EXAMPLE))
+    }
 }
 
 fn short(text: &str) -> Result<PublishedPorts, PortError> {
@@ -243,8 +254,8 @@ fn long(text: &str) -> Result<PublishedPorts, PortError> {
     Ok(ports)
 }
 
-/// `None` if there is none.
-fn address(text: &str) -> Result<Option<IpAddr>, PortError> {
+/// The address that a port is published on; `None` if the text is empty.
+pub fn address(text: &str) -> Result<Option<IpAddr>, PortError> {
     let address = match text.trim_matches(['[', ']']) {
         "" => return Ok(None),
         "localhost" => IpAddr::from(Ipv4Addr::LOCALHOST),

@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use spec::ParseError;
-
 use super::container;
 use super::tables::Tables;
 use crate::error::Result;
@@ -15,7 +13,6 @@ use crate::view::View;
 pub(super) fn read(view: &View<'_>, tables: &Tables<'_>) -> Result<Build> {
     let fields = view.fields()?;
     let ulimits = fields.or_default("ulimits", container::ulimits)?;
-    let ulimits: Result<_, ParseError> = ulimits.iter().map(|limit| limit.parse()).collect();
     let build = Build {
         context: fields.or_default("context", View::string)?,
         dockerfile: fields.maybe("dockerfile", View::text)?.map(PathBuf::from),
@@ -27,7 +24,7 @@ pub(super) fn read(view: &View<'_>, tables: &Tables<'_>) -> Result<Build> {
         network: fields.maybe("network", View::parse)?,
         extra_hosts: fields.or_default("extra_hosts", View::parsed)?,
         shm_size: fields.maybe("shm_size", View::parse)?,
-        ulimits: ulimits.map_err(|why| view.fault(why))?,
+        ulimits: ulimits.into_values().collect(),
         secrets: fields.or_default("secrets", |view| secrets(view, tables))?,
         ssh: fields.or_default("ssh", agents)?,
         contexts: fields.or_default("additional_contexts", View::pairs)?,

@@ -50,7 +50,7 @@ pub(super) fn container(fields: &Fields<'_>, tables: &mut Tables<'_>) -> Result<
         cap_add: fields.or_default("cap_add", View::checked::<CapabilityName>)?,
         cap_drop: fields.or_default("cap_drop", View::checked::<CapabilityName>)?,
         privileged: fields.or_default("privileged", View::boolean)?,
-        ulimits: fields.or_default("ulimits", ulimits)?,
+        ulimits: fields.or_default("ulimits", ulimits)?.into_keys().collect(),
         oom_score_adj: fields.maybe("oom_score_adj", oom_score)?,
         shm_bytes: fields.or_default("shm_size", View::bytes)?,
         security_opt: fields.or_default("security_opt", View::checked::<SecurityOption>)?,
@@ -108,8 +108,9 @@ fn sysctls(view: &View<'_>) -> Result<BTreeMap<String, String>> {
     view.pairs()
 }
 
-pub(super) fn ulimits(view: &View<'_>) -> Result<Vec<String>> {
-    let mut limits = Vec::new();
+/// The limits, by the text that a service stores.
+pub(super) fn ulimits(view: &View<'_>) -> Result<BTreeMap<String, Ulimit>> {
+    let mut limits = BTreeMap::new();
     for (key, entry) in view.entries()? {
         let values = match &entry.node.value {
             Value::Map(_) => {
@@ -129,10 +130,8 @@ pub(super) fn ulimits(view: &View<'_>) -> Result<Vec<String>> {
         };
         let limit = format!("{}={values}", key.text);
         let read: Result<Ulimit, _> = limit.parse();
-        read.map_err(|why| entry.fault(why))?;
-        limits.push(limit);
+        limits.insert(limit, read.map_err(|why| entry.fault(why))?);
     }
-    limits.sort();
     Ok(limits)
 }
 

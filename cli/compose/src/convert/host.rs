@@ -220,8 +220,7 @@ fn per_device(view: &View<'_>, key: &'static str) -> Result<Vec<DeviceRate>> {
         let path = fields.or_default("path", View::string)?;
         let rate = fields.or_default(key, View::string)?;
         fields.finish()?;
-        let read: Result<DeviceRate, spec::ParseError> = format!("{path}:{rate}").parse();
-        read.map_err(|why| item.fault(why))
+        DeviceRate::new(&path, &rate).map_err(|why| item.fault(why))
     };
     view.items()?.iter().map(rate).collect()
 }

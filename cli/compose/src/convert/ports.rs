@@ -1,7 +1,7 @@
 //! Published ports.
 
 use model::{PortProtocol, PortSpec, PublishMode};
-use spec::port::range;
+use spec::port::{Protocol, PublishedPorts, address, range};
 
 use crate::error::Result;
 use crate::view::{Fields, View};
@@ -37,21 +37,27 @@ pub(super) fn ports(fields: &Fields<'_>, of_node: bool) -> Result<Vec<PortSpec>>
 pub(super) fn of_host(fields: &Fields<'_>) -> Result<Vec<spec::port::PortSpec>> {
     let mut ports = Vec::new();
     for item in fields.or_default("ports", View::items)? {
-        let entry = Entry::read(&item)?;
-        if entry.mode == Some(PublishMode::Http) {
+        let Entry {
+            name,
+            protocol,
+            mode,
+            target,
+            published,
+            host_ip,
+            address: _,
+        } = Entry::read(&item)?;
+        if mode == Some(PublishMode::Http) {
             item.warn("only a cluster routes HTTP requests: the port is published as it is");
         }
-        let text = |(first, last): (u16, u16)| format!("{first}-{last}");
-        let short = format!(
-            "{}:{}:{}/{}",
-            entry.host_ip,
-            entry.published.map(text).unwrap_or_default(),
-            text(entry.target),
-            entry.protocol_name
-        );
-        let port = short
-            .parse()
-            .map_err(|why: spec::ParseError| item.fault(why))?;
+        let requested = PublishedPorts {
+            name,
+            mode: Default::default(),
+            host_ip: address(host_ip).map_err(|why| item.fault(why))?,
+            host_ports: published,
+            container_ports: target,
+            protocol,
+        };
+        let port = spec::port::PortSpec::try_from(requested).map_err(|why| item.fault(why))?;
         if !ports.contains(&port) {
             ports.push(port);
         }
@@ -62,8 +68,7 @@ pub(super) fn of_host(fields: &Fields<'_>) -> Result<Vec<spec::port::PortSpec>> 
 /// A port or a range, in long form.
 struct Entry<'a> {
     name: String,
-    protocol: Option<PortProtocol>,
-    protocol_name: &'a str,
+    protocol: Protocol,
     mode: Option<PublishMode>,
     target: (u16, u16),
     published: Option<(u16, u16)>,
@@ -76,9 +81,9 @@ impl<'a> Entry<'a> {
     fn read(view: &View<'a>) -> Result<Entry<'a>> {
         let fields = view.fields()?;
         let protocols = [
-            ("tcp", PortProtocol::Tcp),
-            ("udp", PortProtocol::Udp),
-            ("sctp", PortProtocol::Sctp),
+            ("tcp", Protocol::Tcp),
+            ("udp", Protocol::Udp),
+            ("sctp", Protocol::Sctp),
         ];
         let modes = [
             ("ingress", PublishMode::Ingress),
@@ -86,8 +91,7 @@ impl<'a> Entry<'a> {
             ("http", PublishMode::Http),
         ];
         let name = fields.or_default("name", View::string)?;
-        let protocol = fields.maybe("protocol", |view| view.choice(&protocols))?;
-        let protocol_name = fields.maybe("protocol", View::text)?.unwrap_or("tcp");
+        let protocol = fields.or_default("protocol", |view| view.choice(&protocols))?;
         let (mode, extension) = (fields.get("mode"), fields.get("x-mode"));
         let mode = extension
             .or(mode)
@@ -106,7 +110,7 @@ impl<'a> Entry<'a> {
         fields.unsupported(&[("app_protocol", "the application protocol is ignored")]);
         fields.finish()?;
         let by_http = mode == Some(PublishMode::Http);
-        if by_http && protocol.is_some_and(|protocol| protocol != PortProtocol::Tcp) {
+        if by_http && protocol != Protocol::Tcp {
             return Err(
                 view.fault("mode http always uses tcp: remove `protocol`, or use another `mode`")
             );
@@ -117,7 +121,6 @@ impl<'a> Entry<'a> {
         Ok(Entry {
             name,
             protocol,
-            protocol_name,
             mode,
             target,
             published,
@@ -136,11 +139,10 @@ fn long(view: &View<'_>) -> Result<Vec<PortSpec>> {
         published,
         host_ip,
         address,
-        ..
     } = Entry::read(view)?;
     let spec = |target: u16, published: u16| PortSpec {
         name: name.clone(),
-        protocol: protocol.unwrap_or(PortProtocol::Tcp) as i32,
+        protocol: PortProtocol::from(protocol) as i32,
         target: u32::from(target),
         published: u32::from(published),
         mode: mode.unwrap_or(PublishMode::Ingress) as i32,
