@@ -6,6 +6,43 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use model::Node;
 
+/// A constraint that can't be read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("constraint `{expression}`: {why}")]
+pub struct ConstraintError {
+    /// As it was typed.
+    pub expression: String,
+    /// What is wrong with it.
+    pub why: SyntaxError,
+}
+
+/// What is wrong with a constraint, or with its key.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SyntaxError {
+    /// It has neither `==` nor `!=`.
+    #[error("it has no operator; use `<key> == <value>` or `<key> != <value>`")]
+    NoOperator,
+    /// Nothing follows the operator.
+    #[error("it has no value; add one after the operator, such as `node.labels.disk == ssd`")]
+    NoValue,
+    /// The value has this character.
+    #[error(
+        "`{0}` is not allowed in a value; use letters, digits and any of : - _ . * ( ) ? + [ ] \\ ^ $ | /"
+    )]
+    Character(char),
+    /// An address is compared with something else.
+    #[error("node.ip needs an address or a range, such as 10.0.0.7 or 10.0.0.0/24")]
+    NotAddress,
+    /// A key with an invalid label, and its prefix.
+    #[error("`{0}` is not a valid label; use letters, digits and any of - _ . / after `{1}`")]
+    Label(String, String),
+    /// The key is unknown.
+    #[error("`{0}` is not a node attribute; use {KEYS}")]
+    UnknownKey(String),
+}
+
+spec::into_message!(ConstraintError);
+
 /// Something that is true or false of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Constraint {
@@ -41,33 +78,28 @@ const KEYS: &str = "node.id, node.hostname, node.ip, node.role, node.platform.os
 
 impl Constraint {
     /// Reads `<key> == <value>` or `<key> != <value>`. The error names the expression and says what to write.
-    pub fn parse(expression: &str) -> Result<Self, String> {
-        let wrong = |what: &str| format!("constraint `{}`: {what}", expression.trim());
+    pub fn parse(expression: &str) -> Result<Self, ConstraintError> {
+        let wrong = |why| ConstraintError {
+            expression: expression.trim().to_owned(),
+            why,
+        };
         let (key, equal, value) = if let Some((key, value)) = expression.split_once("==") {
             (key, true, value)
         } else if let Some((key, value)) = expression.split_once("!=") {
             (key, false, value)
         } else {
-            return Err(wrong(
-                "it has no operator; use `<key> == <value>` or `<key> != <value>`",
-            ));
+            return Err(wrong(SyntaxError::NoOperator));
         };
         let value = value.trim();
         if value.is_empty() {
-            return Err(wrong(
-                "it has no value; add one after the operator, such as `node.labels.disk == ssd`",
-            ));
+            return Err(wrong(SyntaxError::NoValue));
         }
         if let Some(letter) = value.chars().find(|letter| !may_be_in_value(*letter)) {
-            return Err(wrong(&format!(
-                "`{letter}` is not allowed in a value; use letters, digits and any of : - _ . * ( ) ? + [ ] \\ ^ $ | /"
-            )));
+            return Err(wrong(SyntaxError::Character(letter)));
         }
-        let key = Key::parse(key).map_err(|error| wrong(&error))?;
+        let key = Key::parse(key).map_err(wrong)?;
         if key == Key::Ip && value.parse::<IpAddr>().is_err() && value.parse::<IpNet>().is_err() {
-            return Err(wrong(
-                "node.ip needs an address or a range, such as 10.0.0.7 or 10.0.0.0/24",
-            ));
+            return Err(wrong(SyntaxError::NotAddress));
         }
         Ok(Constraint {
             key,
@@ -109,7 +141,7 @@ impl fmt::Display for Constraint {
 
 impl Key {
     /// Parses the name of an attribute. Its case is ignored, except in the name of a label.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, SyntaxError> {
         let text = text.trim();
         let after = |prefix: &str| {
             let (head, name) = text.split_at_checked(prefix.len())?;
@@ -118,9 +150,9 @@ impl Key {
         if let Some(name) = after(NODE_LABELS).or_else(|| after(ENGINE_LABELS)) {
             let letters = |letter: char| letter.is_ascii_alphanumeric() || "-_./".contains(letter);
             if name.is_empty() || !name.chars().all(letters) {
-                return Err(format!(
-                    "`{text}` is not a valid label; use letters, digits and any of - _ . / after `{}`",
-                    &text[..text.len() - name.len()]
+                return Err(SyntaxError::Label(
+                    text.to_owned(),
+                    text[..text.len() - name.len()].to_owned(),
                 ));
             }
             return Ok(match after(NODE_LABELS) {
@@ -135,7 +167,7 @@ impl Key {
             "node.role" => Ok(Key::Role),
             "node.platform.os" => Ok(Key::Os),
             "node.platform.arch" => Ok(Key::Architecture),
-            _ => Err(format!("`{text}` is not a node attribute; use {KEYS}")),
+            _ => Err(SyntaxError::UnknownKey(text.to_owned())),
         }
     }
 
@@ -242,6 +274,7 @@ mod tests {
             match (Constraint::parse(expression), expected) {
                 (Ok(read), Ok(expected)) => assert_eq!(read.to_string(), *expected),
                 (Err(error), Err(expected)) => {
+                    let error = error.to_string();
                     assert!(error.contains(expected), "{expression}: {error}");
                     assert!(
                         error.starts_with(&format!("constraint `{}`: ", expression.trim())),

@@ -17,6 +17,18 @@ use store::{Change, View};
 
 use crate::constraint::Constraint;
 
+/// An image that can't be removed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "can't remove image {reference}: service {service} runs it; update or remove the service first"
+)]
+pub struct ImageInUse {
+    /// The name of the image.
+    pub reference: String,
+    /// A service that runs it.
+    pub service: String,
+}
+
 /// How long an unused image stays after its name was pushed again, in milliseconds. Somebody may be about to deploy it.
 const SUPERSEDED_GRACE_MS: i64 = 3_600_000;
 /// [`ClusterImage::superseded_ms`] of an image that a person has removed, so that its grace period is over.
@@ -118,14 +130,14 @@ pub fn versions<'v>(
 ///
 /// # Errors
 /// A message for people if a service runs one of them.
-pub fn remove(view: &View, reference: &str) -> Result<Vec<Change>, String> {
+pub fn remove(view: &View, reference: &str) -> Result<Vec<Change>, ImageInUse> {
     let mut changes = Vec::new();
     for image in versions(view, reference) {
         if let Some(service) = services_of(view, image).next() {
-            return Err(format!(
-                "can't remove image {reference}: service {} runs it; update or remove the service first",
-                service.spec.name
-            ));
+            return Err(ImageInUse {
+                reference: reference.to_owned(),
+                service: service.spec.name.clone(),
+            });
         }
         let nameless = ClusterImage {
             superseded_ms: REMOVED_MS,

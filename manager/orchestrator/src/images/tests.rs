@@ -204,5 +204,10 @@ fn an_image_is_not_removed_from_under_a_service() {
     assert_eq!(ids(&state), [OLD], "a rollback needs it");
     assert_eq!(find(&state, NAME), None);
     deploy(&mut state, "w2", OLD, OLD, &[]);
-    assert!(remove(&state, NAME).unwrap_err().contains("service on-w2"));
+    assert!(
+        remove(&state, NAME)
+            .unwrap_err()
+            .to_string()
+            .contains("service on-w2")
+    );
 }

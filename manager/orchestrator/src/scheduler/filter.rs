@@ -97,7 +97,7 @@ impl Filter for ConstraintFilter {
 
     fn explain(&self, group: &Group, node: &NodeInfo) -> String {
         match (&group.constraints, &node.node) {
-            (Err(error), _) => error.clone(),
+            (Err(error), _) => error.to_string(),
             (Ok(constraints), Some(node)) => constraints
                 .iter()
                 .find(|constraint| !constraint.matches(node))

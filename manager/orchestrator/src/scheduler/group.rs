@@ -22,7 +22,7 @@ pub(super) struct Group {
     /// What the node publishes for each of them.
     pub(super) ports: Vec<PortSpec>,
     /// The placement constraints, or the error if one can't be parsed.
-    pub(super) constraints: Result<Vec<Constraint>, String>,
+    pub(super) constraints: Result<Vec<Constraint>, constraint::ConstraintError>,
     /// What the image runs on; empty for anything.
     pub(super) platforms: Vec<Platform>,
     /// The maximum number of the service's tasks on one node; 0 for no limit.

@@ -48,10 +48,10 @@ use slots::Slots;
 pub(crate) use apply_spec::matches_spec;
 pub use apply_spec::{AppliedSpec, apply_spec, remove};
 pub use details::{command_line, of_change as changes, resources};
-pub use promote::{holding, promote};
+pub use promote::{PromoteError, holding, promote};
 pub(crate) use replicated::remaining_slots;
 pub(crate) use revision::is_of;
-pub use rollback::{abort, roll_back, unfinished};
+pub use rollback::{RollbackError, abort, roll_back, unfinished};
 
 /// Plans the next steps of a service. Call it again when the service, one of its tasks, a node or a dependency has changed, at
 /// [`Plan::recheck_ms`], and when all nodes have programmed [`Plan::unacknowledged`]. If the service no longer exists, its remains are

@@ -3,26 +3,38 @@
 use model::{Canary, RolloutState, Service};
 use store::Change;
 
+/// Why the canaries of the named service can't be promoted.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum PromoteError {
+    /// It is being removed.
+    #[error("service `{0}` is being removed")]
+    Removing(String),
+    /// Its update is paused.
+    #[error("the update of service `{0}` is paused; abort it, or update the service")]
+    Paused(String),
+    /// None are waiting.
+    #[error("service `{0}` has no canaries waiting to be promoted")]
+    NoCanaries(String),
+}
+
+spec::into_message!(PromoteError);
+
 /// Lets the other tasks of a service follow its canaries.
 ///
 /// Errors: the service is being removed, or has no canaries that wait to be promoted.
-pub fn promote(service: &Service) -> Result<Vec<Change>, String> {
+pub fn promote(service: &Service) -> Result<Vec<Change>, PromoteError> {
     let name = &service.spec.name;
     if service.removing {
-        return Err(format!("service `{name}` is being removed"));
+        return Err(PromoteError::Removing(name.clone()));
     }
     let mut next = service.clone();
     match &mut next.rollout {
         Some(rollout) if holding(service).is_some() => rollout.promoted = true,
         Some(rollout) if rollout.state() == RolloutState::Paused => {
-            return Err(format!(
-                "the update of service `{name}` is paused; abort it, or update the service"
-            ));
+            return Err(PromoteError::Paused(name.clone()));
         }
         _ => {
-            return Err(format!(
-                "service `{name}` has no canaries waiting to be promoted"
-            ));
+            return Err(PromoteError::NoCanaries(name.clone()));
         }
     }
     Ok(vec![Change::update(next)])

@@ -7,13 +7,38 @@ use store::{Change, View};
 use super::draft::Draft;
 use super::revision;
 
+/// Why the named service can't be rolled back.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RollbackError {
+    /// It is being removed.
+    #[error("service `{0}` is being removed")]
+    Removing(String),
+    /// There is nothing to return to.
+    #[error(
+        "service `{0}` has no previous configuration: it has not been updated since it was created or rolled back"
+    )]
+    NoPrevious(String),
+    /// A rollback can't be aborted.
+    #[error("service `{0}` is already being rolled back")]
+    RollingBack(String),
+    /// There is nothing to abort.
+    #[error("service `{0}` has no update in progress to abort")]
+    NoUpdate(String),
+}
+
+spec::into_message!(RollbackError);
+
 /// Rolls a service back to the specification before its last update. During an update, that is the one before this update.
 ///
 /// Errors: there is no previous specification, or the service is being removed.
-pub fn roll_back(view: &View, service: &Service, now_ms: i64) -> Result<Vec<Change>, String> {
+pub fn roll_back(
+    view: &View,
+    service: &Service,
+    now_ms: i64,
+) -> Result<Vec<Change>, RollbackError> {
     let name = &service.spec.name;
     if service.removing {
-        return Err(format!("service `{name}` is being removed"));
+        return Err(RollbackError::Removing(name.clone()));
     }
     let mut next = service.clone();
     next.previous = Some(Box::new(service.spec.clone()));
@@ -26,9 +51,7 @@ pub fn roll_back(view: &View, service: &Service, now_ms: i64) -> Result<Vec<Chan
         return Ok(changes);
     }
     let Some(previous) = service.previous.as_deref() else {
-        return Err(format!(
-            "service `{name}` has no previous configuration: it has not been updated since it was created or rolled back"
-        ));
+        return Err(RollbackError::NoPrevious(name.clone()));
     };
     if revision::is_same(previous, &service.spec) {
         next.spec = previous.clone();
@@ -53,17 +76,15 @@ pub fn roll_back(view: &View, service: &Service, now_ms: i64) -> Result<Vec<Chan
 /// Aborts an update, and rolls back to the specification before it.
 ///
 /// Errors: no update is in progress or paused, or the service is being removed.
-pub fn abort(view: &View, service: &Service, now_ms: i64) -> Result<Vec<Change>, String> {
+pub fn abort(view: &View, service: &Service, now_ms: i64) -> Result<Vec<Change>, RollbackError> {
     let name = &service.spec.name;
     match &service.rollout {
         Some(rollout) if rollout.state() == RolloutState::RollingBack => {
-            return Err(format!("service `{name}` is already being rolled back"));
+            return Err(RollbackError::RollingBack(name.clone()));
         }
         _ if service.removing || unfinished(service).is_some() => {}
         _ => {
-            return Err(format!(
-                "service `{name}` has no update in progress to abort"
-            ));
+            return Err(RollbackError::NoUpdate(name.clone()));
         }
     }
     roll_back(view, service, now_ms)

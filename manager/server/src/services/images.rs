@@ -28,7 +28,7 @@ pub(super) async fn remove(
         Ok(changes) if changes.is_empty() => Err(Status::not_found(format!(
             "the cluster has no image {name}; `minictl images --cluster` lists its images"
         ))),
-        changes => changes.map_err(Status::failed_precondition),
+        changes => changes.map_err(|why| Status::failed_precondition(why.to_string())),
     };
     manager.change(request_id, remove).await?;
     let after = manager.replica().view();

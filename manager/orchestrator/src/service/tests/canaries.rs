@@ -188,7 +188,7 @@ fn there_must_be_something_to_decide() {
         let service = world.service(&id);
         let promoted = promote(service).expect_err("nothing waits");
         let aborted = abort(&world.state, service, world.now_ms).expect_err("nothing moves");
-        [promoted, aborted]
+        [promoted.to_string(), aborted.to_string()]
     };
     assert_eq!(
         refused(&world),
@@ -203,13 +203,17 @@ fn there_must_be_something_to_decide() {
     world.pass(60_000);
     assert_eq!(state(&world, &id), RolloutState::Paused);
     assert_eq!(
-        promote(world.service(&id)).expect_err("it is paused"),
+        promote(world.service(&id))
+            .expect_err("it is paused")
+            .to_string(),
         "the update of service `web` is paused; abort it, or update the service"
     );
     let aborted = abort(&world.state, world.service(&id), world.now_ms);
     world.commit(aborted.expect("it can be"));
     assert_eq!(
-        abort(&world.state, world.service(&id), world.now_ms).expect_err("it is already"),
+        abort(&world.state, world.service(&id), world.now_ms)
+            .expect_err("it is already")
+            .to_string(),
         "service `web` is already being rolled back"
     );
 }

@@ -166,7 +166,10 @@ fn people_return_there_and_back() {
     assert_eq!((world.running(&id, 2), world.service(&id).revision), (2, 2));
     world.edit(&id, |service| service.removing = true);
     let removing = roll_back(&world.state, world.service(&id), world.now_ms);
-    assert_eq!(removing, Err("service `web` is being removed".into()));
+    assert_eq!(
+        removing.unwrap_err().to_string(),
+        "service `web` is being removed"
+    );
 }
 
 #[test]
