@@ -1,6 +1,7 @@
 //! Garbage collection: deletes unreachable objects, and says why the others are kept.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -88,10 +89,46 @@ pub enum GcKind {
 /// Whether an object is kept.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GcOutcome {
-    /// It is kept, for these reasons.
-    Kept(Vec<String>),
+    /// It is kept, for this reason.
+    Kept(KeepReason),
     /// It is removed.
     Removed,
+}
+
+/// Why an object is kept.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum KeepReason {
+    /// The container with this ID uses it.
+    Container(String),
+    /// These images, containers or leases need the layer or blob.
+    NeededBy(Vec<String>),
+    /// The answer of [`GcOptions::keep`].
+    Requested(String),
+    /// The image can't be read.
+    Damaged,
+    /// Images with names were not to be removed.
+    Named,
+    /// Images without names were not to be removed.
+    Untagged,
+    /// The download is running.
+    Downloading,
+    /// The download was interrupted.
+    Resumable,
+}
+
+impl fmt::Display for KeepReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Container(id) => write!(f, "container {id}"),
+            Self::NeededBy(users) => f.write_str(&users.join(", ")),
+            Self::Requested(reason) => f.write_str(reason),
+            Self::Damaged => f.write_str("it is damaged"),
+            Self::Named => f.write_str("it has a name"),
+            Self::Untagged => f.write_str("only a collection of untagged images takes it"),
+            Self::Downloading => f.write_str("it is being downloaded"),
+            Self::Resumable => f.write_str("a later pull can resume it"),
+        }
+    }
 }
 
 /// Objects that are reachable from names, snapshots and leases, with the reasons.
@@ -301,19 +338,20 @@ impl Store {
             let user = users
                 .get(&record.manifest)
                 .filter(|_| !is_spare(&record, others, options));
-            let outcome = match (&user, &record.reference) {
-                (Some(container), _) => GcOutcome::Kept(vec![format!("container {container}")]),
+            let outcome = match (user, &record.reference) {
+                (Some(container), _) => GcOutcome::Kept(KeepReason::Container(container.clone())),
                 (None, name) if options.unused || (name.is_none() && options.untagged) => {
                     let reason = match unless_damaged(self.image(&record))? {
-                        Some(image) => options.keep.and_then(|keep| keep(&image)),
-                        None => options.keep_damaged.then(|| "it is damaged".to_owned()),
+                        Some(image) => options
+                            .keep
+                            .and_then(|keep| keep(&image))
+                            .map(KeepReason::Requested),
+                        None => options.keep_damaged.then_some(KeepReason::Damaged),
                     };
-                    reason.map_or(GcOutcome::Removed, |reason| GcOutcome::Kept(vec![reason]))
+                    reason.map_or(GcOutcome::Removed, GcOutcome::Kept)
                 }
-                (None, Some(_)) => GcOutcome::Kept(vec!["it has a name".to_owned()]),
-                (None, None) => GcOutcome::Kept(vec![
-                    "only a collection of untagged images takes it".to_owned(),
-                ]),
+                (None, Some(_)) => GcOutcome::Kept(KeepReason::Named),
+                (None, None) => GcOutcome::Kept(KeepReason::Untagged),
             };
             // A damaged image has no ID.
             let id = || match self.image(&record) {
@@ -349,7 +387,7 @@ impl Store {
             let path = self.active_path(&container);
             let size = disk_size(&path)?;
             let outcome = if exists {
-                GcOutcome::Kept(vec![format!("container {container}")])
+                GcOutcome::Kept(KeepReason::Container(container.clone()))
             } else {
                 GcOutcome::Removed
             };
@@ -383,7 +421,7 @@ impl Store {
                 .ok()
                 .and_then(|digest| reachable.get(&digest));
             let outcome = match reasons {
-                Some(reasons) => GcOutcome::Kept(reasons.clone()),
+                Some(reasons) => GcOutcome::Kept(KeepReason::NeededBy(reasons.clone())),
                 None => {
                     to_delete.push(path.clone());
                     GcOutcome::Removed
@@ -409,7 +447,7 @@ impl Store {
         for name in names_in(&directory)? {
             let path = directory.join(&name);
             let outcome = if is_locked(&path) {
-                GcOutcome::Kept(vec!["it is being downloaded".to_owned()])
+                GcOutcome::Kept(KeepReason::Downloading)
             } else if options
                 .downloads_older_than
                 .is_some_and(|age| idle_for(&path) >= age)
@@ -417,7 +455,7 @@ impl Store {
                 to_delete.push(path.clone());
                 GcOutcome::Removed
             } else {
-                GcOutcome::Kept(vec!["a later pull can resume it".to_owned()])
+                GcOutcome::Kept(KeepReason::Resumable)
             };
             report.items.push(GcItem {
                 kind: GcKind::Download,

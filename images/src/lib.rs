@@ -48,7 +48,7 @@ pub use config_file::CredentialLocation;
 pub use digest::{Digest, DigestError};
 pub use disk_usage::{DiskUsage, StoredObject};
 pub use error::{Error, ErrorKind, Result};
-pub use gc::{GcItem, GcKind, GcOptions, GcOutcome, GcReport, KeepImage};
+pub use gc::{GcItem, GcKind, GcOptions, GcOutcome, GcReport, KeepImage, KeepReason};
 pub use layer::{Change, ChangeKind, LayerOptions};
 pub use local::LayerDraft;
 pub use login::{check_credentials, log_in, log_out, registry_of};

@@ -1,6 +1,6 @@
 //! `minictl image prune`: removes images that nothing uses.
 
-use engine::{Container, ImagePrune, PruneReport};
+use engine::{Container, ImagePrune, KeepReason, PruneReport};
 use jiff::Timestamp;
 use spec::size::ByteSize;
 use spec::units::decimal;
@@ -97,14 +97,14 @@ fn warning(args: &Args) -> String {
 }
 
 /// A table of the images that stay. The store knows containers by their IDs, and people by their names.
-fn kept(images: &[(String, String)], containers: &[Container]) -> Table {
+fn kept(images: &[(String, KeepReason)], containers: &[Container]) -> Table {
     let mut table = Table::new(["KEPT IMAGE", "REASON"]);
     for (image, reason) in images {
         let user = containers
             .iter()
-            .find(|container| reason.ends_with(container.id()));
+            .find(|container| matches!(reason, KeepReason::Container(id) if id == container.id()));
         let reason = user.map_or_else(
-            || reason.clone(),
+            || reason.to_string(),
             |user| format!("container {} uses it", user.record.name),
         );
         table.row([image.clone(), reason]);

@@ -140,10 +140,10 @@ pub use images::layer::expand_xz_or_bzip2;
 pub use images::store::{BlobStatus, Ingest, StoreError};
 pub use images::{
     Change, ChangeKind, CredentialLocation, CredentialSource, Credentials, Damage, Digest,
-    DiskUsage, GcKind, Image, ImageSummary, LayerState, ListEntry, Loaded, ManifestList, Peers,
-    Platform, Progress, PullEvent, PullOptions, PushEvent, Pushed, Reference, Remedy, RemoteImage,
-    Removed, Repository, StoredObject, UploadState, credentials, log_in, log_out, look_up,
-    registry_of, remote_manifest, search,
+    DiskUsage, GcKind, Image, ImageSummary, KeepReason, LayerState, ListEntry, Loaded,
+    ManifestList, Peers, Platform, Progress, PullEvent, PullOptions, PushEvent, Pushed, Reference,
+    Remedy, RemoteImage, Removed, Repository, StoredObject, UploadState, credentials, log_in,
+    log_out, look_up, registry_of, remote_manifest, search,
 };
 pub use isolation::apparmor::apparmor_problem;
 pub use lifecycle::heal::HealReport;

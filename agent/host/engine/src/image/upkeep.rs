@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use images::{Damage, Digest, GcKind, GcOptions, GcOutcome, Image, Reference, VerifyOptions};
+use images::{
+    Damage, Digest, GcKind, GcOptions, GcOutcome, Image, KeepReason, Reference, VerifyOptions,
+};
 
 use crate::container::records;
 use crate::engine::Engine;
@@ -44,7 +46,7 @@ pub struct ImagePruneReport {
     /// The names that were removed, and the IDs of the images that are gone.
     pub removed: Vec<String>,
     /// Those that stay, each with the reason.
-    pub kept: Vec<(String, String)>,
+    pub kept: Vec<(String, KeepReason)>,
     /// Bytes that were freed.
     pub space: u64,
 }
@@ -81,9 +83,7 @@ impl Engine {
         for item in collected.items {
             match (item.kind, item.outcome) {
                 (GcKind::Image, GcOutcome::Removed) => report.removed.push(item.name),
-                (GcKind::Image, GcOutcome::Kept(reasons)) => {
-                    report.kept.push((item.name, reasons.join(", ")))
-                }
+                (GcKind::Image, GcOutcome::Kept(reason)) => report.kept.push((item.name, reason)),
                 _ => {}
             }
         }
