@@ -11,6 +11,31 @@ use super::hosts::{HostRanges, overlaps};
 use super::{INGRESS, attached_networks};
 use crate::Plan;
 
+/// Why a network gets no range of addresses.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RangeError {
+    /// The stored range is invalid.
+    #[error("its range `{0}` can't be read")]
+    Unreadable(String),
+    /// The requested range is invalid.
+    #[error("subnet `{0}` is not a valid range; use one such as 10.1.0.0/24")]
+    Invalid(String),
+    /// The requested range has too few addresses.
+    #[error("subnet {0} is too small; choose /{MAX_PREFIX} or a larger one")]
+    TooSmall(Ipv4Net),
+    /// The requested range, and a reserved one.
+    #[error("subnet {0} overlaps the reserved range {1}; use a private one, such as 10.1.0.0/24")]
+    Reserved(Ipv4Net, Ipv4Net),
+    /// The requested range, and the range and name of another network.
+    #[error("subnet {0} overlaps {1} of network `{2}`; choose another one")]
+    Taken(Ipv4Net, Ipv4Net, String),
+    /// The length of the prefix, the pools, and a note on what hosts use of them.
+    #[error(
+        "no /{0} range is left in {1}{2}: add another pool with `minictl cluster update --default-addr-pool`, or set a subnet for the network"
+    )]
+    Exhausted(u8, String, String),
+}
+
 /// A smaller range has no room for a gateway, a service and a task.
 const MAX_PREFIX: u8 = 29;
 /// Ranges that no network may use: "this network", loopback, link-local, and multicast with all above it (RFC 6890).
@@ -62,7 +87,7 @@ pub(super) fn allocate(view: &View, hosts: &HostRanges<'_>) -> Networks {
                     network.subnet = subnet.to_string();
                     network.trouble.clear();
                 }
-                Err(trouble) => network.trouble = trouble,
+                Err(trouble) => network.trouble = trouble.to_string(),
             }
         }
     }
@@ -99,7 +124,7 @@ pub(super) fn report_overlaps(networks: &mut Networks, hosts: &HostRanges<'_>) {
 pub fn check_pools<'a>(
     settings: &ClusterSpec,
     nodes: impl Iterator<Item = &'a Node>,
-) -> Result<(), String> {
+) -> Result<(), RangeError> {
     let hosts = HostRanges::new(nodes);
     UsedRanges::new(&Networks::new(), &hosts)
         .free_range(settings)
@@ -170,10 +195,10 @@ impl<'a> UsedRanges<'a> {
         &mut self,
         network: &Network,
         settings: &ClusterSpec,
-    ) -> Result<Ipv4Net, String> {
+    ) -> Result<Ipv4Net, RangeError> {
         let subnet = if !network.subnet.is_empty() {
             let range = network.subnet.parse();
-            range.map_err(|_| format!("its range `{}` can't be read", network.subnet))?
+            range.map_err(|_| RangeError::Unreadable(network.subnet.clone()))?
         } else {
             match self.requested_range(&network.spec.subnets)? {
                 Some(range) => range,
@@ -187,16 +212,14 @@ impl<'a> UsedRanges<'a> {
     }
 
     /// The first requested IPv4 range. The IPv6 range is derived elsewhere.
-    fn requested_range(&self, subnets: &[String]) -> Result<Option<Ipv4Net>, String> {
+    fn requested_range(&self, subnets: &[String]) -> Result<Option<Ipv4Net>, RangeError> {
         let mut requested = None;
         for subnet in subnets {
             match subnet.parse::<IpNet>() {
                 Ok(IpNet::V4(range)) => requested = requested.or(Some(range.trunc())),
                 Ok(IpNet::V6(_)) => {}
                 Err(_) => {
-                    return Err(format!(
-                        "subnet `{subnet}` is not a valid range; use one such as 10.1.0.0/24"
-                    ));
+                    return Err(RangeError::Invalid(subnet.clone()));
                 }
             }
         }
@@ -204,26 +227,20 @@ impl<'a> UsedRanges<'a> {
             return Ok(None);
         };
         if range.prefix_len() > MAX_PREFIX {
-            return Err(format!(
-                "subnet {range} is too small; choose /{MAX_PREFIX} or a larger one"
-            ));
+            return Err(RangeError::TooSmall(range));
         }
         let overlaps = |other: &&Ipv4Net| other.contains(&range) || range.contains(*other);
         if let Some(reserved) = RESERVED.iter().find(overlaps) {
-            return Err(format!(
-                "subnet {range} overlaps the reserved range {reserved}; use a private one, such as 10.1.0.0/24"
-            ));
+            return Err(RangeError::Reserved(range, *reserved));
         }
         match self.overlapping(range) {
             None => Ok(Some(range)),
-            Some((other, name)) => Err(format!(
-                "subnet {range} overlaps {other} of network `{name}`; choose another one"
-            )),
+            Some((other, name)) => Err(RangeError::Taken(range, *other, name.clone())),
         }
     }
 
     /// The lowest free range of the cluster's pools, preferably not near the hosts.
-    fn free_range(&self, settings: &ClusterSpec) -> Result<Ipv4Net, String> {
+    fn free_range(&self, settings: &ClusterSpec) -> Result<Ipv4Net, RangeError> {
         let length = u8::try_from(settings.subnet_length)
             .ok()
             .filter(|length| (1..=MAX_PREFIX).contains(length))
@@ -237,10 +254,7 @@ impl<'a> UsedRanges<'a> {
         find(false).or_else(|| find(true)).ok_or_else(|| {
             let used = pools.iter().find_map(|pool| self.hosts.users_of(*pool));
             let used = used.map_or_else(String::new, |users| format!(" (hosts use {users})"));
-            format!(
-                "no /{length} range is left in {}{used}: add another pool with `minictl cluster update --default-addr-pool`, or set a subnet for the network",
-                settings.address_pools.join(", ")
-            )
+            RangeError::Exhausted(length, settings.address_pools.join(", "), used)
         })
     }
 

@@ -20,20 +20,41 @@ use store::View;
 use crate::constraint::{Constraint, Key};
 use crate::{allocator, data};
 
+/// A service that is refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{}", named(.name, .why))]
+pub struct InvalidService {
+    /// Its name, which may be empty.
+    pub name: String,
+    /// The first rule that it breaks, and what to change.
+    pub why: String,
+}
+
+spec::into_message!(InvalidService);
+
 /// The name of a stack, a separator, and the name of a service. DNS labels have at most 63 characters.
 const MAX_NAME_LENGTH: usize = 63 + 1 + 63;
 /// More tasks than any cluster runs, so probably a mistake.
 const MAX_REPLICAS: u64 = 1_000_000;
 
 /// Returns warnings about a service. The error says what to change. Networks, secrets and configs are looked up in the view.
-pub fn service(view: &View, spec: &ServiceSpec) -> Result<Vec<String>, String> {
-    let named = |error: String| match spec.name.as_str() {
-        "" => error,
-        name => format!("service `{name}`: {error}"),
-    };
+pub fn service(view: &View, spec: &ServiceSpec) -> Result<Vec<String>, InvalidService> {
     let mut warnings = Vec::new();
-    check_all(view, spec, &mut warnings).map_err(named)?;
-    Ok(warnings.into_iter().map(named).collect())
+    check_all(view, spec, &mut warnings).map_err(|why| InvalidService {
+        name: spec.name.clone(),
+        why,
+    })?;
+    Ok(warnings
+        .iter()
+        .map(|text| named(&spec.name, text))
+        .collect())
+}
+
+fn named(service: &str, text: &str) -> String {
+    match service {
+        "" => text.to_owned(),
+        name => format!("service `{name}`: {text}"),
+    }
 }
 
 fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), String> {

@@ -269,9 +269,9 @@ fn deploy_service(
         }
     }
     objects::check_uses(ahead, requested)?;
-    draft
-        .warnings
-        .extend(check::service(ahead, requested).map_err(StackError::Service)?);
+    draft.warnings.extend(
+        check::service(ahead, requested).map_err(|why| StackError::Service(why.to_string()))?,
+    );
     let service_id = known.map_or("", |known| known.id.as_str());
     let obstacle = feasible::obstacle(ahead, service_id, requested);
     let mut spec = requested.clone();

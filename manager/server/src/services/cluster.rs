@@ -255,7 +255,7 @@ pub fn check_pools<'a>(
     spec: &ClusterSpec,
     nodes: impl Iterator<Item = &'a Node>,
 ) -> Result<(), Status> {
-    allocator::check_pools(spec, nodes).map_err(Status::invalid_argument)
+    allocator::check_pools(spec, nodes).map_err(|why| Status::invalid_argument(why.to_string()))
 }
 
 /// Refuses invalid settings, and names them: INVALID_ARGUMENT.

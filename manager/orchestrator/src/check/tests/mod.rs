@@ -113,7 +113,7 @@ fn on(host_ip: &str) -> PortSpec {
 fn check(change: impl FnOnce(&mut ServiceSpec)) -> Result<Vec<String>, String> {
     let mut spec = sound();
     change(&mut spec);
-    super::service(&view(), &spec)
+    Ok(super::service(&view(), &spec)?)
 }
 
 type Change1 = fn(&mut ServiceSpec);
