@@ -265,7 +265,7 @@ pub(crate) async fn fetch_member(client: &Client, digest: &Digest) -> Result<(Ve
 
 fn parse(client: &Client, fetched: &FetchedManifest) -> Result<Document> {
     manifest::parse(&fetched.bytes, fetched.content_type.as_deref())
-        .map_err(|reason| not_valid(client, reason))
+        .map_err(|reason| not_valid(client, reason.to_string()))
 }
 
 fn not_valid(client: &Client, reason: String) -> Error {

@@ -7,24 +7,35 @@ use serde::Deserialize;
 
 use crate::auth::Credentials;
 
+/// A credential helper that fails. The message follows the name of the file.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(super) enum HelperError {
+    #[error("names the credential helper {0:?}, which is not a valid program name")]
+    Name(String),
+    #[error(
+        "names the credential helper {0}, which can't be run: {1}; install it, or remove it from the file"
+    )]
+    Start(String, String),
+    #[error("names the credential helper {0}, which failed: {1}")]
+    Failed(String, String),
+    #[error("names the credential helper {0}, whose output is not valid: {1}")]
+    Output(String, String),
+}
+
 /// The user name that marks the secret as an identity token.
 const TOKEN_USER: &str = "<token>";
 
 /// Gets the credentials for a registry, given by its key in Docker's file.
-pub(super) fn get(name: &str, registry: &str) -> Result<Credentials, String> {
+pub(super) fn get(name: &str, registry: &str) -> Result<Credentials, HelperError> {
     let output = run(name, "get", registry)?;
     if !output.success && output.stdout.contains("credentials not found") {
         return Ok(Credentials::Anonymous);
     }
     if !output.success {
-        return Err(output.error_message());
+        return Err(output.error());
     }
-    let credentials: HelperCredentials = serde_json::from_str(&output.stdout).map_err(|error| {
-        format!(
-            "names the credential helper {}, whose output is not valid: {error}",
-            output.program
-        )
-    })?;
+    let credentials: HelperCredentials = serde_json::from_str(&output.stdout)
+        .map_err(|error| HelperError::Output(output.program.clone(), error.to_string()))?;
     Ok(match credentials.username.as_str() {
         "" if credentials.secret.is_empty() => Credentials::Anonymous,
         TOKEN_USER => Credentials::IdentityToken(credentials.secret),
@@ -36,12 +47,12 @@ pub(super) fn get(name: &str, registry: &str) -> Result<Credentials, String> {
 }
 
 /// Stores credentials: JSON with `ServerURL`, `Username` and `Secret`.
-pub(super) fn store(name: &str, credentials: &str) -> Result<(), String> {
+pub(super) fn store(name: &str, credentials: &str) -> Result<(), HelperError> {
     run(name, "store", credentials).and_then(HelperOutput::into_result)
 }
 
 /// Erases the credentials for a registry.
-pub(super) fn erase(name: &str, registry: &str) -> Result<(), String> {
+pub(super) fn erase(name: &str, registry: &str) -> Result<(), HelperError> {
     run(name, "erase", registry).and_then(HelperOutput::into_result)
 }
 
@@ -61,30 +72,24 @@ struct HelperOutput {
 }
 
 impl HelperOutput {
-    fn into_result(self) -> Result<(), String> {
+    fn into_result(self) -> Result<(), HelperError> {
         match self.success {
             true => Ok(()),
-            false => Err(self.error_message()),
+            false => Err(self.error()),
         }
     }
 
-    fn error_message(&self) -> String {
+    fn error(&self) -> HelperError {
         let text = format!("{}{}", self.stdout, self.stderr);
-        format!(
-            "names the credential helper {}, which failed: {}",
-            self.program,
-            text.trim()
-        )
+        HelperError::Failed(self.program.clone(), text.trim().to_owned())
     }
 }
 
 /// Runs `docker-credential-NAME ACTION`, which reads `input`.
-fn run(name: &str, action: &str, input: &str) -> Result<HelperOutput, String> {
+fn run(name: &str, action: &str, input: &str) -> Result<HelperOutput, HelperError> {
     let program = format!("docker-credential-{name}");
     if name.is_empty() || name.contains('/') {
-        return Err(format!(
-            "names the credential helper {name:?}, which is not a valid program name"
-        ));
+        return Err(HelperError::Name(name.to_owned()));
     }
     let run = || -> io::Result<std::process::Output> {
         let mut command = Command::new(&program);
@@ -101,9 +106,7 @@ fn run(name: &str, action: &str, input: &str) -> Result<HelperOutput, String> {
         }
         child.wait_with_output()
     };
-    let output = run().map_err(|error| {
-        format!("names the credential helper {program}, which can't be run: {error}; install it, or remove it from the file")
-    })?;
+    let output = run().map_err(|error| HelperError::Start(program.clone(), error.to_string()))?;
     Ok(HelperOutput {
         program,
         success: output.status.success(),

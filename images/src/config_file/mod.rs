@@ -99,7 +99,7 @@ pub(crate) fn load(path: &Path, registry: &str) -> Result<Credentials> {
     let fail = |reason| configuration_error(path, reason);
     let config = parse_file(path)?;
     if let Some(helper) = config.helper_for(registry) {
-        let found = helper::get(helper, key(registry)).map_err(fail)?;
+        let found = helper::get(helper, key(registry)).map_err(|why| fail(why.to_string()))?;
         if found != Credentials::Anonymous {
             return Ok(found);
         }
@@ -184,10 +184,10 @@ pub(crate) fn erase(path: &Path, registry: &str) -> Result<bool> {
     Ok(known)
 }
 
-fn configuration_error(path: &Path, reason: String) -> Error {
+fn configuration_error(path: &Path, reason: impl ToString) -> Error {
     Error::Configuration {
         object: format!("credentials file {}", path.display()),
-        reason,
+        reason: reason.to_string(),
     }
 }
 

@@ -93,7 +93,10 @@ impl<'a> Archive<'a> {
                 EntryType::GNULongLink => once(&mut long_link, self.extension(&header)?)?,
                 EntryType::XHeader => {
                     let bytes = self.extension(&header)?;
-                    once(&mut pax, Pax::parse(&bytes).map_err(broken)?)?;
+                    once(
+                        &mut pax,
+                        Pax::parse(&bytes).map_err(|why| broken(why.to_string()))?,
+                    )?;
                 }
                 // Global defaults are ignored. In practice, they are comments.
                 EntryType::XGlobalHeader => drop(self.extension(&header)?),

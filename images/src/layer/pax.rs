@@ -5,6 +5,21 @@
 
 use std::ffi::CString;
 
+/// A header that can't be read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(super) enum PaxError {
+    #[error("a PAX record is malformed")]
+    Malformed,
+    #[error("an extended attribute's name holds a zero byte")]
+    ZeroInName,
+    #[error("the PAX value of {0} holds a zero byte")]
+    ZeroInValue(String),
+    #[error("the PAX value of {0} is not a number")]
+    NotNumber(String),
+    #[error("the PAX value of mtime is not a time")]
+    NotTime,
+}
+
 /// The extended headers of one entry. Missing keys are `None`.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Pax {
@@ -25,7 +40,7 @@ pub(super) struct Pax {
 
 impl Pax {
     /// Parses all records of an extended header.
-    pub(super) fn parse(mut bytes: &[u8]) -> Result<Pax, String> {
+    pub(super) fn parse(mut bytes: &[u8]) -> Result<Pax, PaxError> {
         let mut pax = Pax::default();
         while !bytes.is_empty() {
             let (key, value, rest) = record(bytes)?;
@@ -35,7 +50,7 @@ impl Pax {
         Ok(pax)
     }
 
-    fn set(&mut self, key: &[u8], value: &[u8]) -> Result<(), String> {
+    fn set(&mut self, key: &[u8], value: &[u8]) -> Result<(), PaxError> {
         match key {
             b"path" => self.path = text(key, value)?,
             b"linkpath" => self.link = text(key, value)?,
@@ -48,8 +63,7 @@ impl Pax {
             _ if key.starts_with(b"GNU.sparse.") => self.sparse = true,
             _ => {
                 if let Some(name) = key.strip_prefix(b"SCHILY.xattr.") {
-                    let name = CString::new(name)
-                        .map_err(|_| "an extended attribute's name holds a zero byte".to_owned())?;
+                    let name = CString::new(name).map_err(|_| PaxError::ZeroInName)?;
                     self.xattrs.retain(|(known, _)| *known != name);
                     self.xattrs.push((name, value.to_vec()));
                 }
@@ -63,26 +77,25 @@ impl Pax {
 type Record<'a> = (&'a [u8], &'a [u8], &'a [u8]);
 
 /// Splits the first `"LENGTH KEY=VALUE\n"` off.
-fn record(bytes: &[u8]) -> Result<Record<'_>, String> {
-    let malformed = || "a PAX record is malformed".to_owned();
+fn record(bytes: &[u8]) -> Result<Record<'_>, PaxError> {
     let space = bytes
         .iter()
         .take(20)
         .position(|byte| *byte == b' ')
-        .ok_or_else(malformed)?;
+        .ok_or(PaxError::Malformed)?;
     let length = decimal(&bytes[..space])
         .and_then(|length| usize::try_from(length).ok())
-        .ok_or_else(malformed)?;
+        .ok_or(PaxError::Malformed)?;
     if length <= space + 1 || length > bytes.len() || bytes[length - 1] != b'\n' {
-        return Err(malformed());
+        return Err(PaxError::Malformed);
     }
     let body = &bytes[space + 1..length - 1];
     let equals = body
         .iter()
         .position(|byte| *byte == b'=')
-        .ok_or_else(malformed)?;
+        .ok_or(PaxError::Malformed)?;
     if equals == 0 || body[..equals].contains(&0) {
-        return Err(malformed());
+        return Err(PaxError::Malformed);
     }
     Ok((&body[..equals], &body[equals + 1..], &bytes[length..]))
 }
@@ -95,34 +108,29 @@ pub(super) fn decimal(digits: &[u8]) -> Option<u64> {
 }
 
 /// An empty value removes an earlier one.
-fn text(key: &[u8], value: &[u8]) -> Result<Option<Vec<u8>>, String> {
+fn text(key: &[u8], value: &[u8]) -> Result<Option<Vec<u8>>, PaxError> {
     if value.contains(&0) {
-        return Err(format!(
-            "the PAX value of {} holds a zero byte",
-            String::from_utf8_lossy(key)
+        return Err(PaxError::ZeroInValue(
+            String::from_utf8_lossy(key).to_string(),
         ));
     }
     Ok((!value.is_empty()).then(|| value.to_vec()))
 }
 
-fn number(key: &[u8], value: &[u8]) -> Result<Option<u64>, String> {
+fn number(key: &[u8], value: &[u8]) -> Result<Option<u64>, PaxError> {
     if value.is_empty() {
         return Ok(None);
     }
-    decimal(value).map(Some).ok_or_else(|| {
-        format!(
-            "the PAX value of {} is not a number",
-            String::from_utf8_lossy(key)
-        )
-    })
+    decimal(value)
+        .map(Some)
+        .ok_or_else(|| PaxError::NotNumber(String::from_utf8_lossy(key).to_string()))
 }
 
 /// Parses `[-]SECONDS[.FRACTION]`. Digits beyond nanoseconds are ignored.
-fn time(value: &[u8]) -> Result<Option<(i64, u32)>, String> {
+fn time(value: &[u8]) -> Result<Option<(i64, u32)>, PaxError> {
     if value.is_empty() {
         return Ok(None);
     }
-    let wrong = || "the PAX value of mtime is not a time".to_owned();
     let (negative, digits) = match value.strip_prefix(b"-") {
         Some(rest) => (true, rest),
         None => (false, value),
@@ -132,11 +140,11 @@ fn time(value: &[u8]) -> Result<Option<(i64, u32)>, String> {
         .next()
         .and_then(decimal)
         .and_then(|seconds| i64::try_from(seconds).ok())
-        .ok_or_else(wrong)?;
+        .ok_or(PaxError::NotTime)?;
     let mut nanoseconds = 0u32;
     if let Some(fraction) = parts.next() {
         if !fraction.iter().all(u8::is_ascii_digit) {
-            return Err(wrong());
+            return Err(PaxError::NotTime);
         }
         for index in 0..9 {
             nanoseconds = nanoseconds * 10
@@ -161,7 +169,8 @@ mod tests {
         match expected {
             Ok(pax) => assert_eq!(got, Ok(pax), "{}", String::from_utf8_lossy(bytes)),
             Err(part) => assert!(
-                got.as_ref().is_err_and(|message| message.contains(part)),
+                got.as_ref()
+                    .is_err_and(|error| error.to_string().contains(part)),
                 "{}: {got:?}",
                 String::from_utf8_lossy(bytes)
             ),

@@ -12,6 +12,37 @@ use crate::media_type::{
 };
 use crate::platform::Platform;
 
+/// Why a document is neither a usable manifest nor an index.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ManifestError {
+    #[error("it is not an image manifest{0}: {1}")]
+    Malformed(String, String),
+    #[error("it is not an image manifest{0}; is this a registry, or does a proxy require a login?")]
+    NotJson(String),
+    #[error(
+        "its manifest has schema 1, which is no longer supported; push it again with a newer tool"
+    )]
+    Schema1,
+    #[error("it is both an index and a manifest")]
+    Both,
+    #[error("it is neither an image manifest nor an index{0}")]
+    Neither(String),
+    #[error("its media type is {0}, but its content is something else")]
+    MediaType(String),
+    #[error("it has no configuration")]
+    NoConfig,
+    #[error("it is not a container image: its configuration is of type {0}")]
+    ConfigType(String),
+    #[error(
+        "layer {0} must be downloaded from {1}, not from a registry; images with such layers are not supported"
+    )]
+    ForeignLayer(String, String),
+    #[error("layer {0} is of type {1:?}, which is not a file system layer")]
+    LayerType(String, String),
+    #[error(transparent)]
+    Digest(#[from] crate::digest::DigestError),
+}
+
 /// How deep indexes may be nested.
 pub(crate) const MAX_NESTING: u32 = 2;
 
@@ -136,18 +167,18 @@ struct RawPlatform {
 }
 
 /// Parses a document. `content_type` is the header of the response that it came from, if there was one.
-pub(crate) fn parse(bytes: &[u8], content_type: Option<&str>) -> Result<Document, String> {
+pub(crate) fn parse(bytes: &[u8], content_type: Option<&str>) -> Result<Document, ManifestError> {
     let named = content_type.map_or_else(String::new, |name| format!(" ({name})"));
     let raw: RawDocument = serde_json::from_slice(bytes).map_err(|error| match bytes.first() {
-        Some(b'{') => format!("it is not an image manifest{named}: {error}"),
-        _ => format!("it is not an image manifest{named}; is this a registry, or does a proxy require a login?"),
+        Some(b'{') => ManifestError::Malformed(named.clone(), error.to_string()),
+        _ => ManifestError::NotJson(named.clone()),
     })?;
     let own = raw.media_type.as_deref();
     if own.or(content_type).is_some_and(is_schema_1)
         || raw.schema_version == 1
         || raw.schema_1_layers.is_some()
     {
-        return Err("its manifest has schema 1, which is no longer supported; push it again with a newer tool".to_owned());
+        return Err(ManifestError::Schema1);
     }
     let is_index = match (
         raw.manifests.is_some(),
@@ -155,11 +186,9 @@ pub(crate) fn parse(bytes: &[u8], content_type: Option<&str>) -> Result<Document
     ) {
         (true, false) => true,
         (false, true) => false,
-        (true, true) => return Err("it is both an index and a manifest".to_owned()),
+        (true, true) => return Err(ManifestError::Both),
         (false, false) => {
-            return Err(format!(
-                "it is neither an image manifest nor an index{named}"
-            ));
+            return Err(ManifestError::Neither(named));
         }
     };
     for name in [own, content_type].into_iter().flatten() {
@@ -169,9 +198,7 @@ pub(crate) fn parse(bytes: &[u8], content_type: Option<&str>) -> Result<Document
             _ => continue,
         };
         if says_index != is_index {
-            return Err(format!(
-                "its media type is {name}, but its content is something else"
-            ));
+            return Err(ManifestError::MediaType(name.to_owned()));
         }
     }
     if let Some(entries) = raw.manifests {
@@ -181,12 +208,9 @@ pub(crate) fn parse(bytes: &[u8], content_type: Option<&str>) -> Result<Document
             .map(index_entry);
         return Ok(Document::Index(entries.collect::<Result<_, _>>()?));
     }
-    let config = raw.config.ok_or("it has no configuration")?;
+    let config = raw.config.ok_or(ManifestError::NoConfig)?;
     if !config.media_type.is_empty() && !is_image_config(&config.media_type) {
-        return Err(format!(
-            "it is not a container image: its configuration is of type {}",
-            config.media_type
-        ));
+        return Err(ManifestError::ConfigType(config.media_type));
     }
     let layers = raw.layers.unwrap_or_default().into_iter().map(layer);
     Ok(Document::Manifest(Manifest {
@@ -252,7 +276,7 @@ fn is_attestation(entry: &RawDescriptor) -> bool {
     kind.is_some() || unknown
 }
 
-fn index_entry(entry: RawDescriptor) -> Result<IndexEntry, String> {
+fn index_entry(entry: RawDescriptor) -> Result<IndexEntry, ManifestError> {
     let platform = entry
         .platform
         .filter(|platform| !platform.os.is_empty() && !platform.architecture.is_empty())
@@ -264,39 +288,29 @@ fn index_entry(entry: RawDescriptor) -> Result<IndexEntry, String> {
             )
         });
     Ok(IndexEntry {
-        digest: digest(&entry.digest)?,
+        digest: entry.digest.parse()?,
         platform,
         annotations: entry.annotations.unwrap_or_default(),
     })
 }
 
-fn layer(entry: RawDescriptor) -> Result<Blob, String> {
+fn layer(entry: RawDescriptor) -> Result<Blob, ManifestError> {
     let urls = entry.urls.iter().flatten().next();
     if let (true, Some(url)) | (_, Some(url)) = (is_foreign(&entry.media_type), urls) {
-        return Err(format!(
-            "layer {} must be downloaded from {url}, not from a registry; images with such layers are not supported",
-            entry.digest
-        ));
+        return Err(ManifestError::ForeignLayer(entry.digest, url.clone()));
     }
     if !is_layer(&entry.media_type) {
-        return Err(format!(
-            "layer {} is of type {:?}, which is not a file system layer",
-            entry.digest, entry.media_type
-        ));
+        return Err(ManifestError::LayerType(entry.digest, entry.media_type));
     }
     blob(entry)
 }
 
-fn blob(entry: RawDescriptor) -> Result<Blob, String> {
+fn blob(entry: RawDescriptor) -> Result<Blob, ManifestError> {
     Ok(Blob {
-        digest: digest(&entry.digest)?,
+        digest: entry.digest.parse()?,
         size: entry.size,
         media_type: entry.media_type,
     })
-}
-
-fn digest(text: &str) -> Result<Digest, String> {
-    text.parse().map_err(|error| format!("{error}"))
 }
 
 #[cfg(test)]

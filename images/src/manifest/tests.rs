@@ -115,7 +115,7 @@ fn refuses_what_is_not_an_image() {
     ] {
         match parse(text.as_bytes(), content_type) {
             Ok(document) => panic!("{text} was read as {document:?}"),
-            Err(error) => assert!(error.contains(reason), "{text}: {error}"),
+            Err(error) => assert!(error.to_string().contains(reason), "{text}: {error}"),
         }
     }
 }

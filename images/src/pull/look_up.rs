@@ -47,7 +47,7 @@ pub fn describe(reference: &Reference, options: &PullOptions) -> Result<RemoteDe
     let document = parse(&fetched.bytes, fetched.content_type.as_deref());
     let document = document.map_err(|reason| Error::Invalid {
         object: format!("manifest of {reference} from {}", fetched.host),
-        reason,
+        reason: reason.to_string(),
     })?;
     let image = RemoteImage {
         digest: fetched.digest,

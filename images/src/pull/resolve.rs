@@ -247,7 +247,7 @@ impl Resolver<'_> {
             let from = host.map_or_else(String::new, |host| format!(" from {host}"));
             Error::Invalid {
                 object: format!("manifest {digest:.19} of {}{from}", self.client.image()),
-                reason,
+                reason: reason.to_string(),
             }
         })
     }

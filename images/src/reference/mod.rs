@@ -5,6 +5,37 @@ use std::str::FromStr;
 
 use crate::digest::{Digest, DigestError};
 
+/// What is wrong with the name of an image.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+enum NameError {
+    #[error("it is empty; use a name such as redis:7")]
+    Empty,
+    #[error("64 hexadecimal digits are an image ID, not a name")]
+    Id,
+    #[error("invalid digest: {0}")]
+    Digest(String),
+    #[error("{0:?} is not a valid HOST[:PORT]")]
+    Registry(String),
+    #[error("{0} is not a valid port; the highest is 65535")]
+    Port(String),
+    #[error("repository name {0:?} must be lowercase")]
+    Uppercase(String),
+    #[error("the repository name is longer than {MAX_REPOSITORY} characters")]
+    LongRepository,
+    #[error("repository name {0:?} has an empty part")]
+    EmptyPart(String),
+    #[error(
+        "{0:?} in the repository name is not valid: use a-z and 0-9, separated by one '.', one or two '_', or '-'"
+    )]
+    Part(String),
+    #[error("the tag is longer than {MAX_TAG} characters")]
+    LongTag,
+    #[error(
+        "tag {0:?} is not valid: use letters, digits, '_', '.' and '-', and don't start with '.' or '-'"
+    )]
+    Tag(String),
+}
+
 /// The default registry.
 pub const DEFAULT_REGISTRY: &str = "docker.io";
 /// What stands in place of a registry in the names of images that a cluster keeps itself.
@@ -33,7 +64,7 @@ pub struct ReferenceError {
     /// The text, shortened if it is long.
     pub text: String,
     /// What is wrong with it.
-    pub reason: String,
+    reason: NameError,
 }
 
 impl Reference {
@@ -135,18 +166,18 @@ impl FromStr for Reference {
 }
 
 /// The grammar of distribution's `reference` package, with its normalisation of short names.
-fn parse(text: &str) -> Result<Reference, String> {
+fn parse(text: &str) -> Result<Reference, NameError> {
     if text.is_empty() {
-        return Err("it is empty; use a name such as redis:7".to_owned());
+        return Err(NameError::Empty);
     }
     if text.len() == 64 && text.bytes().all(is_hex) {
-        return Err("64 hexadecimal digits are an image ID, not a name".to_owned());
+        return Err(NameError::Id);
     }
     let (rest, digest) = match text.split_once('@') {
         Some((rest, digest)) => {
             let digest = digest
                 .parse()
-                .map_err(|error: DigestError| format!("invalid digest: {}", error.reason))?;
+                .map_err(|error: DigestError| NameError::Digest(error.reason.to_string()))?;
             (rest, Some(digest))
         }
         None => (text, None),
@@ -192,8 +223,8 @@ pub(crate) fn split_registry(name: &str) -> (&str, &str) {
     }
 }
 
-fn check_registry(registry: &str) -> Result<(), String> {
-    let fail = || Err(format!("{registry:?} is not a valid HOST[:PORT]"));
+fn check_registry(registry: &str) -> Result<(), NameError> {
+    let fail = || Err(NameError::Registry(registry.to_owned()));
     let (host, port) = match registry.strip_prefix('[') {
         Some(rest) => {
             let Some((address, port)) = rest.split_once(']') else {
@@ -225,30 +256,24 @@ fn check_registry(registry: &str) -> Result<(), String> {
     }
     match port {
         Some(port) if port.is_empty() || !port.bytes().all(|byte| byte.is_ascii_digit()) => fail(),
-        Some(port) if port.parse::<u16>().is_err() => {
-            Err(format!("{port} is not a valid port; the highest is 65535"))
-        }
+        Some(port) if port.parse::<u16>().is_err() => Err(NameError::Port(port.to_owned())),
         _ => Ok(()),
     }
 }
 
-fn check_repository(repository: &str) -> Result<(), String> {
+fn check_repository(repository: &str) -> Result<(), NameError> {
     if repository.bytes().any(|byte| byte.is_ascii_uppercase()) {
-        return Err(format!("repository name {repository:?} must be lowercase"));
+        return Err(NameError::Uppercase(repository.to_owned()));
     }
     if repository.len() > MAX_REPOSITORY {
-        return Err(format!(
-            "the repository name is longer than {MAX_REPOSITORY} characters"
-        ));
+        return Err(NameError::LongRepository);
     }
     match repository
         .split('/')
         .find(|component| !is_component(component))
     {
-        Some("") => Err(format!("repository name {repository:?} has an empty part")),
-        Some(bad) => Err(format!(
-            "{bad:?} in the repository name is not valid: use a-z and 0-9, separated by one '.', one or two '_', or '-'"
-        )),
+        Some("") => Err(NameError::EmptyPart(repository.to_owned())),
+        Some(bad) => Err(NameError::Part(bad.to_owned())),
         None => Ok(()),
     }
 }
@@ -266,7 +291,7 @@ fn is_component(component: &str) -> bool {
         })
 }
 
-fn check_tag(tag: &str) -> Result<(), String> {
+fn check_tag(tag: &str) -> Result<(), NameError> {
     let is_word = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
     let mut bytes = tag.bytes();
     if bytes.next().is_some_and(is_word)
@@ -275,11 +300,9 @@ fn check_tag(tag: &str) -> Result<(), String> {
         if tag.len() <= MAX_TAG {
             return Ok(());
         }
-        return Err(format!("the tag is longer than {MAX_TAG} characters"));
+        return Err(NameError::LongTag);
     }
-    Err(format!(
-        "tag {tag:?} is not valid: use letters, digits, '_', '.' and '-', and don't start with '.' or '-'"
-    ))
+    Err(NameError::Tag(tag.to_owned()))
 }
 
 fn is_hex(byte: u8) -> bool {

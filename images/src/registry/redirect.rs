@@ -2,6 +2,21 @@
 
 use reqwest::Url;
 
+/// A redirect that is not followed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(super) enum RedirectError {
+    #[error("more than {MAX_REDIRECTS} redirects")]
+    TooMany,
+    #[error("a redirect without a target")]
+    NoTarget,
+    #[error("a redirect to {0:?}, which is not a valid address")]
+    Invalid(String),
+    #[error("a redirect to {0}, which is not an http or https address")]
+    Scheme(String),
+    #[error("a redirect from https to plain http at {0}, which is not allowed")]
+    Downgrade(String),
+}
+
 /// Redirects followed for one request.
 pub(super) const MAX_REDIRECTS: u32 = 10;
 
@@ -18,24 +33,20 @@ pub(super) fn follow(
     from: &Url,
     location: Option<&str>,
     followed: u32,
-) -> Result<Redirect, String> {
+) -> Result<Redirect, RedirectError> {
     if followed >= MAX_REDIRECTS {
-        return Err(format!("more than {MAX_REDIRECTS} redirects"));
+        return Err(RedirectError::TooMany);
     }
-    let location = location.ok_or("a redirect without a target")?;
+    let location = location.ok_or(RedirectError::NoTarget)?;
     let mut url = from
         .join(location)
-        .map_err(|_| format!("a redirect to {location:?}, which is not a valid address"))?;
+        .map_err(|_| RedirectError::Invalid(location.to_owned()))?;
     if !matches!(url.scheme(), "https" | "http") {
-        return Err(format!(
-            "a redirect to {}, which is not an http or https address",
-            url.scheme()
-        ));
+        return Err(RedirectError::Scheme(url.scheme().to_owned()));
     }
     if from.scheme() == "https" && url.scheme() == "http" {
-        return Err(format!(
-            "a redirect from https to plain http at {}, which is not allowed",
-            url.host_str().unwrap_or_default()
+        return Err(RedirectError::Downgrade(
+            url.host_str().unwrap_or_default().to_owned(),
         ));
     }
     let same_server = url.origin() == from.origin();
@@ -103,7 +114,7 @@ mod tests {
                     );
                 }
                 (Err(error), Err(reason)) => {
-                    assert!(error.contains(reason), "{location:?}: {error}")
+                    assert!(error.to_string().contains(reason), "{location:?}: {error}")
                 }
                 (found, _) => panic!("{location:?}: {found:?}"),
             }

@@ -239,7 +239,7 @@ impl Session {
                 Failure::fatal(Error::UnexpectedAnswer {
                     operation: request.context.operation.clone(),
                     registry: host,
-                    detail,
+                    detail: detail.to_string(),
                 })
             })?;
             followed += 1;

@@ -189,7 +189,7 @@ impl Session {
                 Failure::fatal(Error::UnexpectedAnswer {
                     operation: format!("get a token to {}", context.operation),
                     registry: host,
-                    detail,
+                    detail: detail.to_string(),
                 })
             })?;
             if !next.same_server {

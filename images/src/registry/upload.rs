@@ -294,7 +294,9 @@ impl Uploader {
     /// The address of an upload that a response names. It may be relative, and is checked like a redirect.
     fn location(&self, response: &Response, context: &ErrorContext) -> Result<Url> {
         let next = match header(response, LOCATION) {
-            Some(location) => follow(response.url(), Some(location), 0),
+            Some(location) => {
+                follow(response.url(), Some(location), 0).map_err(|why| why.to_string())
+            }
             None => Err("it names no address for the upload".to_owned()),
         };
         next.map(|next| next.url)

@@ -42,10 +42,11 @@ impl Store {
         let bytes = self.read_blob(&image.manifest)?;
         let malformed =
             |reason| StoreError::malformed(format!("manifest {}", image.manifest), reason);
-        let listed = match manifest::parse(&bytes, None).map_err(malformed)? {
-            Document::Manifest(listed) => listed,
-            Document::Index(_) => return Err(malformed("it is an index".to_owned()).into()),
-        };
+        let listed =
+            match manifest::parse(&bytes, None).map_err(|why| malformed(why.to_string()))? {
+                Document::Manifest(listed) => listed,
+                Document::Index(_) => return Err(malformed("it is an index".to_owned()).into()),
+            };
         lease.add(listed.layers.iter().map(|layer| &layer.digest))?;
         let mut layers = Vec::new();
         for (blob, chain) in listed.layers.iter().zip(&image.layers) {
