@@ -90,7 +90,8 @@ impl<'a> Context<'a> {
         let mut time = None;
         let file = match source {
             Source::Git(url) => {
-                let source = GitSource::parse(url, None).map_err(Error::Invalid)?;
+                let source =
+                    GitSource::parse(url, None).map_err(|why| Error::Invalid(why.to_string()))?;
                 let checkout = remote::check_out(&source, &directory)?;
                 (directory, time) = (checkout.directory, Some(checkout.time));
                 None

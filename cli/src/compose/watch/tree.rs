@@ -57,7 +57,7 @@ impl Tree {
     /// A tree in which no file is known yet.
     pub(super) fn new(rule: &WatchRule, build: Option<&Build>) -> Result<Tree, Failure> {
         let ignore = rule.ignore.iter().map(String::as_str).chain(ALWAYS_IGNORED);
-        let include = Ignore::new(rule.include.iter().map(String::as_str))?;
+        let include = Ignore::new(rule.include.iter().map(String::as_str)).map_err(Failure::new)?;
         let context = build.map(|build| PathBuf::from(&build.context));
         let text =
             |context: &Path| fs::read_to_string(context.join(".dockerignore")).unwrap_or_default();
@@ -65,9 +65,9 @@ impl Tree {
             context.map(|context| Ignore::parse(&text(&context)).map(|ignore| (context, ignore)));
         Ok(Tree {
             root: rule.path.clone(),
-            ignore: Ignore::new(ignore)?,
+            ignore: Ignore::new(ignore).map_err(Failure::new)?,
             include: (!rule.include.is_empty()).then_some(include),
-            context: context.transpose()?,
+            context: context.transpose().map_err(Failure::new)?,
             files: BTreeMap::new(),
         })
     }

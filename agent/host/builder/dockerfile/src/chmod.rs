@@ -4,6 +4,14 @@ use std::str::FromStr;
 
 use serde::Serialize;
 
+/// A mode that can't be read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{text:?} is not a valid mode; use one such as 0644 or u=rwX,go=rX")]
+pub struct ChmodError {
+    /// As it was written.
+    pub text: String,
+}
+
 /// A change of permissions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub enum Chmod {
@@ -61,15 +69,15 @@ impl Change {
 }
 
 impl FromStr for Chmod {
-    type Err = String;
+    type Err = ChmodError;
 
-    fn from_str(text: &str) -> Result<Chmod, String> {
+    fn from_str(text: &str) -> Result<Chmod, ChmodError> {
         let chmod = match text.starts_with(|letter: char| letter.is_ascii_digit()) {
             true => octal(text).map(Chmod::Octal),
             false => symbolic(text).map(Chmod::Symbolic),
         };
-        chmod.ok_or_else(|| {
-            format!("{text:?} is not a valid mode; use one such as 0644 or u=rwX,go=rX")
+        chmod.ok_or_else(|| ChmodError {
+            text: text.to_owned(),
         })
     }
 }

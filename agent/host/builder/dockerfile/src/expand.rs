@@ -5,6 +5,25 @@ use std::str::Chars;
 
 use crate::pattern::Pattern;
 
+/// Why a text can't be expanded.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+enum SyntaxError {
+    #[error("a {0} is missing")]
+    Missing(char),
+    #[error("a {0} is not closed; close it, or write {1}{0}")]
+    Unclosed(char, char),
+    #[error("${{ needs a name after it, as in ${{NAME}}")]
+    NoName,
+    #[error("it is nested too deeply")]
+    TooDeep,
+    #[error("{0} is not set; set it with --build-arg {0}=VALUE")]
+    Unset(String),
+    #[error("{0}: {1}")]
+    UnsetWithMessage(String, String),
+    #[error("only :- :+ :? - + ? # ## % %% / and // may follow ${{{0}")]
+    UnknownOperator(String),
+}
+
 /// How deep `${a:-${b:-...}}` may be nested.
 const MAX_DEPTH: usize = 64;
 
@@ -33,7 +52,7 @@ impl Scope<'_> {
             .map_err(|why| format!("can't expand the here-document: {why}"))
     }
 
-    fn expand(&self, text: &str, escape: char, quotes: bool) -> Result<String, String> {
+    fn expand(&self, text: &str, escape: char, quotes: bool) -> Result<String, SyntaxError> {
         let mut expander = Expander {
             letters: text.chars().peekable(),
             variables: self.variables,
@@ -63,7 +82,7 @@ enum Escapes {
 
 impl Expander<'_> {
     /// Expands up to `stop`, which is consumed, or to the end.
-    fn until(&mut self, stop: Option<char>, escapes: Escapes) -> Result<String, String> {
+    fn until(&mut self, stop: Option<char>, escapes: Escapes) -> Result<String, SyntaxError> {
         let mut result = String::new();
         while let Some(letter) = self.letters.next() {
             match letter {
@@ -80,11 +99,11 @@ impl Expander<'_> {
         }
         match stop {
             None => Ok(result),
-            Some(stop) => Err(format!("a {stop} is missing")),
+            Some(stop) => Err(SyntaxError::Missing(stop)),
         }
     }
 
-    fn single_quoted(&mut self, result: &mut String) -> Result<(), String> {
+    fn single_quoted(&mut self, result: &mut String) -> Result<(), SyntaxError> {
         loop {
             match self.letters.next() {
                 Some('\'') => return Ok(()),
@@ -94,7 +113,7 @@ impl Expander<'_> {
         }
     }
 
-    fn double_quoted(&mut self, result: &mut String) -> Result<(), String> {
+    fn double_quoted(&mut self, result: &mut String) -> Result<(), SyntaxError> {
         let escape = self.escape;
         loop {
             match self.letters.next() {
@@ -110,21 +129,20 @@ impl Expander<'_> {
         }
     }
 
-    fn unclosed(&self, quote: char) -> String {
-        let escape = self.escape;
-        format!("a {quote} is not closed; close it, or write {escape}{quote}")
+    fn unclosed(&self, quote: char) -> SyntaxError {
+        SyntaxError::Unclosed(quote, self.escape)
     }
 
     /// Expands what follows a `$`.
-    fn variable(&mut self) -> Result<String, String> {
+    fn variable(&mut self) -> Result<String, SyntaxError> {
         let braces = self.skip('{');
         let name = self.name();
         let value = spec::environment::get(self.variables, &name);
         match (braces, name.is_empty()) {
             (false, true) => Ok("$".to_owned()),
             (false, false) => Ok(value.unwrap_or_default().to_owned()),
-            (true, true) => Err("${ needs a name after it, as in ${NAME}".to_owned()),
-            (true, false) if self.depth == MAX_DEPTH => Err("it is nested too deeply".to_owned()),
+            (true, true) => Err(SyntaxError::NoName),
+            (true, false) if self.depth == MAX_DEPTH => Err(SyntaxError::TooDeep),
             (true, false) => {
                 self.depth += 1;
                 let modified = self.modified(&name, value);
@@ -148,12 +166,12 @@ impl Expander<'_> {
     }
 
     /// Expands what follows `${NAME`.
-    fn modified(&mut self, name: &str, value: Option<&str>) -> Result<String, String> {
+    fn modified(&mut self, name: &str, value: Option<&str>) -> Result<String, SyntaxError> {
         let text = value.unwrap_or_default();
         let colon = self.skip(':');
         let is_set = value.is_some() && !(colon && text.is_empty());
         match self.letters.next() {
-            None => Err("a } is missing".to_owned()),
+            None => Err(SyntaxError::Missing('}')),
             Some('}') if !colon => Ok(text.to_owned()),
             Some(operator @ ('-' | '+' | '?')) => {
                 let word = self.until(Some('}'), Escapes::Remove)?;
@@ -161,10 +179,8 @@ impl Expander<'_> {
                     ('-', false) | ('+', true) => Ok(word),
                     ('+', false) => Ok(String::new()),
                     (_, true) => Ok(text.to_owned()),
-                    (_, false) if word.is_empty() => Err(format!(
-                        "{name} is not set; set it with --build-arg {name}=VALUE"
-                    )),
-                    (_, false) => Err(format!("{name}: {word}")),
+                    (_, false) if word.is_empty() => Err(SyntaxError::Unset(name.to_owned())),
+                    (_, false) => Err(SyntaxError::UnsetWithMessage(name.to_owned(), word)),
                 }
             }
             Some(side @ ('#' | '%')) if !colon => {
@@ -178,9 +194,7 @@ impl Expander<'_> {
                 let replacement = self.until(Some('}'), Escapes::Remove)?;
                 Ok(replace(text, &pattern, &replacement, all))
             }
-            Some(_) => Err(format!(
-                "only :- :+ :? - + ? # ## % %% / and // may follow ${{{name}"
-            )),
+            Some(_) => Err(SyntaxError::UnknownOperator(name.to_owned())),
         }
     }
 

@@ -1,7 +1,7 @@
 //! The patterns of `.dockerignore` and of `COPY --exclude`.
 
 use crate::path;
-use crate::pattern::Pattern;
+use crate::pattern::{Pattern, PatternError};
 
 /// Patterns that exclude files. The last one that matches a path, or one of its parents, decides.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -19,7 +19,7 @@ impl Ignore {
     ///
     /// # Errors
     /// An invalid pattern.
-    pub fn parse(text: &str) -> Result<Ignore, String> {
+    pub fn parse(text: &str) -> Result<Ignore, PatternError> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         Ignore::new(text.lines().filter(|line| !line.starts_with('#')))
     }
@@ -28,7 +28,7 @@ impl Ignore {
     ///
     /// # Errors
     /// An invalid pattern.
-    pub fn new<'p>(patterns: impl IntoIterator<Item = &'p str>) -> Result<Ignore, String> {
+    pub fn new<'p>(patterns: impl IntoIterator<Item = &'p str>) -> Result<Ignore, PatternError> {
         let mut rules = Vec::new();
         for text in patterns.into_iter().map(str::trim) {
             let exception = text.strip_prefix('!').map(str::trim);
@@ -82,7 +82,12 @@ mod tests {
                 assert!(!ignore.excludes(path), "{text:?} includes {path}");
             }
         }
-        assert!(Ignore::parse("a[").unwrap_err().contains("not closed"));
+        assert!(
+            Ignore::parse("a[")
+                .unwrap_err()
+                .to_string()
+                .contains("not closed")
+        );
     }
 
     #[test]

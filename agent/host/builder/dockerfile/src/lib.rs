@@ -22,13 +22,15 @@ mod step;
 mod url;
 mod words;
 
-pub use chmod::Chmod;
+pub use chmod::{Chmod, ChmodError};
 pub use config::{Config, apply_changes, health_json};
 pub use error::{Error, Lines};
 pub use ignore::Ignore;
 pub use mount::{CacheSharing, Mount, MountKind, Permissions};
 pub use parse::Dockerfile;
-pub use pattern::Pattern;
+pub use pattern::{Pattern, PatternError};
 pub use plan::{Options, Planned, global_argument, plan};
 pub use step::{Action, Copy, ImageName, Input, Network, Plan, Run, Script, Source, Stage, Step};
-pub use url::{GitSource, is_git_url, without_password};
+pub use url::{GitSource, GitUrlError, is_git_url, without_password};
+
+spec::into_message!(ChmodError, GitUrlError, PatternError);

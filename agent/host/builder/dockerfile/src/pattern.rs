@@ -3,6 +3,14 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
+/// A pattern that can't be read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("the pattern {text} has a [ that is not closed; write [[] to match a [")]
+pub struct PatternError {
+    /// As it was written.
+    pub text: String,
+}
+
 /// A pattern for a name, a path or a text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pattern(Vec<Token>);
@@ -28,7 +36,7 @@ impl Pattern {
     ///
     /// # Errors
     /// A `[` that is not closed.
-    pub fn for_paths(text: &str) -> Result<Pattern, String> {
+    pub fn for_paths(text: &str) -> Result<Pattern, PatternError> {
         let mut tokens = Vec::new();
         let mut letters = text.chars().peekable();
         while let Some(letter) = letters.next() {
@@ -37,8 +45,8 @@ impl Pattern {
                 '*' if letters.next_if_eq(&'/').is_some() => Token::Directories,
                 '*' => Token::Anything,
                 '?' => any_but(vec![('/', '/')]),
-                '[' => class(&mut letters).ok_or_else(|| {
-                    format!("the pattern {text} has a [ that is not closed; write [[] to match a [")
+                '[' => class(&mut letters).ok_or_else(|| PatternError {
+                    text: text.to_owned(),
                 })?,
                 '\\' => Token::Letter(letters.next().unwrap_or('\\')),
                 letter => Token::Letter(letter),

@@ -2,6 +2,16 @@
 
 use serde::Serialize;
 
+/// A parameter of a Git URL that can't be used.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("invalid parameter {name} in the Git URL: {why}")]
+pub struct GitUrlError {
+    /// Its name.
+    pub name: String,
+    /// What is wrong with it.
+    pub why: &'static str,
+}
+
 /// A directory of a commit in a Git repository.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct GitSource {
@@ -25,7 +35,7 @@ impl GitSource {
     ///
     /// # Errors
     /// An unknown parameter, one without a value, or two that contradict each other.
-    pub fn parse(url: &str, checksum: Option<String>) -> Result<GitSource, String> {
+    pub fn parse(url: &str, checksum: Option<String>) -> Result<GitSource, GitUrlError> {
         let (url, fragment) = url.split_once('#').unwrap_or((url, ""));
         let (address, query) = url.split_once('?').unwrap_or((url, ""));
         let (reference, directory) = fragment.split_once(':').unwrap_or((fragment, ""));
@@ -38,9 +48,10 @@ impl GitSource {
             ..GitSource::default()
         };
         for (name, value) in form_urlencoded::parse(query.as_bytes()) {
-            source
-                .set(&name, &value)
-                .map_err(|why| format!("invalid parameter {name} in the Git URL: {why}"))?;
+            source.set(&name, &value).map_err(|why| GitUrlError {
+                name: name.to_string(),
+                why,
+            })?;
         }
         Ok(source)
     }
@@ -96,7 +107,7 @@ pub fn without_password(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn parse(suffix: &str) -> Result<GitSource, String> {
+    fn parse(suffix: &str) -> Result<GitSource, GitUrlError> {
         GitSource::parse(&format!("https://example.com/r.git{suffix}"), None)
     }
 

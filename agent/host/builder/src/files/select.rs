@@ -52,7 +52,7 @@ pub(crate) fn select(tree: &Tree, query: Query<'_>) -> Result<Vec<Selected>> {
     let patterns = query.exclude.iter().map(String::as_str);
     let selector = Selector {
         tree,
-        exclude: &Ignore::new(patterns).map_err(Error::Invalid)?,
+        exclude: &Ignore::new(patterns).map_err(|why| Error::Invalid(why.to_string()))?,
         threads: processors(),
     };
     // With --parents, only the directories after `/./` are kept.
@@ -137,7 +137,7 @@ impl Selector<'_> {
         if is_deep {
             self.expand(base, found, rest, deep, matches)?;
         }
-        let pattern = Pattern::for_paths(name).map_err(Error::Invalid)?;
+        let pattern = Pattern::for_paths(name).map_err(|why| Error::Invalid(why.to_string()))?;
         for (child, stat) in self.tree.list(&directory)? {
             if is_deep && stat.is_directory() {
                 self.expand(base, &found.join(child), names, deep, matches)?;
