@@ -23,7 +23,7 @@ pub(crate) struct Args {
 pub(crate) fn version(args: Args, context: &Context) -> Outcome {
     let own = env!("CARGO_PKG_VERSION");
     let minirun = context.config()?.minirun;
-    let runtime = system::minirun_version(&minirun).unwrap_or_else(|error| error);
+    let runtime = system::minirun_version(&minirun).unwrap_or_else(|error| error.to_string());
     let platform = format!("{}/{}", consts::OS, architecture());
     let object = json!({
         "Version": own,

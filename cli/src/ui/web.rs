@@ -20,7 +20,9 @@ pub(super) async fn serve(
     address: Option<SocketAddr>,
 ) -> Outcome {
     let address = address.unwrap_or((Ipv4Addr::LOCALHOST, 0).into());
-    let listener = Listener::bind(address, None).await.map_err(Failure::new)?;
+    let listener = Listener::bind(address, None)
+        .await
+        .map_err(|error| Failure::of(&error))?;
     if !address.ip().is_loopback() {
         warn(
             "the token crosses the network unencrypted; use an ssh tunnel, or `minid --ui` with a certificate",

@@ -37,7 +37,9 @@ impl Ui {
             .tls
             .as_ref()
             .map(|(chain, key)| (chain.as_path(), key.as_path()));
-        let listener = Listener::bind(ui.address, tls).await?;
+        let listener = Listener::bind(ui.address, tls)
+            .await
+            .map_err(|error| error.to_string())?;
         let url = listener.url().map_err(|error| error.to_string())?;
         if tls.is_none() && !ui.address.ip().is_loopback() {
             tracing::warn!(

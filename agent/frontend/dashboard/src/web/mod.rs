@@ -11,7 +11,7 @@ mod tokens;
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -32,6 +32,23 @@ pub use tokens::TokenKey;
 use crate::feed::Dashboard;
 use crate::lock;
 use crate::session::Access;
+
+/// Why the dashboard can't be served.
+#[derive(Debug, thiserror::Error)]
+pub enum ListenError {
+    /// The address can't be used.
+    #[error("listen on {0} for the dashboard: {1}")]
+    Bind(SocketAddr, #[source] io::Error),
+    /// A file, and what it lacks.
+    #[error("{0} contains no {1} in PEM format")]
+    NoPem(PathBuf, &'static str),
+    /// The file can't be read.
+    #[error("read {0}: {1}")]
+    Read(PathBuf, #[source] pem::Error),
+    /// The certificate or its key is refused.
+    #[error("use the certificate {0}: {1}")]
+    Certificate(PathBuf, #[source] rustls::Error),
+}
 
 /// Connections that have not logged in: the maximum of one client and of all. Beyond that, the oldest one is closed.
 const MAX_OF_CLIENT: usize = 64;
@@ -67,11 +84,10 @@ impl Listener {
     pub async fn bind(
         address: SocketAddr,
         tls: Option<(&Path, &Path)>,
-    ) -> Result<Listener, String> {
+    ) -> Result<Listener, ListenError> {
         let tls = tls.map(|(chain, key)| acceptor(chain, key)).transpose()?;
         let bound = TcpListener::bind(address).await;
-        let socket =
-            bound.map_err(|error| format!("listen on {address} for the dashboard: {error}"))?;
+        let socket = bound.map_err(|error| ListenError::Bind(address, error))?;
         Ok(Listener { socket, tls })
     }
 
@@ -113,10 +129,10 @@ impl Listener {
     }
 }
 
-fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, String> {
+fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, ListenError> {
     let unreadable = |what, path: &Path, error| match error {
-        pem::Error::NoItemsFound => format!("{} contains no {what} in PEM format", path.display()),
-        other => format!("read {}: {other}", path.display()),
+        pem::Error::NoItemsFound => ListenError::NoPem(path.to_owned(), what),
+        other => ListenError::Read(path.to_owned(), other),
     };
     let certificates = CertificateDer::from_pem_file(chain)
         .and_then(|_| CertificateDer::pem_file_iter(chain)?.collect());
@@ -132,8 +148,7 @@ fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, String> {
             .with_no_client_auth()
             .with_single_cert(certificates, key)
     });
-    let config =
-        config.map_err(|error| format!("use the certificate {}: {error}", chain.display()))?;
+    let config = config.map_err(|error| ListenError::Certificate(chain.to_owned(), error))?;
     Ok(Arc::new(config).into())
 }
 

@@ -2,8 +2,19 @@
 
 use std::env::consts;
 use std::fs;
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+
+/// A runtime that can't be executed.
+#[derive(Debug, thiserror::Error)]
+#[error("not usable: {}: {source}", path.display())]
+pub struct UnusableRuntime {
+    /// Its program.
+    pub path: PathBuf,
+    /// The cause.
+    pub source: io::Error,
+}
 
 /// The kernel's release, `6.1.0-18-amd64`.
 pub fn kernel() -> String {
@@ -45,9 +56,12 @@ pub fn cgroup_version() -> &'static str {
 }
 
 /// The version of minirun, or why it can't be executed.
-pub fn minirun_version(minirun: &Path) -> Result<String, String> {
+pub fn minirun_version(minirun: &Path) -> Result<String, UnusableRuntime> {
     let output = Command::new(minirun).arg("--version").output();
-    let output = output.map_err(|error| format!("not usable: {}: {error}", minirun.display()))?;
+    let output = output.map_err(|source| UnusableRuntime {
+        path: minirun.to_owned(),
+        source,
+    })?;
     let text = String::from_utf8_lossy(&output.stdout);
     let first = text.lines().next().unwrap_or_default();
     let version = first.rsplit(' ').next().filter(|word| !word.is_empty());

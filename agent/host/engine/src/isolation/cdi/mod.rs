@@ -132,7 +132,7 @@ fn files(directories: &[&Path]) -> Result<Found> {
             let text = fs::read_to_string(&path).map_err(|error| error.to_string());
             let value = text.and_then(|text| match is_json {
                 true => serde_json::from_str(&text).map_err(|error| error.to_string()),
-                false => yaml::read(&text),
+                false => yaml::read(&text).map_err(|error| error.to_string()),
             });
             let file = value
                 .and_then(|value| serde_json::from_value(value).map_err(|error| error.to_string()));

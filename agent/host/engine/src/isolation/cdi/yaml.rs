@@ -3,11 +3,28 @@
 use granit_parser::{Event, Parser, ScalarStyle, StrInput};
 use serde_json::{Map, Value};
 
+/// A document that can't be read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(super) enum YamlError {
+    #[error("not valid YAML: {0}")]
+    Syntax(String),
+    #[error("it ends within a value")]
+    Truncated,
+    #[error("it is nested more than {MAX_DEPTH} levels deep")]
+    TooDeep,
+    #[error("a key is not a single word")]
+    Key,
+    #[error("anchors are not supported")]
+    Anchor,
+    #[error("it is empty")]
+    Empty,
+}
+
 /// Deepest nesting.
 const MAX_DEPTH: usize = 32;
 
 /// The first document of a file.
-pub(super) fn read(text: &str) -> Result<Value, String> {
+pub(super) fn read(text: &str) -> Result<Value, YamlError> {
     let mut parser = Parser::new_from_str(text);
     loop {
         match next(&mut parser)? {
@@ -17,11 +34,11 @@ pub(super) fn read(text: &str) -> Result<Value, String> {
     }
 }
 
-fn next<'text>(parser: &mut Parser<'text, StrInput<'text>>) -> Result<Event<'text>, String> {
+fn next<'text>(parser: &mut Parser<'text, StrInput<'text>>) -> Result<Event<'text>, YamlError> {
     match parser.next_event() {
         Some(Ok((event, _))) => Ok(event),
-        Some(Err(error)) => Err(format!("not valid YAML: {}", error.info())),
-        None => Err("it ends within a value".to_owned()),
+        Some(Err(error)) => Err(YamlError::Syntax(error.info().to_string())),
+        None => Err(YamlError::Truncated),
     }
 }
 
@@ -29,9 +46,9 @@ fn value<'text>(
     parser: &mut Parser<'text, StrInput<'text>>,
     event: Event<'text>,
     depth: usize,
-) -> Result<Value, String> {
+) -> Result<Value, YamlError> {
     if depth > MAX_DEPTH {
-        return Err(format!("it is nested more than {MAX_DEPTH} levels deep"));
+        return Err(YamlError::TooDeep);
     }
     match event {
         Event::Scalar(text, ScalarStyle::Plain, ..) => Ok(plain(&text)),
@@ -51,14 +68,14 @@ fn value<'text>(
                 let key = match next(parser)? {
                     Event::MappingEnd => return Ok(Value::Object(entries)),
                     Event::Scalar(text, ..) => text.into_owned(),
-                    _ => return Err("a key is not a single word".to_owned()),
+                    _ => return Err(YamlError::Key),
                 };
                 let event = next(parser)?;
                 entries.insert(key, value(parser, event, depth + 1)?);
             }
         }
-        Event::Alias(_) => Err("anchors are not supported".to_owned()),
-        _ => Err("it is empty".to_owned()),
+        Event::Alias(_) => Err(YamlError::Anchor),
+        _ => Err(YamlError::Empty),
     }
 }
 
