@@ -14,7 +14,8 @@ pub enum Credentials {
         /// The password, or an access token used as one.
         password: String,
     },
-    /// An OAuth 2 refresh token, which the registry's token server exchanges (Docker's `identitytoken`).
+    /// An OAuth 2 refresh token, which the registry's token server exchanges (Docker's
+    /// `identitytoken`).
     IdentityToken(String),
     /// A bearer token for the registry itself (Docker's `registrytoken`).
     RegistryToken(String),

@@ -1,4 +1,5 @@
-//! Explains the disk usage of the store: each byte belongs to one object, and each object says what keeps it.
+//! Explains the disk usage of the store: each byte belongs to one object, and each object says what
+//! keeps it.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -73,7 +74,8 @@ impl DiskUsage {
         })
     }
 
-    /// The first of `candidates` that have to be removed to free `bytes`; all of them if that is not enough.
+    /// The first of `candidates` that have to be removed to free `bytes`; all of them if that is
+    /// not enough.
     pub fn images_to_free(
         &self,
         bytes: u64,
@@ -121,7 +123,8 @@ impl Store {
         Ok(usage)
     }
 
-    /// Bytes that can still be written to the store's file system, without the blocks that are reserved for root.
+    /// Bytes that can still be written to the store's file system, without the blocks that are
+    /// reserved for root.
     ///
     /// # Errors
     /// I/O errors.

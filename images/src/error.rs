@@ -202,7 +202,8 @@ pub enum ErrorKind {
 }
 
 impl Error {
-    /// Adds advice if the cause is that the file system of `store` is full. `operation` is such as `pull redis:7`.
+    /// Adds advice if the cause is that the file system of `store` is full. `operation` is such as
+    /// `pull redis:7`.
     pub(crate) fn explain_no_space(self, operation: &str, store: &Path) -> Error {
         match self.kind() {
             ErrorKind::NoSpace => Error::NoSpace {

@@ -35,8 +35,9 @@ pub struct GcOptions<'a> {
     pub names_in_use: Option<BTreeSet<String>>,
     /// Also remove partial downloads that were not written to for this long.
     pub downloads_older_than: Option<Duration>,
-    /// Also remove snapshots of containers for which this returns false. It is called under the store's lock, which is needed to create a
-    /// snapshot too. So containers are safe if they are recorded before their snapshot is created.
+    /// Also remove snapshots of containers for which this returns false. It is called under the
+    /// store's lock, which is needed to create a snapshot too. So containers are safe if they are
+    /// recorded before their snapshot is created.
     pub container_exists: Option<&'a dyn Fn(&str) -> bool>,
 }
 
@@ -143,7 +144,8 @@ impl Store {
     /// Collects garbage. Deletion itself happens after the store's lock is released.
     ///
     /// # Errors
-    /// I/O errors. Objects that are only reachable through a damaged manifest are collected, so run `verify` first.
+    /// I/O errors. Objects that are only reachable through a damaged manifest are collected, so run
+    /// `verify` first.
     pub fn gc(&self, options: &GcOptions<'_>) -> StoreResult<GcReport> {
         let locked = self.lock()?;
         let mut report = GcReport::default();
@@ -261,8 +263,8 @@ impl Store {
         Ok(reachable)
     }
 
-    /// Marks the blobs that the layers were unpacked from. An image that shares a layer may list it with another compression, and is
-    /// then pushed and saved with this blob.
+    /// Marks the blobs that the layers were unpacked from. An image that shares a layer may list it
+    /// with another compression, and is then pushed and saved with this blob.
     fn mark_blobs_of_layers(&self, reachable: &mut Reachable) {
         for (chain, reasons) in &reachable.layers {
             let meta = self.layer_meta(chain).ok().flatten();
@@ -275,7 +277,8 @@ impl Store {
         }
     }
 
-    /// Marks the layer of each cached step, and the layers below it, without which it could not be repaired.
+    /// Marks the layer of each cached step, and the layers below it, without which it could not be
+    /// repaired.
     fn mark_build_cache(&self, reachable: &mut Reachable) -> StoreResult<()> {
         let mut seen = BTreeSet::new();
         for (_, step) in self.steps()? {
@@ -290,7 +293,8 @@ impl Store {
         Ok(())
     }
 
-    /// Marks an image and all its content. If its manifest is missing or damaged, only the digests in the record are marked.
+    /// Marks an image and all its content. If its manifest is missing or damaged, only the digests
+    /// in the record are marked.
     fn mark_image(
         &self,
         reachable: &mut Reachable,
@@ -481,7 +485,8 @@ fn is_spare<'a>(
         && others.any(|other| other.manifest == record.manifest && other.reference.is_some())
 }
 
-/// `None` for what is missing or damaged. An I/O error may pass, and is no reason to delete content.
+/// `None` for what is missing or damaged. An I/O error may pass, and is no reason to delete
+/// content.
 fn unless_damaged<T>(read: StoreResult<T>) -> StoreResult<Option<T>> {
     match read {
         Err(error @ StoreError::Io { .. }) => Err(error),

@@ -1,12 +1,14 @@
 #![forbid(unsafe_code)]
 //! Container images: registry client, image store, layers and snapshots.
 //!
-//! [`pull`] downloads an image into a [`Store`]. [`Store::prepare`] creates the directories for a container's root file system, which the
-//! runtime mounts with overlayfs inside the container's mount namespace. [`Store::draft_layer`] and [`Store::create_image`] make new images.
-//! [`push`] uploads an image; [`save`] and [`load`] write and read archives of images.
+//! [`pull`] downloads an image into a [`Store`]. [`Store::prepare`] creates the directories for a
+//! container's root file system, which the runtime mounts with overlayfs inside the container's
+//! mount namespace. [`Store::draft_layer`] and [`Store::create_image`] make new images. [`push`]
+//! uploads an image; [`save`] and [`load`] write and read archives of images.
 //!
-//! Registries are not trusted: sizes are limited, content is used only after its digest was checked, and no archive can write outside the
-//! directory that it is unpacked in. Mounts are never visible to other processes. This crate knows containers only as names of snapshots.
+//! Registries are not trusted: sizes are limited, content is used only after its digest was
+//! checked, and no archive can write outside the directory that it is unpacked in. Mounts are never
+//! visible to other processes. This crate knows containers only as names of snapshots.
 //!
 //! # Where is it?
 //!

@@ -1,7 +1,7 @@
 //! Creates layers and images on this host, for `build`, `commit` and `import`.
 //!
-//! A new layer gets its final names after everything was synced, like a pulled one. Until an image refers to it, the caller's lease protects
-//! it from garbage collection.
+//! A new layer gets its final names after everything was synced, like a pulled one. Until an image
+//! refers to it, the caller's lease protects it from garbage collection.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -21,7 +21,8 @@ use crate::store::{
     StoreResult, chain_id, parse_digest, to_json,
 };
 
-/// A writable layer that is to become a [`Layer`]. It is deleted on drop, or by the next process if this one is killed.
+/// A writable layer that is to become a [`Layer`]. It is deleted on drop, or by the next process if
+/// this one is killed.
 #[derive(Debug)]
 pub struct LayerDraft {
     store: Store,
@@ -58,7 +59,8 @@ impl Store {
         Ok(layers)
     }
 
-    /// Creates an empty writable layer on top of `parents`, bottom first, and adds them to the lease.
+    /// Creates an empty writable layer on top of `parents`, bottom first, and adds them to the
+    /// lease.
     ///
     /// # Errors
     /// [`StoreError::Missing`] if a layer is missing, [`StoreError::TooManyLayers`], or I/O errors.
@@ -77,7 +79,8 @@ impl Store {
         })
     }
 
-    /// Takes the writable layer away from a container that has ended. `parents` are the layers of its snapshot.
+    /// Takes the writable layer away from a container that has ended. `parents` are the layers of
+    /// its snapshot.
     ///
     /// # Errors
     /// As [`Store::draft_layer`], or the container has no snapshot.
@@ -97,7 +100,8 @@ impl Store {
         Ok(draft)
     }
 
-    /// Creates a layer from a copy of a snapshot's writable layer. `parents` are the layers of the snapshot. A container may be using it.
+    /// Creates a layer from a copy of a snapshot's writable layer. `parents` are the layers of the
+    /// snapshot. A container may be using it.
     ///
     /// # Errors
     /// As [`LayerDraft::commit`].
@@ -121,7 +125,8 @@ impl Store {
         Ok(layer)
     }
 
-    /// Puts the blob of `layer` on top of other `parents`, bottom first: `COPY --link`. The result is added to the lease.
+    /// Puts the blob of `layer` on top of other `parents`, bottom first: `COPY --link`. The result
+    /// is added to the lease.
     ///
     /// # Errors
     /// [`StoreError::Missing`] if the blob or a parent is missing, or I/O errors.
@@ -156,7 +161,8 @@ impl Store {
 
     /// Creates a bottom layer from a tar archive, which may be compressed with gzip or zstd.
     ///
-    /// The archive is written anew, because many tools refuse layers with sparse files or repeated names. So its digest changes.
+    /// The archive is written anew, because many tools refuse layers with sparse files or repeated
+    /// names. So its digest changes.
     ///
     /// # Errors
     /// A damaged or malicious archive, or I/O errors.
@@ -172,8 +178,8 @@ impl Store {
         Ok(layer)
     }
 
-    /// Creates an image from its configuration (image-spec, config.md) and its layers, bottom first. `rootfs` of the configuration is set
-    /// here. Without a name, it is an untagged image.
+    /// Creates an image from its configuration (image-spec, config.md) and its layers, bottom
+    /// first. `rootfs` of the configuration is set here. Without a name, it is an untagged image.
     ///
     /// # Errors
     /// An invalid configuration, [`StoreError::Missing`] if a layer is missing, or I/O errors.
@@ -197,8 +203,8 @@ impl Store {
         Ok(image)
     }
 
-    /// Calls `work` with an image that exists only meanwhile. It is never listed, so no other command
-    /// can remove it, and an equal image that another command stores is not affected.
+    /// Calls `work` with an image that exists only meanwhile. It is never listed, so no other
+    /// command can remove it, and an equal image that another command stores is not affected.
     ///
     /// # Errors
     /// As [`Store::create_image`].
@@ -294,7 +300,8 @@ impl LayerDraft {
         &self.snapshot
     }
 
-    /// Mounts it for writing, like [`Snapshot::mount_detached`]. This works only once, and nothing is synced before [`LayerDraft::commit`].
+    /// Mounts it for writing, like [`Snapshot::mount_detached`]. This works only once, and nothing
+    /// is synced before [`LayerDraft::commit`].
     ///
     /// # Errors
     /// I/O errors. Needs CAP_SYS_ADMIN.
@@ -302,8 +309,8 @@ impl LayerDraft {
         self.snapshot.mount_for(Access::Volatile)
     }
 
-    /// Compresses the changes to a blob, and moves the writable layer itself into the store. It must not be mounted any more. The new layer
-    /// is added to the lease.
+    /// Compresses the changes to a blob, and moves the writable layer itself into the store. It
+    /// must not be mounted any more. The new layer is added to the lease.
     ///
     /// # Errors
     /// [`StoreError::Entry`] for a file that a layer can't have, or I/O errors such as a full disk.

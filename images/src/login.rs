@@ -9,8 +9,9 @@ use crate::options::{CredentialSource, PullOptions};
 use crate::reference::{DEFAULT_REGISTRY, Reference};
 use crate::registry;
 
-/// Parses the registry argument of `login`: `docker.io` if it is empty or another name of Docker Hub, else a host with or without a port.
-/// `https://` and paths are ignored, because older tools need them.
+/// Parses the registry argument of `login`: `docker.io` if it is empty or another name of Docker
+/// Hub, else a host with or without a port. `https://` and paths are ignored, because older tools
+/// need them.
 ///
 /// # Errors
 /// [`Error::Configuration`] if it can't be the registry of an image name.
@@ -30,8 +31,8 @@ pub fn registry_of(text: &str) -> Result<String> {
     }
 }
 
-/// Checks a user name and a password at the registry, then stores them where [`credentials`](crate::credentials) finds them. Returns
-/// where they are stored.
+/// Checks a user name and a password at the registry, then stores them where
+/// [`credentials`](crate::credentials) finds them. Returns where they are stored.
 ///
 /// Blocks until there is an answer, so don't call it from async code.
 ///

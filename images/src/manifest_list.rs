@@ -1,6 +1,7 @@
 //! Manifest lists: one name for images of several platforms, which are in a registry already.
 //!
-//! A list is put together in the store, as `lists/NAME.json`, and then pushed. It has only descriptors, so it keeps no image on this host.
+//! A list is put together in the store, as `lists/NAME.json`, and then pushed. It has only
+//! descriptors, so it keeps no image on this host.
 
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
@@ -62,7 +63,8 @@ pub struct ListPlatform {
 pub struct RemoteManifest {
     /// The manifest or the index.
     pub document: Value,
-    /// The image, or the images of the index without attestations. Empty unless they were asked for.
+    /// The image, or the images of the index without attestations. Empty unless they were asked
+    /// for.
     pub entries: Vec<ListEntry>,
 }
 
@@ -109,10 +111,12 @@ impl ManifestList {
         }
     }
 
-    /// Adds what `image` refers to at the registry now, in place of what was added by this name before. Blocks until there is an answer.
+    /// Adds what `image` refers to at the registry now, in place of what was added by this name
+    /// before. Blocks until there is an answer.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the image is in another registry than the list; errors of the registry.
+    /// [`Error::Invalid`] if the image is in another registry than the list; errors of the
+    /// registry.
     pub fn add(&mut self, image: &Reference, options: &PullOptions) -> Result<()> {
         if image.registry() != self.name.registry() {
             return Err(self.invalid(format!(
@@ -189,12 +193,14 @@ impl ListEntry {
     }
 }
 
-/// Fetches the manifest or the index of a name. `with_entries` also fetches the platform of each of its images. Stores nothing.
+/// Fetches the manifest or the index of a name. `with_entries` also fetches the platform of each of
+/// its images. Stores nothing.
 ///
 /// Blocks until there is an answer, so don't call it from async code.
 ///
 /// # Errors
-/// The registry can't be reached, refuses the request, or does not know the image. See [`Error::kind`].
+/// The registry can't be reached, refuses the request, or does not know the image. See
+/// [`Error::kind`].
 pub fn remote_manifest(
     reference: &Reference,
     with_entries: bool,

@@ -22,11 +22,13 @@ pub struct PullOptions {
     pub policy: Policy,
     /// Where the credentials come from.
     pub credentials: CredentialSource,
-    /// Registries (`host` or `host:port`) that may use plain HTTP, or a certificate that can't be verified. Loopback addresses always may.
+    /// Registries (`host` or `host:port`) that may use plain HTTP, or a certificate that can't be
+    /// verified. Loopback addresses always may.
     pub insecure: Vec<String>,
     /// PEM files of certificates to trust in addition to those of the system.
     pub certificates: Vec<PathBuf>,
-    /// Mirrors of a registry (`docker.io`), in the order in which they are tried: `host`, `host:port`, or a URL. They get no credentials.
+    /// Mirrors of a registry (`docker.io`), in the order in which they are tried: `host`,
+    /// `host:port`, or a URL. They get no credentials.
     pub mirrors: BTreeMap<String, Vec<String>>,
     /// How many layers are downloaded at once.
     pub parallel: usize,
@@ -74,9 +76,11 @@ impl Default for PullOptions {
     }
 }
 
-/// Other hosts that pull the same image. Manifests and configurations always come from the registry.
+/// Other hosts that pull the same image. Manifests and configurations always come from the
+/// registry.
 pub trait Peers: Debug + Send + Sync {
-    /// Tries to write the blob of a layer to the store. Whatever is missing afterwards is downloaded from the registry.
+    /// Tries to write the blob of a layer to the store. Whatever is missing afterwards is
+    /// downloaded from the registry.
     fn fetch<'a>(&'a self, digest: &'a Digest, size: u64) -> BoxFuture<'a, ()>;
 
     /// Announces that the store has the blob now.
@@ -102,9 +106,11 @@ pub enum CredentialSource {
     Anonymous,
     /// These, for the registry of the image.
     Given(Credentials),
-    /// Those of the image's registry, such as `docker.io` or `localhost:5000`; none for other registries.
+    /// Those of the image's registry, such as `docker.io` or `localhost:5000`; none for other
+    /// registries.
     ByRegistry(BTreeMap<String, Credentials>),
-    /// Docker's configuration: `$DOCKER_CONFIG/config.json`, or else `~/.docker/config.json`. The file may be missing.
+    /// Docker's configuration: `$DOCKER_CONFIG/config.json`, or else `~/.docker/config.json`. The
+    /// file may be missing.
     #[default]
     DockerConfig,
     /// Another file in the format of Docker's configuration.

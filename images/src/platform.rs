@@ -25,7 +25,8 @@ pub struct PlatformError {
 }
 
 impl Platform {
-    /// Creates a platform with normalized names: `x86_64` becomes `amd64`, `arm64/v8` becomes `arm64`.
+    /// Creates a platform with normalized names: `x86_64` becomes `amd64`, `arm64/v8` becomes
+    /// `arm64`.
     pub fn new(os: &str, architecture: &str, variant: Option<&str>) -> Platform {
         let (os, architecture) = (os.to_lowercase(), architecture.to_lowercase());
         let variant = variant.unwrap_or_default().to_lowercase();
@@ -121,7 +122,8 @@ impl fmt::Display for Platform {
 impl FromStr for Platform {
     type Err = PlatformError;
 
-    /// Parses `os/architecture[/variant]`. A single part is an operating system if it is a known one, else an architecture.
+    /// Parses `os/architecture[/variant]`. A single part is an operating system if it is a known
+    /// one, else an architecture.
     fn from_str(text: &str) -> Result<Platform, PlatformError> {
         let fail = || PlatformError {
             text: text.to_owned(),

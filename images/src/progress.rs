@@ -10,7 +10,8 @@ pub trait Progress: Sync {
     /// Called for each event. Must return quickly.
     fn event(&self, event: &PullEvent);
 
-    /// Whether the image is no longer needed. The pull then ends with [`Error::Cancelled`](crate::Error::Cancelled).
+    /// Whether the image is no longer needed. The pull then ends with
+    /// [`Error::Cancelled`](crate::Error::Cancelled).
     fn is_cancelled(&self) -> bool {
         false
     }

@@ -39,8 +39,8 @@ impl Store {
     /// Creates the writable layer of a container.
     ///
     /// # Errors
-    /// [`StoreError::Missing`] if a layer is missing, [`StoreError::TooManyLayers`], an existing snapshot for this container, or I/O errors.
-    /// Then nothing is left.
+    /// [`StoreError::Missing`] if a layer is missing, [`StoreError::TooManyLayers`], an existing
+    /// snapshot for this container, or I/O errors. Then nothing is left.
     pub fn prepare(&self, container: &str, image: &Image) -> StoreResult<Snapshot> {
         let target = self.active_path(container);
         if !is_file_name(container) {
@@ -143,7 +143,8 @@ impl Store {
         Ok((staging, Snapshot { lower, upper, work }))
     }
 
-    /// The directories of the layers, topmost first, ending with the first that hides all layers below it.
+    /// The directories of the layers, topmost first, ending with the first that hides all layers
+    /// below it.
     fn lower(&self, chain: &[String]) -> StoreResult<Vec<PathBuf>> {
         let mut lower = Vec::new();
         for id in chain.iter().rev() {
@@ -171,15 +172,17 @@ impl Store {
 }
 
 impl Snapshot {
-    /// Options for every writable mount of a snapshot. Some kernels have other defaults, with which the writable layer would not hold
-    /// all of its changes itself, and could not become a layer of an image.
+    /// Options for every writable mount of a snapshot. Some kernels have other defaults, with which
+    /// the writable layer would not hold all of its changes itself, and could not become a layer of
+    /// an image.
     pub const OPTIONS: [(&str, &str); 3] = [
         ("index", "off"),
         ("metacopy", "off"),
         ("redirect_dir", "nofollow"),
     ];
 
-    /// What the writable layer changes in the layers below, sorted by path. `exclude` is as in [`crate::LayerOptions`].
+    /// What the writable layer changes in the layers below, sorted by path. `exclude` is as in
+    /// [`crate::LayerOptions`].
     ///
     /// # Errors
     /// I/O errors.
@@ -203,9 +206,11 @@ impl Snapshot {
         Upper::new(root.into(), Lower::open(&self.lower)?, exclude)
     }
 
-    /// Mounts the overlay without attaching it to a directory. It is accessible through the descriptor, and is unmounted when that is closed.
+    /// Mounts the overlay without attaching it to a directory. It is accessible through the
+    /// descriptor, and is unmounted when that is closed.
     ///
-    /// With `read_only`, the writable layer is not written to either, and a running container may use it.
+    /// With `read_only`, the writable layer is not written to either, and a running container may
+    /// use it.
     ///
     /// # Errors
     /// I/O errors. Needs CAP_SYS_ADMIN.
@@ -223,7 +228,8 @@ impl Snapshot {
 
     pub(crate) fn mount(&self, access: Access, one_by_one: bool) -> io::Result<OwnedFd> {
         let read_only = access == Access::Read;
-        // Uses descriptors instead of paths, which may be too long for a parameter or need escaping.
+        // Uses descriptors instead of paths, which may be too long for a parameter or need
+        // escaping.
         let open = |path: &Path| File::open(path).map_err(at(path));
         let mut lower = Vec::new();
         if read_only {
@@ -260,7 +266,8 @@ impl Snapshot {
 pub(crate) enum Access {
     Read,
     Write,
-    /// Writing without any sync, not even at the unmount. The snapshot can't be mounted again (overlayfs.rst, "Volatile mount").
+    /// Writing without any sync, not even at the unmount. The snapshot can't be mounted again
+    /// (overlayfs.rst, "Volatile mount").
     Volatile,
 }
 
@@ -276,7 +283,8 @@ enum LayerParameter {
     Numbered,
 }
 
-/// Whether the kernel has `lowerdir+`. Just trying it would leave messages in the log of kernels before 6.5.
+/// Whether the kernel has `lowerdir+`. Just trying it would leave messages in the log of kernels
+/// before 6.5.
 fn has_lowerdir_plus() -> bool {
     let release = uname().ok();
     let release = release.as_ref().and_then(|name| name.release().to_str());
@@ -338,7 +346,8 @@ fn by_descriptor(file: &File) -> io::Result<CString> {
     Ok(CString::new(format!("/proc/self/fd/{}", file.as_raw_fd()))?)
 }
 
-/// Copies the attributes of the image's root to the upper directory, whose attributes overlayfs shows.
+/// Copies the attributes of the image's root to the upper directory, whose attributes overlayfs
+/// shows.
 fn copy_root_attributes(lower: &Path, staging: &Path) -> StoreResult<()> {
     let describe = || -> io::Result<()> {
         let above = File::open(lower)?;

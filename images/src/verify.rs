@@ -18,7 +18,8 @@ use crate::store::{
 /// Options of [`Store::verify`].
 #[derive(Debug, Clone, Default)]
 pub struct VerifyOptions {
-    /// Repair damage: delete damaged blobs, so that the next pull downloads them, and unpack damaged layers again.
+    /// Repair damage: delete damaged blobs, so that the next pull downloads them, and unpack
+    /// damaged layers again.
     pub repair: bool,
     /// Running containers. Their layers are not changed.
     pub running: BTreeSet<String>,
@@ -51,7 +52,8 @@ pub enum Remedy {
 impl Store {
     /// Checks every blob against its digest, every layer against its archive, and every name.
     ///
-    /// This unpacks each layer again and compares all files, so it takes about as long as a pull without the download.
+    /// This unpacks each layer again and compares all files, so it takes about as long as a pull
+    /// without the download.
     ///
     /// # Errors
     /// I/O errors.

@@ -28,8 +28,8 @@ impl Sets {
         }
     }
 
-    /// Removes what the kernel would refuse: capabilities that are not in `available`, and those that another set must contain too. Returns
-    /// a warning for each reason.
+    /// Removes what the kernel would refuse: capabilities that are not in `available`, and those
+    /// that another set must contain too. Returns a warning for each reason.
     pub(crate) fn grantable(mut self, available: u64) -> (Sets, Vec<String>) {
         let mut warnings = Vec::new();
         let mut keep = |sets: &mut [&mut u64], allowed: u64, what: &str| {
@@ -70,7 +70,8 @@ impl Sets {
         (self, warnings)
     }
 
-    /// Drops capabilities from the bounding set. Needs CAP_SETPCAP, so it comes before [`Sets::apply`].
+    /// Drops capabilities from the bounding set. Needs CAP_SETPCAP, so it comes before
+    /// [`Sets::apply`].
     pub(crate) fn apply_bounding(self) -> Result<()> {
         for number in numbers(!self.bounding) {
             match process::drop_bounding(number) {
@@ -99,7 +100,8 @@ impl Sets {
     }
 }
 
-/// Those of the `sets` that this process can grant: permitted, and in its bounding set. A user namespace has all that the kernel knows.
+/// Those of the `sets` that this process can grant: permitted, and in its bounding set. A user
+/// namespace has all that the kernel knows.
 pub(crate) fn available(sets: Sets, user_namespace: bool) -> Result<u64> {
     let asked = sets.bounding | sets.effective | sets.permitted | sets.inheritable | sets.ambient;
     let [_, permitted, _] =

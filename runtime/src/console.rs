@@ -27,8 +27,8 @@ pub(crate) struct Pair {
     pub(crate) terminal: OwnedFd,
 }
 
-/// Opens a new terminal in the devpts at `/dev/pts` of `root`. The other end comes from the master itself, because paths in the container
-/// can't be trusted (CVE-2025-52565).
+/// Opens a new terminal in the devpts at `/dev/pts` of `root`. The other end comes from the master
+/// itself, because paths in the container can't be trusted (CVE-2025-52565).
 pub(crate) fn open(root: &Root, columns: u16, rows: u16) -> Result<Pair> {
     const DEVPTS: FsType = FsType(libc::DEVPTS_SUPER_MAGIC as _);
     let path = Path::new("/dev/pts/ptmx");
@@ -62,7 +62,8 @@ pub(crate) fn open(root: &Root, columns: u16, rows: u16) -> Result<Pair> {
     })
 }
 
-/// Makes the terminal the controlling one and the standard streams. The caller must be a session leader.
+/// Makes the terminal the controlling one and the standard streams. The caller must be a session
+/// leader.
 pub(crate) fn take(terminal: OwnedFd) -> Result<()> {
     process::control_terminal(terminal.as_fd()).map_err(Error::sys("take", "the terminal"))?;
     for number in 0..3 {

@@ -1,5 +1,6 @@
-//! Detaches a process from its caller. The caller may be a shell, a systemd unit, a CI job or a web server. A monitor that inherits their
-//! state would end with them, hold their locks, and run the container at their priority.
+//! Detaches a process from its caller. The caller may be a shell, a systemd unit, a CI job or a web
+//! server. A monitor that inherits their state would end with them, hold their locks, and run the
+//! container at their priority.
 //!
 //! | inherited | in a detached process |
 //! |---|---|
@@ -51,7 +52,8 @@ const SETTINGS: [fn() -> Result<(), Errno>; 16] = [
     process::reset_securebits,
 ];
 
-/// Resets inherited settings to their defaults. Settings that need more privileges stay as they are.
+/// Resets inherited settings to their defaults. Settings that need more privileges stay as they
+/// are.
 pub fn reset_inherited() {
     for set in SETTINGS {
         let _ = set();
@@ -59,8 +61,9 @@ pub fn reset_inherited() {
     umask(Mode::from_bits_truncate(0o022));
 }
 
-/// Resets the nice value, the CPU affinity and the limit of open files, so that a container does not depend on the shell that starts it. The
-/// OOM score stays, as the OCI runtime specification demands. Settings that need more privileges stay too.
+/// Resets the nice value, the CPU affinity and the limit of open files, so that a container does
+/// not depend on the shell that starts it. The OOM score stays, as the OCI runtime specification
+/// demands. Settings that need more privileges stay too.
 pub(crate) fn reset_for_container() {
     let _ = process::set_scheduling(Scheduling::default());
     let _ = process::allow_all_processors();
@@ -72,8 +75,8 @@ fn write(path: &str, value: &str) -> Result<(), Errno> {
     std::fs::write(path, value).map_err(failed)
 }
 
-/// Forks a process that is detached from the caller of this one. `cgroup_parent` is the parent of the containers' cgroups. The calling process
-/// must have one thread.
+/// Forks a process that is detached from the caller of this one. `cgroup_parent` is the parent of
+/// the containers' cgroups. The calling process must have one thread.
 pub(crate) fn fork(cgroup_parent: &str) -> Result<Cloned> {
     // First, because a realtime process may not be allowed to join another cgroup.
     reset_inherited();
@@ -85,7 +88,8 @@ pub(crate) fn fork(cgroup_parent: &str) -> Result<Cloned> {
     Ok(cloned)
 }
 
-/// Continues in a forked process that is detached from the caller. The current process exits at once. It must have one thread.
+/// Continues in a forked process that is detached from the caller. The current process exits at
+/// once. It must have one thread.
 ///
 /// # Errors
 /// If the cgroup or the process can't be created.

@@ -9,7 +9,8 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 type Source = Box<dyn std::error::Error + Send + Sync>;
 
-/// An error: its kind, a message that names the operation and the object, and the cause as `source`.
+/// An error: its kind, a message that names the operation and the object, and the cause as
+/// `source`.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct Error {
@@ -164,7 +165,8 @@ impl Error {
     }
 }
 
-/// Removes the number from messages such as `Permission denied (os error 13)`, and converts them to lower case.
+/// Removes the number from messages such as `Permission denied (os error 13)`, and converts them to
+/// lower case.
 fn plain(text: &str) -> String {
     let Some((words, _)) = text.split_once(" (os error ") else {
         return text.to_owned();

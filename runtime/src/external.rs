@@ -1,7 +1,9 @@
-//! Another OCI runtime, such as runc, that creates the processes of a container in our place. It is called with runc's command line.
+//! Another OCI runtime, such as runc, that creates the processes of a container in our place. It is
+//! called with runc's command line.
 //!
-//! It only creates, starts, signals, executes and deletes. The container has its record here like any other, with the cgroups that both
-//! runtimes take from `linux.cgroupsPath`. So status, statistics, limits and freezing need nothing of it.
+//! It only creates, starts, signals, executes and deletes. The container has its record here like
+//! any other, with the cgroups that both runtimes take from `linux.cgroupsPath`. So status,
+//! statistics, limits and freezing need nothing of it.
 
 use std::fs::{self, File};
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -27,12 +29,14 @@ use crate::sys::{pidfd, process};
 #[derive(Clone, Debug)]
 pub(crate) struct External {
     program: PathBuf,
-    /// The container's state directory. It is the bundle of the other runtime, and contains its state.
+    /// The container's state directory. It is the bundle of the other runtime, and contains its
+    /// state.
     directory: PathBuf,
     id: String,
 }
 
-/// A process that the other runtime has created. It is a child of the caller, which has become a subreaper for this.
+/// A process that the other runtime has created. It is a child of the caller, which has become a
+/// subreaper for this.
 #[derive(Debug)]
 pub(crate) struct Adopted {
     pub(crate) pid: i32,
@@ -51,7 +55,8 @@ impl External {
         }
     }
 
-    /// Creates the container from the [`standard_config`] in its state directory. The calling process must have one thread.
+    /// Creates the container from the [`standard_config`] in its state directory. The calling
+    /// process must have one thread.
     pub(crate) fn create(&self, root: &RootPlan, stdio: Stdio, terminal: bool) -> Result<Adopted> {
         let call = Call::new(self)?;
         let mut command = call.command("create");
@@ -95,8 +100,9 @@ impl External {
         call.adopt(command, stdio, spec.terminal() == Some(true))
     }
 
-    /// Lets the runtime remove what it has created. A failure is ignored: the container may never have existed there, or the runtime may
-    /// have been uninstalled, and the caller removes processes, cgroups and state anyway.
+    /// Lets the runtime remove what it has created. A failure is ignored: the container may never
+    /// have existed there, or the runtime may have been uninstalled, and the caller removes
+    /// processes, cgroups and state anyway.
     pub(crate) fn delete(&self) {
         let mut command = self.command();
         command.args(["delete", "--force", &self.id]);
@@ -139,7 +145,8 @@ impl External {
     }
 }
 
-/// A call that leaves a process behind. The runtime passes its own streams on to that process, so it reports through files.
+/// A call that leaves a process behind. The runtime passes its own streams on to that process, so
+/// it reports through files.
 struct Call<'a> {
     runtime: &'a External,
     /// Has these files, and is removed after the call.
@@ -187,7 +194,8 @@ impl Call<'_> {
         })
     }
 
-    /// Adds a socket for the terminal to the command. Its path leads through the returned descriptor, because the real one is too long.
+    /// Adds a socket for the terminal to the command. Its path leads through the returned
+    /// descriptor, because the real one is too long.
     fn listen(&self, command: &mut Command) -> Result<(UnixListener, File)> {
         let failed = || Error::sys("create a socket in", self.directory.display());
         let directory = File::open(&self.directory).map_err(failed())?;
@@ -216,8 +224,8 @@ fn receive(socket: &UnixListener) -> Result<OwnedFd> {
     master.ok_or_else(|| Error::new(ErrorKind::Io, "the runtime has sent no terminal"))
 }
 
-/// Our `config.json` as other runtimes understand it: without the mount of the root, and with paths that are valid in other processes and
-/// in another bundle.
+/// Our `config.json` as other runtimes understand it: without the mount of the root, and with paths
+/// that are valid in other processes and in another bundle.
 pub(crate) fn standard_config(config: &[u8], root: &RootPlan) -> Result<Vec<u8>> {
     let mut config: Value = serde_json::from_slice(config)
         .map_err(|error| Error::caused(ErrorKind::InvalidSpec, "read config.json", error))?;
@@ -246,7 +254,8 @@ fn last_message(log: &str) -> Option<String> {
     Some(entry["msg"].as_str().unwrap_or(line).trim().to_owned())
 }
 
-/// Runtimes have only one exit code for errors, so their words have to tell whether the container's program is at fault.
+/// Runtimes have only one exit code for errors, so their words have to tell whether the container's
+/// program is at fault.
 fn kind_of(message: &str) -> ErrorKind {
     let message = message.to_lowercase();
     let has = |words: &[&str]| words.iter().any(|word| message.contains(word));

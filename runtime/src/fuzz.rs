@@ -6,8 +6,9 @@ use crate::cgroup::Cgroups;
 use crate::spec::plan::Plan;
 use crate::spec::{self, Bundle};
 
-/// Plans a container from any bytes. That may fail, but must not panic, and a plan must keep mounts, devices and cgroups in their places.
-/// Nothing is created. Returns whether there was a plan.
+/// Plans a container from any bytes. That may fail, but must not panic, and a plan must keep
+/// mounts, devices and cgroups in their places. Nothing is created. Returns whether there was a
+/// plan.
 ///
 /// # Panics
 /// If one of these rules is broken.

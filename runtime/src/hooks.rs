@@ -64,7 +64,8 @@ pub(crate) enum Point<'a> {
     Prestart,
     CreateRuntime,
     CreateContainer,
-    /// With the environment of the container's program. That of the runtime must not get into the container.
+    /// With the environment of the container's program. That of the runtime must not get into the
+    /// container.
     StartContainer(&'a [CString]),
     Poststart,
     Poststop,
@@ -122,8 +123,8 @@ pub(crate) fn any_in_runtime(hooks: &Hooks) -> bool {
     prestart(hooks).is_some() || hooks.create_runtime().is_some()
 }
 
-/// Runs the hooks of a point in order, with the container's state on their standard input. Stops after the first failure, except for poststop
-/// hooks, whose failures are only warnings.
+/// Runs the hooks of a point in order, with the container's state on their standard input. Stops
+/// after the first failure, except for poststop hooks, whose failures are only warnings.
 pub(crate) fn run(point: Point<'_>, hooks: &Hooks, state: &HookState) -> Result<()> {
     let (name, hooks, status) = match point {
         Point::Prestart => ("prestart", prestart(hooks), Status::Created),
@@ -191,8 +192,8 @@ fn run_one(hook: &Hook, mut command: Command, state: &Value) -> Result<()> {
     Err(Error::new(ErrorKind::Io, message))
 }
 
-/// Starts a hook, and returns the file with its output. Its streams are files in memory: unlike pipes they never block, and our own streams
-/// belong to the container.
+/// Starts a hook, and returns the file with its output. Its streams are files in memory: unlike
+/// pipes they never block, and our own streams belong to the container.
 fn spawn(command: &mut Command, state: &[u8]) -> std::io::Result<(Child, File)> {
     let file = || memfd_create(c"hook", MFdFlags::MFD_CLOEXEC).map(File::from);
     let (mut input, output) = (file()?, file()?);

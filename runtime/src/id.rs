@@ -5,7 +5,8 @@ use std::str::FromStr;
 
 use crate::error::Error;
 
-/// A container ID: 1 to 128 characters of `A-Z a-z 0-9 _ + - .`, but not `.` or `..`. It is safe as a directory name.
+/// A container ID: 1 to 128 characters of `A-Z a-z 0-9 _ + - .`, but not `.` or `..`. It is safe as
+/// a directory name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ContainerId(String);
 

@@ -1,7 +1,8 @@
 //! The OCI runtime behind `minirun`: runs containers with Linux namespaces and cgroups.
 //!
-//! [`Runtime`] manages the containers of a state directory: create, start, kill, delete, exec and the other operations of the OCI runtime
-//! specification. The parent process validates the specification and makes an immutable plan, which the container's init carries out.
+//! [`Runtime`] manages the containers of a state directory: create, start, kill, delete, exec and
+//! the other operations of the OCI runtime specification. The parent process validates the
+//! specification and makes an immutable plan, which the container's init carries out.
 //!
 //! It does not download anything or configure networks, and leaves no mounts on the host.
 //!

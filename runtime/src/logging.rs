@@ -1,5 +1,6 @@
-//! Errors and warnings of `minirun`: on standard error, and in the file (`--log`) from which its callers read them. Programs that use this
-//! crate as a library have no such log, and warnings are dropped.
+//! Errors and warnings of `minirun`: on standard error, and in the file (`--log`) from which its
+//! callers read them. Programs that use this crate as a library have no such log, and warnings are
+//! dropped.
 
 use std::fs::File;
 use std::io::Write;
@@ -61,7 +62,8 @@ pub(crate) fn warn(message: &str) {
     }
 }
 
-/// Logs a warning that some callers cause with every container. It is not printed, because standard error is also that of the container.
+/// Logs a warning that some callers cause with every container. It is not printed, because standard
+/// error is also that of the container.
 pub(crate) fn warn_quietly(message: &str) {
     if let Some(log) = LOG.get() {
         log.warn(message, false);

@@ -1,4 +1,5 @@
-//! The interfaces of a container's network namespace: loopback, and those that `linux.netDevices` moves there.
+//! The interfaces of a container's network namespace: loopback, and those that `linux.netDevices`
+//! moves there.
 
 use std::fs::File;
 use std::os::fd::AsFd;
@@ -69,7 +70,8 @@ fn in_namespace_of(pid: i32, work: impl FnOnce(&File) -> Result<()> + Send) -> R
     })
 }
 
-/// Moves interfaces to the network namespace of process `pid`. They keep their permanent global addresses, and are brought up.
+/// Moves interfaces to the network namespace of process `pid`. They keep their permanent global
+/// addresses, and are brought up.
 pub(crate) fn move_devices(devices: &[NetDevice], pid: i32) -> Result<()> {
     if devices.is_empty() {
         return Ok(());
@@ -79,7 +81,8 @@ pub(crate) fn move_devices(devices: &[NetDevice], pid: i32) -> Result<()> {
         let what = format!("{host_name} into the container as {name}");
         Error::sys("move network device", what)
     };
-    // All are looked up first, because a virtual interface is lost if the container fails after it has moved.
+    // All are looked up first, because a virtual interface is lost if the container fails after it
+    // has moved.
     let find =
         |device: &NetDevice| if_nametoindex(device.host_name.as_str()).map_err(failed(device));
     let indexes = devices.iter().map(find).collect::<Result<Vec<_>>>()?;

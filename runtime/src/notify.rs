@@ -1,6 +1,8 @@
-//! Passes the notifications of a container's program on to systemd (sd_notify(3)), if `minirun` runs in a unit that waits for them.
+//! Passes the notifications of a container's program on to systemd (sd_notify(3)), if `minirun`
+//! runs in a unit that waits for them.
 //!
-//! The container gets a socket of its own in its state directory. Systemd would not accept its messages, and some must not be trusted.
+//! The container gets a socket of its own in its state directory. Systemd would not accept its
+//! messages, and some must not be trusted.
 
 use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
@@ -27,7 +29,8 @@ const SOCKET: &str = "notify.sock";
 const MOUNT_POINT: &str = "/run/notify";
 /// How long systemd may take to read the last message, in milliseconds.
 const BARRIER_TIMEOUT: u16 = 5000;
-/// The messages that are passed on. Others could make systemd watch or kill any process of the host.
+/// The messages that are passed on. Others could make systemd watch or kill any process of the
+/// host.
 const HARMLESS: [&str; 8] = [
     "READY",
     "RELOADING",
@@ -44,7 +47,8 @@ pub(crate) fn manager_socket() -> Option<OsString> {
     std::env::var_os("NOTIFY_SOCKET").filter(|path| !path.is_empty())
 }
 
-/// Creates the directory for the socket in the state directory of a container, and adds it to its plan.
+/// Creates the directory for the socket in the state directory of a container, and adds it to its
+/// plan.
 pub(crate) fn prepare(state_directory: &Path, plan: &mut Plan) -> Result<()> {
     let source = state_directory.join(DIRECTORY);
     fs::create_dir(&source)
@@ -71,7 +75,8 @@ pub(crate) struct Proxy {
 }
 
 impl Proxy {
-    /// Listens for a created container whose init is `pid`; `None` if it has no socket, or nobody waits for notifications.
+    /// Listens for a created container whose init is `pid`; `None` if it has no socket, or nobody
+    /// waits for notifications.
     pub(crate) fn listen(state_directory: &Path, pid: i32) -> Result<Option<Proxy>> {
         let Some(manager) = manager_socket() else {
             return Ok(None);
@@ -107,7 +112,8 @@ impl Proxy {
         std::thread::spawn(move || while let Ok(Some(_)) = self.forward_next() {});
     }
 
-    /// Makes init the main process of the unit, and forwards notifications until it is ready or has ended.
+    /// Makes init the main process of the unit, and forwards notifications until it is ready or has
+    /// ended.
     pub(crate) fn forward_until_ready(self) -> Result<()> {
         let failed = || Error::sys("forward", "a notification to systemd");
         let main = format!("MAINPID={}\n", self.pid);
@@ -148,7 +154,8 @@ impl Proxy {
         Ok(())
     }
 
-    /// Systemd can't tell the unit of a sender that has exited. It closes the pipe of a barrier when it has read all before it.
+    /// Systemd can't tell the unit of a sender that has exited. It closes the pipe of a barrier
+    /// when it has read all before it.
     fn wait_until_read(&self) -> Result<()> {
         let (ours, theirs) =
             nix::unistd::pipe2(OFlag::O_CLOEXEC).map_err(Error::sys("make", "a pipe"))?;

@@ -33,11 +33,11 @@ pub struct CreateOptions {
     pub pid_file: Option<PathBuf>,
     /// A unix socket that gets the pidfd of init.
     pub pidfd_socket: Option<PathBuf>,
-    /// The program of another OCI runtime, which creates the container's processes. Of the other options, only `stdio` applies then, and the
-    /// caller becomes a subreaper.
+    /// The program of another OCI runtime, which creates the container's processes. Of the other
+    /// options, only `stdio` applies then, and the caller becomes a subreaper.
     pub external: Option<PathBuf>,
-    /// Restore the processes of this checkpoint instead of creating an init. They run at once, with the caller's streams, and
-    /// `die_with_parent` has no effect.
+    /// Restore the processes of this checkpoint instead of creating an init. They run at once, with
+    /// the caller's streams, and `die_with_parent` has no effect.
     pub checkpoint: Option<CheckpointOptions>,
 }
 
@@ -95,7 +95,8 @@ pub struct ExecOptions {
     pub pidfd_socket: Option<PathBuf>,
     /// The cgroup to run in, below that of the container.
     pub cgroup: Option<String>,
-    /// Reset priorities, limits, processors and everything else that [`crate::detach`] lists, instead of inheriting them from the caller.
+    /// Reset priorities, limits, processors and everything else that [`crate::detach`] lists,
+    /// instead of inheriting them from the caller.
     pub reset_inherited: bool,
     /// If the container is paused, wait until it is resumed instead of failing.
     pub ignore_paused: bool,
@@ -104,8 +105,8 @@ pub struct ExecOptions {
 /// Standard input, output and error.
 #[derive(Debug, Default)]
 pub enum Stdio {
-    /// The caller's own streams. Callers of runc pass pipes and expect this. Don't use it for files of the host, because the container could open
-    /// them again as `/dev/stdout`.
+    /// The caller's own streams. Callers of runc pass pipes and expect this. Don't use it for files
+    /// of the host, because the container could open them again as `/dev/stdout`.
     #[default]
     Inherit,
     /// These three.
@@ -148,14 +149,16 @@ pub enum CgroupDriver {
     /// This library, at `linux.cgroupsPath` below each hierarchy.
     #[default]
     Cgroupfs,
-    /// Systemd creates a scope, and this library a cgroup in it; `linux.cgroupsPath` is `SLICE:PREFIX:NAME`.
+    /// Systemd creates a scope, and this library a cgroup in it; `linux.cgroupsPath` is
+    /// `SLICE:PREFIX:NAME`.
     Systemd,
 }
 
 /// Who can start a created container.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StartGate {
-    /// Only [`crate::Created::start`]. If [`crate::Created`] is dropped or its process dies, the container ends.
+    /// Only [`crate::Created::start`]. If [`crate::Created`] is dropped or its process dies, the
+    /// container ends.
     #[default]
     Held,
     /// Any process, with [`crate::Runtime::start`].

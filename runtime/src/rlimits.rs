@@ -32,8 +32,8 @@ struct Allowed {
     hard: fn(u32) -> u64,
 }
 
-/// Resets this process's limits to those after boot, but with the maximum of open files. If hard limits can't be raised, only the soft limits are
-/// raised to them.
+/// Resets this process's limits to those after boot, but with the maximum of open files. If hard
+/// limits can't be raised, only the soft limits are raised to them.
 pub(crate) fn reset() -> Result<(), Errno> {
     const NONE: u64 = u64::MAX;
     // Like the kernel calculates it for the first process.
@@ -79,8 +79,8 @@ fn set_at_most(resource: u32, soft: u64, most: u64) -> Result<(), Errno> {
 /// Converts the limits of a specification for setrlimit(2).
 ///
 /// # Errors
-/// [`ErrorKind::InvalidSpec`] for a soft limit above the hard one, or for a duplicate limit; [`ErrorKind::Limit`] for a hard limit above the
-/// current one without CAP_SYS_RESOURCE.
+/// [`ErrorKind::InvalidSpec`] for a soft limit above the hard one, or for a duplicate limit;
+/// [`ErrorKind::Limit`] for a hard limit above the current one without CAP_SYS_RESOURCE.
 pub(crate) fn resolve(limits: &[PosixRlimit]) -> Result<Vec<Rlimit>> {
     if limits.is_empty() {
         return Ok(Vec::new());

@@ -53,8 +53,8 @@ impl RootPlan {
     }
 }
 
-/// What the root file system is made of, as descriptors. Root of a user namespace may not be allowed to follow the paths, so they are opened
-/// before init becomes that user.
+/// What the root file system is made of, as descriptors. Root of a user namespace may not be
+/// allowed to follow the paths, so they are opened before init becomes that user.
 #[derive(Debug)]
 pub(crate) struct Sources {
     /// The directory of the root.
@@ -66,7 +66,8 @@ pub(crate) struct Sources {
 }
 
 impl Sources {
-    /// Opens them in this mount namespace. `ask_parent` opens a path for which this process lacks permission.
+    /// Opens them in this mount namespace. `ask_parent` opens a path for which this process lacks
+    /// permission.
     pub(crate) fn open(
         plan: &RootPlan,
         mapped: MappedMounts,
@@ -127,8 +128,9 @@ pub(crate) fn build(plan: &RootPlan, sources: Sources, context: &Context) -> Res
     Ok(Built { root, read_only })
 }
 
-/// Runs `work` in a new mount namespace in which only the root is attached, for another runtime that `work` starts. The calling process must
-/// have one thread. Its working directory is `/` afterwards.
+/// Runs `work` in a new mount namespace in which only the root is attached, for another runtime
+/// that `work` starts. The calling process must have one thread. Its working directory is `/`
+/// afterwards.
 pub(crate) fn while_attached<T>(plan: &RootPlan, work: impl FnOnce() -> Result<T>) -> Result<T> {
     const OWN: &str = "/proc/self/ns/mnt";
     let own = std::fs::File::open(OWN).map_err(Error::sys("open", OWN))?;
@@ -221,12 +223,14 @@ pub(crate) fn restrict(plan: &RootPlan, built: Built) -> Result<Root> {
     Ok(root)
 }
 
-/// Makes `root` the root of this process and of its mount namespace, and unmounts the host's mounts. Without pivot_root(2), which fails on a RAM
-/// disk, they stay below it, with proc and sysfs hidden.
+/// Makes `root` the root of this process and of its mount namespace, and unmounts the host's
+/// mounts. Without pivot_root(2), which fails on a RAM disk, they stay below it, with proc and
+/// sysfs hidden.
 pub(crate) fn enter(plan: &RootPlan, root: &Root, use_pivot: bool) -> Result<()> {
     fchdir(root.as_fd()).map_err(Error::sys("enter", "the root file system"))?;
     if use_pivot {
-        // The old root is then mounted on the new one. It has no peers on the host, so it can be unmounted.
+        // The old root is then mounted on the new one. It has no peers on the host, so it can be
+        // unmounted.
         pivot_root(".", ".").map_err(Error::sys("pivot to", "the root file system"))?;
         umount2(".", MntFlags::MNT_DETACH).map_err(Error::sys("unmount", "the old root"))?;
     } else {
@@ -249,7 +253,8 @@ pub(crate) fn enter(plan: &RootPlan, root: &Root, use_pivot: bool) -> Result<()>
         chroot(".").map_err(Error::sys("change root to", "the root file system"))?;
     }
     chdir("/").map_err(Error::sys("enter", "/"))?;
-    // Only now, because pivot_root(2) refuses a shared root, and an unbindable one can't be the source of read-only paths.
+    // Only now, because pivot_root(2) refuses a shared root, and an unbindable one can't be the
+    // source of read-only paths.
     match plan.propagation {
         Some(flags) if flags.intersects(MsFlags::MS_SHARED | MsFlags::MS_UNBINDABLE) => {
             propagate(Path::new("/"), flags).map_err(Error::sys("set", "linux.rootfsPropagation"))
@@ -258,13 +263,15 @@ pub(crate) fn enter(plan: &RootPlan, root: &Root, use_pivot: bool) -> Result<()>
     }
 }
 
-/// Hides the host's mounts of proc and sysfs. The container has no path to them. But as long as one is completely visible in the mount namespace,
-/// a process can create a user namespace and mount it again without masked paths (`mnt_already_visible` in fs/namespace.c of Linux).
+/// Hides the host's mounts of proc and sysfs. The container has no path to them. But as long as one
+/// is completely visible in the mount namespace, a process can create a user namespace and mount it
+/// again without masked paths (`mnt_already_visible` in fs/namespace.c of Linux).
 fn hide_kernel_files(mountinfo: &str) -> Result<()> {
     let mut found = Vec::new();
     // In reverse order, to reach mounts that are covered by others.
     for mount in mountinfo.lines().rev().filter_map(Mount::parse) {
-        // Later mounts of the host must not appear here. This fails for mounts that have moved with the root.
+        // Later mounts of the host must not appear here. This fails for mounts that have moved with
+        // the root.
         let _ = propagate(&mount.target, MsFlags::MS_PRIVATE);
         if mount.root == "/" && ["proc", "sysfs"].contains(&mount.kind) {
             found.push(mount.target);
@@ -274,8 +281,9 @@ fn hide_kernel_files(mountinfo: &str) -> Result<()> {
     restrict::mask(&host, &found)
 }
 
-/// Enters the root of a container without a mount namespace of its own. `root` was built in a temporary one. This process returns to
-/// `namespace` and attaches a copy at the new directory `place`, so there is only one mount to remove when the container is deleted.
+/// Enters the root of a container without a mount namespace of its own. `root` was built in a
+/// temporary one. This process returns to `namespace` and attaches a copy at the new directory
+/// `place`, so there is only one mount to remove when the container is deleted.
 pub(crate) fn enter_shared(root: &Root, namespace: &OwnedFd, place: &Path) -> Result<()> {
     // Removing it must not unmount anything in the host's directories that it contains.
     let copy = sys::propagate(root.as_fd(), MsFlags::MS_SLAVE | MsFlags::MS_REC)
@@ -291,8 +299,8 @@ pub(crate) fn enter_shared(root: &Root, namespace: &OwnedFd, place: &Path) -> Re
     change_root(&copy)
 }
 
-/// Changes the root of this process only. It can't mount the host's proc again, because user namespaces can't be created in a chroot
-/// (unshare(2), EPERM).
+/// Changes the root of this process only. It can't mount the host's proc again, because user
+/// namespaces can't be created in a chroot (unshare(2), EPERM).
 pub(crate) fn change_root(directory: &OwnedFd) -> Result<()> {
     fchdir(directory)
         .and_then(|()| chroot("."))

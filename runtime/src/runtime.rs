@@ -43,8 +43,8 @@ impl Runtime {
         &self.root
     }
 
-    /// Creates a container from the bundle at `bundle`, without starting its program. The calling process must have one thread, because this
-    /// forks.
+    /// Creates a container from the bundle at `bundle`, without starting its program. The calling
+    /// process must have one thread, because this forks.
     ///
     /// # Errors
     /// Then nothing is left of the container.
@@ -57,16 +57,19 @@ impl Runtime {
         spawn::create(self, id, bundle, options)
     }
 
-    /// Starts a container that was created with an open start gate. Returns when its program is executed.
+    /// Starts a container that was created with an open start gate. Returns when its program is
+    /// executed.
     ///
     /// # Errors
     /// [`ErrorKind::WrongStatus`] if it was started before; [`ErrorKind::CommandNotFound`] and
-    /// [`ErrorKind::CommandNotExecutable`] if its program can't be executed, and the container has ended then.
+    /// [`ErrorKind::CommandNotExecutable`] if its program can't be executed, and the container has
+    /// ended then.
     pub fn start(&self, id: &ContainerId) -> Result<()> {
         start::start(&self.root, id)
     }
 
-    /// Executes a process in a container. The calling process must have one thread, because this forks.
+    /// Executes a process in a container. The calling process must have one thread, because this
+    /// forks.
     ///
     /// # Errors
     /// The same as those of [`Runtime::start`]. Then nothing is left of the process.
@@ -156,7 +159,8 @@ impl Runtime {
     /// namespace, also those that have survived init.
     ///
     /// # Errors
-    /// [`ErrorKind::WrongStatus`] if the container is stopped, unless `all` is set, because other processes may still run.
+    /// [`ErrorKind::WrongStatus`] if the container is stopped, unless `all` is set, because other
+    /// processes may still run.
     pub fn kill(&self, id: &ContainerId, signal: i32, all: bool) -> Result<()> {
         let record = self.record(id)?;
         let cgroups = Cgroups::from_paths(&record.cgroups);
@@ -199,8 +203,9 @@ impl Runtime {
         Ok(())
     }
 
-    /// Deletes a stopped container, also one that was created only partially. With `force`, running containers are killed, and missing ones are
-    /// ignored. Waits if the container is being created.
+    /// Deletes a stopped container, also one that was created only partially. With `force`, running
+    /// containers are killed, and missing ones are ignored. Waits if the container is being
+    /// created.
     ///
     /// # Errors
     /// [`ErrorKind::WrongStatus`] if it is not stopped.
@@ -266,11 +271,12 @@ impl Runtime {
         cgroups.thaw()
     }
 
-    /// Saves the processes of a container with CRIU, and deletes it unless it is to continue. [`CreateOptions::checkpoint`] restores them.
+    /// Saves the processes of a container with CRIU, and deletes it unless it is to continue.
+    /// [`CreateOptions::checkpoint`] restores them.
     ///
     /// # Errors
-    /// [`ErrorKind::WrongStatus`] if it is not running or paused; [`ErrorKind::Unsupported`] if CRIU is missing. If CRIU fails, the
-    /// container continues.
+    /// [`ErrorKind::WrongStatus`] if it is not running or paused; [`ErrorKind::Unsupported`] if
+    /// CRIU is missing. If CRIU fails, the container continues.
     pub fn checkpoint(&self, id: &ContainerId, options: &CheckpointOptions) -> Result<()> {
         let (record, init) = self.running_init(id)?;
         if self.state(id)?.status == Status::Created {
@@ -299,7 +305,8 @@ impl Runtime {
         Cgroups::from_paths(&record.cgroups).update(resources)
     }
 
-    /// Whether a running container is on cgroup v1 and has no soft memory limit. Linux 7.3 accepts such a limit there, and discards it.
+    /// Whether a running container is on cgroup v1 and has no soft memory limit. Linux 7.3 accepts
+    /// such a limit there, and discards it.
     pub fn lacks_soft_limit(&self, id: &ContainerId) -> bool {
         self.running_init(id)
             .is_ok_and(|(record, _)| Cgroups::from_paths(&record.cgroups).lacks_soft_limit())

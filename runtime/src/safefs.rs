@@ -1,4 +1,5 @@
-//! Opens paths in an untrusted root file system with openat2(2), so that no symlink and no race can lead out of it.
+//! Opens paths in an untrusted root file system with openat2(2), so that no symlink and no race can
+//! lead out of it.
 
 use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
@@ -62,8 +63,8 @@ impl Root {
         Err(Errno::EAGAIN)
     }
 
-    /// Finds `path` inside the root, and creates missing directories and the last component. The target of a dangling symlink is created
-    /// inside the root too.
+    /// Finds `path` inside the root, and creates missing directories and the last component. The
+    /// target of a dangling symlink is created inside the root too.
     pub(crate) fn find_or_create(&self, path: &Path, kind: Create) -> Result<OwnedFd> {
         let found = match self.find(path) {
             Err(Errno::ENOENT) => {
@@ -88,14 +89,16 @@ impl Root {
         }
     }
 
-    /// The usual case, with fewer system calls: only the last component is missing, and it is not a symlink.
+    /// The usual case, with fewer system calls: only the last component is missing, and it is not a
+    /// symlink.
     fn create_last(&self, path: &Path, kind: Create) -> Result<OwnedFd, Errno> {
         let (parent, name) = path.parent().zip(path.file_name()).ok_or(Errno::ENOENT)?;
         enter_or_create(&self.find(&Path::new("/").join(parent))?, name, kind)
     }
 
-    /// Resolves a path like the kernel, one component after the other, and creates what is missing. Each step uses the descriptor of the last one
-    /// and does not follow symlinks, so concurrent changes can't lead it out of the root.
+    /// Resolves a path like the kernel, one component after the other, and creates what is missing.
+    /// Each step uses the descriptor of the last one and does not follow symlinks, so concurrent
+    /// changes can't lead it out of the root.
     fn create(&self, mut names: VecDeque<OsString>, kind: Create) -> Result<OwnedFd, Errno> {
         /// The kernel's limit (path_resolution(7)).
         const MAX_LINKS: u32 = 40;
@@ -195,7 +198,8 @@ fn names(path: &Path) -> Result<VecDeque<OsString>> {
     Ok(names)
 }
 
-/// A path for exactly the file that `fd` refers to, for calls that take no `O_PATH` descriptor. It needs the host's `/proc`.
+/// A path for exactly the file that `fd` refers to, for calls that take no `O_PATH` descriptor. It
+/// needs the host's `/proc`.
 pub(crate) fn path_of(fd: impl AsFd) -> PathBuf {
     PathBuf::from(format!("/proc/self/fd/{}", fd.as_fd().as_raw_fd()))
 }

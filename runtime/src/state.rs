@@ -1,8 +1,9 @@
 //! The state directory of a container, with its record and its lock.
 //!
-//! `ROOT/ID/` holds `state.json` (replaced by rename), `config.json` (a copy: the bundle may be gone when the container is
-//! deleted) and, until it is started, `start.sock`. The root of a container without a mount namespace is mounted at `root`.
-//! A process that changes a container locks its directory (flock(2)).
+//! `ROOT/ID/` holds `state.json` (replaced by rename), `config.json` (a copy: the bundle may be
+//! gone when the container is deleted) and, until it is started, `start.sock`. The root of a
+//! container without a mount namespace is mounted at `root`. A process that changes a container
+//! locks its directory (flock(2)).
 
 use std::collections::BTreeMap;
 use std::fs::{DirBuilder, File};
@@ -52,7 +53,8 @@ impl Status {
     }
 }
 
-/// The public state of a container. Serialized, it is the state of the OCI runtime specification with more fields.
+/// The public state of a container. Serialized, it is the state of the OCI runtime specification
+/// with more fields.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct State {
@@ -113,7 +115,8 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    /// The other runtime that runs the container, if there is one. `directory` is the container's state directory.
+    /// The other runtime that runs the container, if there is one. `directory` is the container's
+    /// state directory.
     pub(crate) fn external_runtime(&self, directory: &Path) -> Option<External> {
         let program = self.external.as_ref()?;
         Some(External::new(program, directory, &self.id))
@@ -151,7 +154,8 @@ fn read_stat(pid: i32) -> Option<(u8, u64)> {
     parse_stat(text.get(..length)?)
 }
 
-/// Parses state and start time in `/proc/PID/stat`. The second field is a name that may contain anything.
+/// Parses state and start time in `/proc/PID/stat`. The second field is a name that may contain
+/// anything.
 fn parse_stat(line: &[u8]) -> Option<(u8, u64)> {
     let after = line.iter().rposition(|byte| *byte == b')')?;
     let rest = std::str::from_utf8(line.get(after + 1..)?).ok()?;
@@ -346,7 +350,8 @@ pub(crate) fn fd_path(directory: impl AsFd, name: &str) -> PathBuf {
 /// Formats the time since 1970 as RFC 3339 in UTC.
 pub(crate) fn timestamp(since: std::time::Duration) -> String {
     let (days, second) = ((since.as_secs() / 86400) as i64, since.as_secs() % 86400);
-    // Converts days to a date, with eras of 400 years that start in March, so that the leap day is the last.
+    // Converts days to a date, with eras of 400 years that start in March, so that the leap day is
+    // the last.
     let shifted = days + 719_468;
     let (era, day_of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
     let year_of_era =

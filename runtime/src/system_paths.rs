@@ -25,7 +25,8 @@ const READ_ONLY: [&str; 5] = [
     "/proc/sysrq-trigger",
 ];
 
-/// Masked paths (`linux.maskedPaths`). They include the thermal throttling counters of each processor, which could reveal what others compute.
+/// Masked paths (`linux.maskedPaths`). They include the thermal throttling counters of each
+/// processor, which could reveal what others compute.
 pub fn masked() -> Vec<String> {
     let mut paths = MASKED.map(str::to_owned).to_vec();
     paths.extend(throttles(Path::new("/sys/devices/system/cpu")));

@@ -51,7 +51,8 @@ impl Mappings {
             return self.write_with_helpers(pid);
         }
         if !Uid::effective().is_root() {
-            // The kernel demands this of ordinary users, who could otherwise leave a group that denies them something.
+            // The kernel demands this of ordinary users, who could otherwise leave a group that
+            // denies them something.
             let path = format!("/proc/{pid}/setgroups");
             std::fs::write(&path, "deny").map_err(Error::sys("write", &path))?;
         }
@@ -70,7 +71,8 @@ impl Mappings {
         !only(&self.uid, Uid::effective().as_raw()) || !only(&self.gid, Gid::effective().as_raw())
     }
 
-    /// Lets newuidmap(1) and newgidmap(1) set the mappings. They allow the ranges in `/etc/subuid` and `/etc/subgid`.
+    /// Lets newuidmap(1) and newgidmap(1) set the mappings. They allow the ranges in `/etc/subuid`
+    /// and `/etc/subgid`.
     fn write_with_helpers(&self, pid: i32) -> Result<()> {
         for (helper, lines) in [("newgidmap", &self.gid), ("newuidmap", &self.uid)] {
             let mut command = Command::new(helper);
@@ -100,12 +102,14 @@ impl Mappings {
         }
     }
 
-    /// Creates a user namespace with these mappings. It has no process, and exists while the descriptor is open.
+    /// Creates a user namespace with these mappings. It has no process, and exists while the
+    /// descriptor is open.
     pub(crate) fn create_namespace(&self) -> Result<OwnedFd> {
         open_namespace(&self.fork(0)?, "user")
     }
 
-    /// Forks a process in a new user namespace with these mappings, and in the new namespaces `flags`, which it owns.
+    /// Forks a process in a new user namespace with these mappings, and in the new namespaces
+    /// `flags`, which it owns.
     fn fork(&self, flags: i32) -> Result<IdleChild> {
         let child = IdleChild::fork(libc::CLONE_NEWUSER | flags).map_err(|errno| match errno {
             nix::errno::Errno::ENOSPC => Error::new(
@@ -125,8 +129,9 @@ fn open_namespace(child: &IdleChild, name: &str) -> Result<OwnedFd> {
     Ok(file.into())
 }
 
-/// A new user namespace, and a new network namespace that it owns. A caller can set up the network before a container joins both. They
-/// exist while the descriptors are open or a process is in them.
+/// A new user namespace, and a new network namespace that it owns. A caller can set up the network
+/// before a container joins both. They exist while the descriptors are open or a process is in
+/// them.
 #[derive(Debug)]
 pub struct UserNamespace {
     /// The user namespace.
@@ -151,8 +156,8 @@ impl UserNamespace {
     }
 }
 
-/// Gives the pipes among `streams` to root of the user namespace that `pid` is in. Otherwise its processes could not open them again as
-/// `/dev/stdout`.
+/// Gives the pipes among `streams` to root of the user namespace that `pid` is in. Otherwise its
+/// processes could not open them again as `/dev/stdout`.
 pub(crate) fn chown_pipes(pid: i32, streams: &[OwnedFd]) -> Result<()> {
     let (uid, gid) = Mappings::of_process(pid)?.root()?;
     for stream in streams {

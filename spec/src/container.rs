@@ -45,7 +45,8 @@ pub enum ConfigError {
     Limit(#[from] crate::resources::LimitError),
 }
 
-/// The configuration of a container. Fields that are `None` or empty use the default of the image or the host.
+/// The configuration of a container. Fields that are `None` or empty use the default of the image
+/// or the host.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ContainerConfig {
@@ -128,7 +129,8 @@ pub struct ContainerConfig {
 }
 
 impl ContainerConfig {
-    /// Sets the log option `max-size` or `max-file`. Returns false for any other option, which has no effect here.
+    /// Sets the log option `max-size` or `max-file`. Returns false for any other option, which has
+    /// no effect here.
     pub fn set_log_option(&mut self, name: &str, value: &str) -> Result<bool, ParseError> {
         match name {
             "max-size" => self.log_max_size = Some(value.parse()?),
@@ -143,7 +145,8 @@ impl ContainerConfig {
         Ok(true)
     }
 
-    /// Refuses what can't work on any host. Values may contain placeholders, such as `{{.Task.Slot}}`, which nodes fill in.
+    /// Refuses what can't work on any host. Values may contain placeholders, such as
+    /// `{{.Task.Slot}}`, which nodes fill in.
     pub fn check(&self) -> Result<(), ConfigError> {
         if self.image.is_empty() {
             return Err(ConfigError::NoImage);

@@ -66,8 +66,8 @@ impl Watcher {
         Watcher { keys, matched: 0 }
     }
 
-    /// Appends the input for the container to `forward`. Returns whether the detach keys are complete. The start of a possible sequence is
-    /// held back until the next key.
+    /// Appends the input for the container to `forward`. Returns whether the detach keys are
+    /// complete. The start of a possible sequence is held back until the next key.
     pub fn feed(&mut self, typed: &[u8], forward: &mut Vec<u8>) -> bool {
         for &byte in typed {
             if byte != self.keys.0[self.matched] {

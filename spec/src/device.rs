@@ -104,8 +104,9 @@ impl FromStr for CdiDevice {
 impl FromStr for Gpus {
     type Err = ParseError;
 
-    /// `all`, a number, or `device=ID,ID`; in double quotes too, which Docker needs around a list. `driver=nvidia` and
-    /// `capabilities=` may be added: a CDI device comes with all that its driver has.
+    /// `all`, a number, or `device=ID,ID`; in double quotes too, which Docker needs around a list.
+    /// `driver=nvidia` and `capabilities=` may be added: a CDI device comes with all that its
+    /// driver has.
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let fail = |why: &str| ParseError::new("GPUs", text, why, "all, 2 or device=0,1");
         let bare = &*selection(text);

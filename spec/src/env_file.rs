@@ -1,13 +1,13 @@
-//! Environment files as `docker run --env-file` reads them, and compose files with `format: raw`: one variable per line. The value is the
-//! rest of the line, including quotes.
+//! Environment files as `docker run --env-file` reads them, and compose files with `format: raw`:
+//! one variable per line. The value is the rest of the line, including quotes.
 
 /// A line that names a variable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Variable<'text> {
     /// The name; it is never empty and has no white space.
     pub name: &'text str,
-    /// The value, exactly as written. `None` if the line only has a name: the variable is then taken from the environment of the caller, if
-    /// it is set there.
+    /// The value, exactly as written. `None` if the line only has a name: the variable is then
+    /// taken from the environment of the caller, if it is set there.
     pub value: Option<&'text str>,
 }
 

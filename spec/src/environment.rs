@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::ParseError;
 
-/// Resolves `NAME` without a value from `ours`, and removes duplicates: the last value wins, in the place of the first.
+/// Resolves `NAME` without a value from `ours`, and removes duplicates: the last value wins, in the
+/// place of the first.
 pub fn resolve(
     given: &[String],
     ours: &dyn Fn(&str) -> Option<String>,

@@ -17,8 +17,8 @@ pub enum FieldError {
     NoKey(String),
 }
 
-/// Splits the options, with keys in lower case. An option that contains a comma is enclosed in double quotes, and a double quote within it
-/// is doubled.
+/// Splits the options, with keys in lower case. An option that contains a comma is enclosed in
+/// double quotes, and a double quote within it is doubled.
 pub fn fields(text: &str) -> Result<Vec<(String, Option<String>)>, FieldError> {
     let mut parts = vec![String::new()];
     let mut quoted = false;

@@ -1,8 +1,9 @@
-//! The configuration of containers ([`ContainerConfig`]), and parsers for Docker's notations. The command line, compose files, managers and
-//! nodes all use them. This crate has no access to files or the network.
+//! The configuration of containers ([`ContainerConfig`]), and parsers for Docker's notations. The
+//! command line, compose files, managers and nodes all use them. This crate has no access to files
+//! or the network.
 //!
-//! Each notation is a type with `FromStr`, or a function if a type has several notations. Each error contains the value and a valid
-//! example.
+//! Each notation is a type with `FromStr`, or a function if a type has several notations. Each
+//! error contains the value and a valid example.
 
 #![forbid(unsafe_code)]
 

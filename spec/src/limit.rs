@@ -198,7 +198,8 @@ impl FromStr for Ulimit {
     }
 }
 
-/// A rate for one block device: `/dev/sda:1mb` (bytes per second) or `/dev/sda:100` (operations per second).
+/// A rate for one block device: `/dev/sda:1mb` (bytes per second) or `/dev/sda:100` (operations per
+/// second).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeviceRate {
     /// The device on the host.

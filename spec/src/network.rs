@@ -56,7 +56,8 @@ impl NetworkEndpoint {
 impl FromStr for NetworkAttach {
     type Err = ParseError;
 
-    /// A name, `bridge`, `default`, `host`, `none`, `container:NAME`, or `name=NET,alias=NAME,ip=ADDRESS,mac-address=ADDRESS`.
+    /// A name, `bridge`, `default`, `host`, `none`, `container:NAME`, or
+    /// `name=NET,alias=NAME,ip=ADDRESS,mac-address=ADDRESS`.
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let fail = |why: String| {
             ParseError::new(

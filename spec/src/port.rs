@@ -53,7 +53,8 @@ pub enum PortError {
 /// Ports that a container publishes on its host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PortSpec {
-    /// Where to listen; `None` is every address of the host, `0.0.0.0` every IPv4 address, and `::` every IPv6 address.
+    /// Where to listen; `None` is every address of the host, `0.0.0.0` every IPv4 address, and `::`
+    /// every IPv6 address.
     pub host_ip: Option<IpAddr>,
     /// First and last port of the host; `None` for any free one.
     pub host_ports: Option<(u16, u16)>,
@@ -108,8 +109,8 @@ pub enum Protocol {
 const EXAMPLE: &str = "8080:80, 127.0.0.1:8080:80, 8000-8010:8000-8010 or 53:53/udp";
 
 impl PortSpec {
-    /// Pairs of container port and host port; 0 is any free one. If there is a host range for a single container port, the first free port
-    /// of it is used: see [`PortSpec::choices`].
+    /// Pairs of container port and host port; 0 is any free one. If there is a host range for a
+    /// single container port, the first free port of it is used: see [`PortSpec::choices`].
     pub fn pairs(&self) -> impl Iterator<Item = (u16, u16)> {
         let (first, last) = self.container_ports;
         // The lengths are equal: the parser saw to it.
@@ -154,8 +155,8 @@ impl TryFrom<PublishedPorts> for PortSpec {
 }
 
 impl PublishedPorts {
-    /// Pairs of published port and container port; 0 is any free one. If there is a range for a single container port, all ports of the
-    /// range lead to it, as in Docker.
+    /// Pairs of published port and container port; 0 is any free one. If there is a range for a
+    /// single container port, all ports of the range lead to it, as in Docker.
     pub fn pairs(&self) -> Vec<(u16, u16)> {
         let (first, last) = self.container_ports;
         match self.host_ports {
@@ -169,7 +170,8 @@ impl PublishedPorts {
 impl FromStr for PublishedPorts {
     type Err = ParseError;
 
-    /// `[ADDRESS:][HOST_PORT[-LAST]:]PORT[-LAST][/PROTOCOL]`, or `published=8080,target=80,protocol=tcp,mode=host`.
+    /// `[ADDRESS:][HOST_PORT[-LAST]:]PORT[-LAST][/PROTOCOL]`, or
+    /// `published=8080,target=80,protocol=tcp,mode=host`.
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let mut ports = read(text)?;
         // Services don't tell IPv4 and IPv6 apart.

@@ -44,7 +44,8 @@ impl RestartPolicy {
         }
     }
 
-    /// Whether a container that has exited by itself is restarted, after it was restarted `restarts` times.
+    /// Whether a container that has exited by itself is restarted, after it was restarted
+    /// `restarts` times.
     pub fn restarts_after_exit(self, exit_code: i32, restarts: u32) -> bool {
         match self {
             RestartPolicy::No => false,
@@ -55,7 +56,8 @@ impl RestartPolicy {
         }
     }
 
-    /// Whether a container that has run before is started at boot. `stopped` says whether a person has stopped it.
+    /// Whether a container that has run before is started at boot. `stopped` says whether a person
+    /// has stopped it.
     pub fn starts_at_boot(self, exit_code: i32, restarts: u32, stopped: bool) -> bool {
         self == RestartPolicy::Always || (!stopped && self.restarts_after_exit(exit_code, restarts))
     }

@@ -15,7 +15,8 @@ pub struct ByteSize(pub u64);
 impl FromStr for ByteSize {
     type Err = ParseError;
 
-    /// A decimal number with `b`, `k`, `m`, `g`, `t` or `p` (powers of 1024; `kb`, `ki` and `kib` are the same), in either case.
+    /// A decimal number with `b`, `k`, `m`, `g`, `t` or `p` (powers of 1024; `kb`, `ki` and `kib`
+    /// are the same), in either case.
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let fail = |why: &str| ParseError::new("size", text, why, "512m, 2g or 1048576");
         let trimmed = text.trim();

@@ -15,7 +15,8 @@ pub fn nearest<'a>(written: &str, words: impl IntoIterator<Item = &'a str>) -> O
     nearest.map(|(_, word)| word)
 }
 
-/// How far apart two words are. Case and `-` for `_` are one mistake at most, and so is an end too many or missing.
+/// How far apart two words are. Case and `-` for `_` are one mistake at most, and so is an end too
+/// many or missing.
 fn distance(a: &str, b: &str) -> usize {
     let plain = |text: &str| text.to_lowercase().replace('-', "_");
     if plain(a) == plain(b) {
@@ -31,7 +32,8 @@ fn distance(a: &str, b: &str) -> usize {
     edits(a, b)
 }
 
-/// How many letters have to be added, removed, changed or swapped with their neighbour to make one word of the other.
+/// How many letters have to be added, removed, changed or swapped with their neighbour to make one
+/// word of the other.
 pub fn edits(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
     let mut before: Vec<usize> = Vec::new();

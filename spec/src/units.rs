@@ -1,4 +1,5 @@
-//! Sizes in words: decimal units where Docker uses them (images, downloads), binary ones for memory.
+//! Sizes in words: decimal units where Docker uses them (images, downloads), binary ones for
+//! memory.
 
 /// `bytes` in decimal units with three figures: `7.38MB`, `132MB`, `0B`.
 pub fn decimal(bytes: u64) -> String {
@@ -25,7 +26,8 @@ fn with_units(bytes: u64, base: f64, units: &[&str], figures: usize) -> String {
     format!("{}{}", significant(value, figures), units[unit])
 }
 
-/// `value` with at most `figures` significant figures and no trailing zeros, as C's `%.3g` below its exponent form.
+/// `value` with at most `figures` significant figures and no trailing zeros, as C's `%.3g` below
+/// its exponent form.
 fn significant(value: f64, figures: usize) -> String {
     let whole = if value >= 1.0 {
         value.log10().floor() as usize + 1

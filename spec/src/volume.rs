@@ -1,5 +1,6 @@
-//! Options of the volume driver `local`, with which a volume is a mount, such as an NFS share, instead of a directory. Used by `volume
-//! create --opt`, `--mount volume-opt=` and `driver_opts` of compose files.
+//! Options of the volume driver `local`, with which a volume is a mount, such as an NFS share,
+//! instead of a directory. Used by `volume create --opt`, `--mount volume-opt=` and `driver_opts`
+//! of compose files.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -159,7 +160,8 @@ impl VolumeOptions {
         self.text("o").split(',').filter(|word| !word.is_empty())
     }
 
-    /// What to mount; `None` for a directory. The kernel can't resolve names, so `address_of` looks up the name of a file server.
+    /// What to mount; `None` for a directory. The kernel can't resolve names, so `address_of` looks
+    /// up the name of a file server.
     pub fn mount<E>(
         &self,
         address_of: impl Fn(&str) -> Result<IpAddr, E>,

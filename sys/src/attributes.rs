@@ -24,7 +24,8 @@ pub fn set_on(file: impl AsFd, name: &CStr, value: &[u8]) -> io::Result<()> {
     Ok(fsetxattr(file, name, value, XattrFlags::empty())?)
 }
 
-/// An attribute of a file; `None` if it is not set, or the file system has none. A link is not followed.
+/// An attribute of a file; `None` if it is not set, or the file system has none. A link is not
+/// followed.
 pub fn get(path: &Path, name: &CStr) -> io::Result<Option<Vec<u8>>> {
     fill(|buffer| lgetxattr(path, name, buffer))
 }

@@ -1,7 +1,8 @@
 //! Background processes, and how they report readiness.
 //!
-//! The parent reads the standard output and error of such a process until the line `ready`. If they end without it, the output is the
-//! error message. A process that must inherit nothing from its parent is started by `minirun detach`.
+//! The parent reads the standard output and error of such a process until the line `ready`. If they
+//! end without it, the output is the error message. A process that must inherit nothing from its
+//! parent is started by `minirun detach`.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -18,7 +19,8 @@ use rustix::io::retry_on_intr;
 
 const READY: &[u8] = b"ready\n";
 
-/// How long a process may take to be ready, on a machine that is slow or busy. One that fails says so at once.
+/// How long a process may take to be ready, on a machine that is slow or busy. One that fails says
+/// so at once.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A process that was started, and has not said yet whether it is ready.
@@ -115,7 +117,8 @@ pub fn detach() -> io::Result<()> {
     Ok(rustix::stdio::dup2_stdin(nowhere()?)?)
 }
 
-/// Tells the parent that this process is ready. From then on, standard output and standard error go to `output`.
+/// Tells the parent that this process is ready. From then on, standard output and standard error go
+/// to `output`.
 pub fn ready(output: impl AsFd) -> io::Result<()> {
     let mut stdout = io::stdout().lock();
     // A line of its own, whatever was printed before. The parent may be gone.

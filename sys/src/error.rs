@@ -5,8 +5,8 @@ use std::io;
 use std::iter;
 use std::path::Path;
 
-/// An error and its causes in one line, separated by `: `. A cause whose words are there already is left out, and so are all causes if
-/// the error itself names the last one.
+/// An error and its causes in one line, separated by `: `. A cause whose words are there already is
+/// left out, and so are all causes if the error itself names the last one.
 pub fn chain(error: &dyn Error) -> String {
     let causes = iter::successors(error.source(), |cause| (*cause).source());
     let causes: Vec<String> = causes.map(ToString::to_string).collect();
@@ -23,13 +23,15 @@ pub fn chain(error: &dyn Error) -> String {
     text
 }
 
-/// Whether `text` has these words, in whatever case and without the number that the kernel's errors carry.
+/// Whether `text` has these words, in whatever case and without the number that the kernel's errors
+/// carry.
 fn says(text: &str, words: &str) -> bool {
     let words = words.split(" (os error ").next().unwrap_or(words);
     text.to_lowercase().contains(&words.to_lowercase())
 }
 
-/// The last cause of an error, or the error itself if it has none: "connection refused" says more than "transport error".
+/// The last cause of an error, or the error itself if it has none: "connection refused" says more
+/// than "transport error".
 pub fn root<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     let mut root = error;
     while let Some(cause) = root.source() {

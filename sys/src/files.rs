@@ -26,10 +26,12 @@ pub fn replace(path: &Path, content: &[u8], durable: Durable) -> io::Result<()> 
     draft.publish(durable)
 }
 
-/// A temporary file that becomes its target when it is complete. It is deleted if it isn't published.
+/// A temporary file that becomes its target when it is complete. It is deleted if it isn't
+/// published.
 ///
-/// Its name is `.TARGET.draftN`, with the lowest free number, and its writer locks it (flock(2)). A draft without a lock was left by a
-/// killed writer, and the next draft that needs the name deletes it. So no copy of an old password or key outlives the next change.
+/// Its name is `.TARGET.draftN`, with the lowest free number, and its writer locks it (flock(2)). A
+/// draft without a lock was left by a killed writer, and the next draft that needs the name deletes
+/// it. So no copy of an old password or key outlives the next change.
 #[derive(Debug)]
 pub struct Draft {
     file: File,
@@ -48,7 +50,8 @@ impl Draft {
             let path = target.with_file_name(format!(".{name}.draft{number}"));
             match options.open(&path) {
                 Ok(file) => {
-                    // Until it is locked, another writer may take it for abandoned. On a file system without locks, none does.
+                    // Until it is locked, another writer may take it for abandoned. On a file
+                    // system without locks, none does.
                     let is_lost = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
                     if !is_lost && is_at(&file, &path)? {
                         let target = target.to_owned();
@@ -71,7 +74,8 @@ impl Draft {
         self.sync_name(durable)
     }
 
-    /// Gives the file its name unless there is such a file: of several processes at once, one succeeds.
+    /// Gives the file its name unless there is such a file: of several processes at once, one
+    /// succeeds.
     pub fn publish_new(self, durable: Durable) -> io::Result<()> {
         if durable != Durable::No {
             self.file.sync_data()?;
@@ -118,7 +122,8 @@ fn remove_abandoned(path: &Path) -> io::Result<()> {
     remove_locked(&file, path)
 }
 
-/// Deletes a draft that this process has locked, unless it was published: then its name may already belong to the next one.
+/// Deletes a draft that this process has locked, unless it was published: then its name may already
+/// belong to the next one.
 fn remove_locked(file: &File, path: &Path) -> io::Result<()> {
     match is_at(file, path)? {
         true => fs::remove_file(path),
@@ -215,8 +220,8 @@ pub fn copy_content(from: &File, mut to: &File, size: u64) -> io::Result<u64> {
     Ok(content.len() as u64)
 }
 
-/// The path by which this process reaches `name` in an open directory, whatever becomes of the directory's own path. It is the directory
-/// itself if `name` is empty.
+/// The path by which this process reaches `name` in an open directory, whatever becomes of the
+/// directory's own path. It is the directory itself if `name` is empty.
 pub fn beneath(directory: impl AsFd, name: impl AsRef<OsStr>) -> PathBuf {
     let directory = directory.as_fd().as_raw_fd();
     Path::new(&format!("/proc/self/fd/{directory}")).join(Path::new(&name))

@@ -1,6 +1,7 @@
 //! System functions that several crates need and the standard library lacks.
 //!
-//! Only this crate and `runtime` contain `unsafe` code. Nothing here knows containers, networks or clusters.
+//! Only this crate and `runtime` contain `unsafe` code. Nothing here knows containers, networks or
+//! clusters.
 
 pub mod attributes;
 pub mod background;

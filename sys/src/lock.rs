@@ -10,8 +10,8 @@ use rustix::io::{Errno, retry_on_intr};
 
 use crate::files::if_there;
 
-/// A locked file. It is unlocked when this is dropped, even if a process that was just forked has the descriptor
-/// for another moment.
+/// A locked file. It is unlocked when this is dropped, even if a process that was just forked has
+/// the descriptor for another moment.
 #[derive(Debug)]
 pub struct Lock(File);
 

@@ -31,7 +31,8 @@ impl MountContext {
         self.explained(fsconfig_set_flag(&self.0, key))
     }
 
-    /// Creates the file system and a mount of it that belongs to no mount namespace: it goes when the descriptor is closed.
+    /// Creates the file system and a mount of it that belongs to no mount namespace: it goes when
+    /// the descriptor is closed.
     pub fn mount(self, read_only: bool) -> io::Result<OwnedFd> {
         self.explained(fsconfig_create(&self.0))?;
         let attributes = match read_only {
@@ -55,9 +56,9 @@ impl MountContext {
     }
 }
 
-/// Fails if something is mounted on `name` in `directory`. The kernel protects only the mount points
-/// of the caller's namespace: removing or replacing one of a container would unmount it there
-/// (mount_namespaces(7), "Restrictions on mount namespaces").
+/// Fails if something is mounted on `name` in `directory`. The kernel protects only the mount
+/// points of the caller's namespace: removing or replacing one of a container would unmount it
+/// there (mount_namespaces(7), "Restrictions on mount namespaces").
 pub fn refuse_mount_point(directory: impl AsFd, name: &OsStr) -> io::Result<()> {
     let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     match openat2(directory, name, flags, Mode::empty(), ResolveFlags::NO_XDEV) {

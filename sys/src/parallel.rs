@@ -4,7 +4,8 @@ use std::panic::resume_unwind;
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 
-/// Calls `work` for all items at once, so one call may wait for another. Returns the results in the order of the items.
+/// Calls `work` for all items at once, so one call may wait for another. Returns the results in the
+/// order of the items.
 pub fn in_parallel<I: Send, T: Send>(
     items: impl IntoIterator<Item = I>,
     work: impl Fn(I) -> T + Sync,
@@ -12,9 +13,11 @@ pub fn in_parallel<I: Send, T: Send>(
     at_most(usize::MAX, items, work)
 }
 
-/// Calls `work` for each item, at most `limit` at a time. Returns the results in the order of the items.
+/// Calls `work` for each item, at most `limit` at a time. Returns the results in the order of the
+/// items.
 ///
-/// The calling thread takes part, so a single item needs no other. A panic of `work` is passed on when all calls have ended.
+/// The calling thread takes part, so a single item needs no other. A panic of `work` is passed on
+/// when all calls have ended.
 pub fn at_most<I: Send, T: Send>(
     limit: usize,
     items: impl IntoIterator<Item = I>,

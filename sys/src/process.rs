@@ -20,7 +20,8 @@ pub fn pidfd(pid: i32) -> io::Result<OwnedFd> {
     Ok(pidfd_open(pid, PidfdFlags::empty())?)
 }
 
-/// The descriptors that were open when this program was executed, besides the standard streams. To be called once.
+/// The descriptors that were open when this program was executed, besides the standard streams. To
+/// be called once.
 pub fn inherited() -> io::Result<Vec<OwnedFd>> {
     let mut numbers = Vec::new();
     for entry in fs::read_dir("/proc/self/fd")? {
@@ -45,16 +46,17 @@ pub fn inherited() -> io::Result<Vec<OwnedFd>> {
         .collect())
 }
 
-/// Makes the standard streams blocking. If the caller has left a pipe non-blocking, a slow reader or
-/// writer at its other end would look like an error.
+/// Makes the standard streams blocking. If the caller has left a pipe non-blocking, a slow reader
+/// or writer at its other end would look like an error.
 pub fn make_streams_blocking() {
     for stream in [stdio::stdin(), stdio::stdout(), stdio::stderr()] {
         let _ = rustix::io::ioctl_fionbio(stream, false);
     }
 }
 
-/// Lets `command` inherit descriptors under their own numbers. FD_CLOEXEC is cleared only in the child, so no other child of this process
-/// ever sees them. The command keeps them open until it is dropped.
+/// Lets `command` inherit descriptors under their own numbers. FD_CLOEXEC is cleared only in the
+/// child, so no other child of this process ever sees them. The command keeps them open until it is
+/// dropped.
 pub fn inherit(command: &mut Command, descriptors: Vec<OwnedFd>) {
     let work = move || -> io::Result<()> {
         for descriptor in &descriptors {
@@ -62,15 +64,17 @@ pub fn inherit(command: &mut Command, descriptors: Vec<OwnedFd>) {
         }
         Ok(())
     };
-    // SAFETY: between fork and exec, the closure only calls fcntl(2), which is async-signal-safe, and allocates nothing.
+    // SAFETY: between fork and exec, the closure only calls fcntl(2), which is async-signal-safe,
+    // and allocates nothing.
     unsafe { command.pre_exec(work) };
 }
 
-/// Executes `program` with the words of `command`, as a process that outlives this one: its directory is `/`, its streams are `/dev/null`,
-/// and its environment is only what `command` sets. It inherits `descriptors` under their own numbers. Returns its pid, to be waited for.
+/// Executes `program` with the words of `command`, as a process that outlives this one: its
+/// directory is `/`, its streams are `/dev/null`, and its environment is only what `command` sets.
+/// It inherits `descriptors` under their own numbers. Returns its pid, to be waited for.
 ///
-/// It uses posix_spawn(3), which copies no page tables: for a process as large as the daemon, that takes longer than the program's own
-/// start.
+/// It uses posix_spawn(3), which copies no page tables: for a process as large as the daemon, that
+/// takes longer than the program's own start.
 pub fn spawn_detached(
     program: &Path,
     command: &Command,
@@ -95,9 +99,9 @@ pub fn spawn_detached(
         strings.chain([std::ptr::null_mut()]).collect()
     };
     let (words, variables) = ((pointers(&words), words), (pointers(&variables), variables));
-    // SAFETY: the three objects are initialised by the first calls and destroyed by the last ones, whatever comes in between. All
-    // strings end in NUL and live until the end of the block, as do the two lists, which end in a null pointer and which
-    // posix_spawn(3) doesn't write to.
+    // SAFETY: the three objects are initialised by the first calls and destroyed by the last ones,
+    // whatever comes in between. All strings end in NUL and live until the end of the block, as do
+    // the two lists, which end in a null pointer and which posix_spawn(3) doesn't write to.
     let errno = unsafe {
         libc::posix_spawn_file_actions_init(actions.as_mut_ptr());
         libc::posix_spawnattr_init(attributes.as_mut_ptr());
@@ -110,7 +114,8 @@ pub fn spawn_detached(
             done = first(done, added);
         }
         for descriptor in descriptors {
-            // dup2 to the same number clears FD_CLOEXEC only in the child, so that no other child ever sees it.
+            // dup2 to the same number clears FD_CLOEXEC only in the child, so that no other child
+            // ever sees it.
             let number = descriptor.as_raw_fd();
             let added = libc::posix_spawn_file_actions_adddup2(actions, number, number);
             done = first(done, added);

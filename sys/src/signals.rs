@@ -1,5 +1,5 @@
-//! Pollable signals. They are caught rather than blocked, because a child would inherit the signal mask, while exec(2) resets handlers
-//! to the default.
+//! Pollable signals. They are caught rather than blocked, because a child would inherit the signal
+//! mask, while exec(2) resets handlers to the default.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -17,7 +17,8 @@ static WRITER: AtomicI32 = AtomicI32::new(-1);
 /// Held while signals are caught: a process has only one handler.
 static CATCHING: Mutex<()> = Mutex::new(());
 
-/// Signals that are caught until this is dropped. Their numbers can be read from its descriptor, a byte each.
+/// Signals that are caught until this is dropped. Their numbers can be read from its descriptor, a
+/// byte each.
 pub struct Signals {
     reader: OwnedFd,
     /// Kept open for the handler.
@@ -95,7 +96,8 @@ pub fn reset_inherited() {
 /// Calls [`note`], and restarts interrupted system calls.
 fn note_action() -> libc::sigaction {
     let handler: extern "C" fn(c_int) = note;
-    // SAFETY: all fields are integers, a set of signals, or an optional function: zeros are valid for each, and block nothing.
+    // SAFETY: all fields are integers, a set of signals, or an optional function: zeros are valid
+    // for each, and block nothing.
     let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
     action.sa_sigaction = handler as libc::sighandler_t;
     action.sa_flags = libc::SA_RESTART;
@@ -106,8 +108,9 @@ fn note_action() -> libc::sigaction {
 fn action(number: c_int, new: Option<&libc::sigaction>) -> io::Result<libc::sigaction> {
     let mut before = MaybeUninit::uninit();
     let new = new.map_or(std::ptr::null(), std::ptr::from_ref);
-    // SAFETY: the kernel reads `new` unless it is null, and writes `before`. The only handler ever set is `note`, which does nothing but
-    // what a handler may do, or an action that was in force before in this process.
+    // SAFETY: the kernel reads `new` unless it is null, and writes `before`. The only handler ever
+    // set is `note`, which does nothing but what a handler may do, or an action that was in force
+    // before in this process.
     if unsafe { libc::sigaction(number, new, before.as_mut_ptr()) } != 0 {
         return Err(io::Error::last_os_error());
     }
@@ -115,11 +118,13 @@ fn action(number: c_int, new: Option<&libc::sigaction>) -> io::Result<libc::siga
     Ok(unsafe { before.assume_init() })
 }
 
-/// Writes the signal's number to the pipe. An atomic load and write(2) are allowed in a handler (signal-safety(7)).
+/// Writes the signal's number to the pipe. An atomic load and write(2) are allowed in a handler
+/// (signal-safety(7)).
 extern "C" fn note(number: c_int) {
     let byte = u8::try_from(number).unwrap_or(0);
-    // SAFETY: write(2) reads one byte from a live local; a full pipe or a closed descriptor makes it fail, which loses a signal that
-    // hundreds like it precede. errno belongs to this thread, and is kept for the code that was interrupted.
+    // SAFETY: write(2) reads one byte from a live local; a full pipe or a closed descriptor makes
+    // it fail, which loses a signal that hundreds like it precede. errno belongs to this thread,
+    // and is kept for the code that was interrupted.
     unsafe {
         let errno = libc::__errno_location();
         let before = *errno;

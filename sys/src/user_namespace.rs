@@ -12,14 +12,15 @@ use rustix::fs::{Mode, OFlags, open};
 /// The inode number of the initial user namespace (`USER_NS_INIT_INO` in linux/nsfs.h).
 const INITIAL: u64 = 0xEFFF_FFFD;
 
-/// Whether this process is in a user namespace other than the initial one. Root of such a namespace can't create devices, set
-/// `trusted.*` attributes, load BPF programs or raise hard limits, whatever its capabilities say.
+/// Whether this process is in a user namespace other than the initial one. Root of such a namespace
+/// can't create devices, set `trusted.*` attributes, load BPF programs or raise hard limits,
+/// whatever its capabilities say.
 pub fn is_inside() -> bool {
     fs::metadata("/proc/self/ns/user").is_ok_and(|namespace| namespace.ino() != INITIAL)
 }
 
-/// The ordinary user that this process runs as on the host, also after it has become root of that user's own namespace. `None` for the
-/// host's root, and for root of a system container.
+/// The ordinary user that this process runs as on the host, also after it has become root of that
+/// user's own namespace. `None` for the host's root, and for root of a system container.
 pub fn ordinary_user() -> Option<u32> {
     match rustix::process::geteuid().as_raw() {
         0 if is_inside() => mapped_to_root(&fs::read_to_string("/proc/self/uid_map").ok()?),
@@ -44,8 +45,9 @@ pub fn start_in_new(command: &mut Command) {
     start_in_new_with(command, Vec::new());
 }
 
-/// Makes `command` see itself as the [ordinary user](ordinary_user) again, if this process has become root of that user's namespace.
-/// Programs such as ssh and credential helpers find their keys and sockets by the user ID.
+/// Makes `command` see itself as the [ordinary user](ordinary_user) again, if this process has
+/// become root of that user's namespace. Programs such as ssh and credential helpers find their
+/// keys and sockets by the user ID.
 pub fn start_as_ordinary_user(command: &mut Command) {
     let outside = |path| mapped_to_root(&fs::read_to_string(path).ok()?);
     if rustix::process::geteuid().is_root()

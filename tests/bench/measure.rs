@@ -111,7 +111,8 @@ impl std::fmt::Display for Count {
     }
 }
 
-/// The median seconds of each candidate over `rounds` rounds, in which all take turns; a first round is not counted.
+/// The median seconds of each candidate over `rounds` rounds, in which all take turns; a first
+/// round is not counted.
 pub(crate) fn in_turns(rounds: usize, candidates: &[Candidate<'_>]) -> Vec<f64> {
     let mut times = vec![Vec::new(); candidates.len()];
     for round in 0..=rounds {

@@ -4,7 +4,8 @@ use std::fmt;
 
 use ::tests::random::Random;
 
-/// The services that are asked all the time; their names, and how they are published, asked and ended.
+/// The services that are asked all the time; their names, and how they are published, asked and
+/// ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Service {
     /// By connection, connections that stay, servers that close them when they are told to end.
@@ -73,7 +74,8 @@ pub(crate) enum Event {
     KillLeader(usize),
     /// A node's daemon stands still for so many seconds.
     Freeze(String, usize),
-    /// A node without managers, its containers and its proxy die at once, and nothing is heard of it for so many seconds.
+    /// A node without managers, its containers and its proxy die at once, and nothing is heard of
+    /// it for so many seconds.
     LoseHost(String, usize),
     /// Two nodes lose what goes between them for so many seconds.
     Cut(Wire, String, String, usize),
@@ -124,7 +126,8 @@ impl Wire {
         }
     }
 
-    /// The ports that it is, of either side: a protocol and its ports, each. All of IPv4 where there are none.
+    /// The ports that it is, of either side: a protocol and its ports, each. All of IPv4 where
+    /// there are none.
     pub(crate) fn ports(self) -> &'static [(&'static str, &'static str)] {
         match self {
             Wire::All => &[],
@@ -208,7 +211,8 @@ pub(crate) fn draw(random: &mut Random, managers: &[String], workers: &[String])
 pub(crate) enum Excused {
     /// None.
     Nothing,
-    /// Requests in flight: this many per client may be cut short, reset or unanswered; none refused.
+    /// Requests in flight: this many per client may be cut short, reset or unanswered; none
+    /// refused.
     OnTheirWay(usize),
     /// Any number, of any kind.
     Everything,

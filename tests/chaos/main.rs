@@ -1,13 +1,15 @@
 #![forbid(unsafe_code)]
-//! Injects seeded random faults, one after the other, into a lab cluster whose services are under constant load.
+//! Injects seeded random faults, one after the other, into a lab cluster whose services are under
+//! constant load.
 //!
 //! ```text
 //! cluster-chaos [--seed N] [--minutes 10] [--only WORDS]
 //! ```
 //!
-//! The seed decides how many managers there are, which events hit which nodes, and in which order; `--only` keeps only events with those words.
-//! When an event is over, each of the `verdict::QUESTIONS` is asked until the answer is yes, and is late if that takes longer than documented.
-//! Only requests that `event::excused` allows may fail. Exits with 1 otherwise.
+//! The seed decides how many managers there are, which events hit which nodes, and in which order;
+//! `--only` keeps only events with those words. When an event is over, each of the
+//! `verdict::QUESTIONS` is asked until the answer is yes, and is late if that takes longer than
+//! documented. Only requests that `event::excused` allows may fail. Exits with 1 otherwise.
 
 mod cluster;
 mod event;

@@ -9,9 +9,11 @@ use crate::event::{Event, Excused, Service, excused};
 
 /// How soon a question is to be answered with yes, in seconds.
 const SOON: f64 = 10.0;
-/// How long a task may take to end: 3 s for its connections (`--drain-timeout`), and 8 s for itself (`--stop-grace-period`).
+/// How long a task may take to end: 3 s for its connections (`--drain-timeout`), and 8 s for itself
+/// (`--stop-grace-period`).
 const ENDS: f64 = 11.0;
-/// The checks after an event, each with its deadline in seconds. The commands' output can't be right until replaced tasks have ended.
+/// The checks after an event, each with its deadline in seconds. The commands' output can't be
+/// right until replaced tasks have ended.
 pub(crate) const QUESTIONS: [(&str, f64); 4] = [
     ("the commands tell what is so", SOON + ENDS),
     ("every node answers", SOON),

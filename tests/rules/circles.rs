@@ -1,4 +1,5 @@
-//! Limits circular references between the files of a crate: such files can only be understood together.
+//! Limits circular references between the files of a crate: such files can only be understood
+//! together.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -35,7 +36,8 @@ fn few_files_refer_to_each_other_in_a_circle() {
     }
 }
 
-/// The files of a program or library, without tests. Each is named by its module; the root's name is empty.
+/// The files of a program or library, without tests. Each is named by its module; the root's name
+/// is empty.
 #[derive(Default)]
 struct Files {
     modules: BTreeSet<String>,

@@ -1,10 +1,12 @@
-//! Other people's crates: under which licences they may be used, and which are compiled in two versions.
+//! Other people's crates: under which licences they may be used, and which are compiled in two
+//! versions.
 
 use std::collections::BTreeMap;
 
 use super::{metadata, name};
 
-/// Licences that let anybody use and distribute the programs, as MIT and Apache-2.0 do. MPL-2.0 asks only for changes of its own files.
+/// Licences that let anybody use and distribute the programs, as MIT and Apache-2.0 do. MPL-2.0
+/// asks only for changes of its own files.
 const LICENCES: &[&str] = &[
     "Apache-2.0",
     "BSD-2-Clause",

@@ -1,4 +1,5 @@
-//! Checks rules for the code that the compiler does not know: dependencies between crates, `unsafe` code, and length of files.
+//! Checks rules for the code that the compiler does not know: dependencies between crates, `unsafe`
+//! code, and length of files.
 
 mod circles;
 mod dependencies;

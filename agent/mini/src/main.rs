@@ -1,13 +1,13 @@
 #![forbid(unsafe_code)]
-//! The servers `minid`, `mini-ingress` and `mini-docker-api` in one file with three names (hard links). They share most of their code,
-//! which is then linked and installed once.
+//! The servers `minid`, `mini-ingress` and `mini-docker-api` in one file with three names (hard
+//! links). They share most of their code, which is then linked and installed once.
 
 use std::ffi::OsStr;
 use std::path::Path;
 use std::process::ExitCode;
 
-/// A manager makes hundreds of thousands of small allocations on several threads. mimalloc needs a fifth less memory for them than
-/// libc, and half the time.
+/// A manager makes hundreds of thousands of small allocations on several threads. mimalloc needs a
+/// fifth less memory for them than libc, and half the time.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -17,10 +17,11 @@ pub(crate) type Variables = BTreeMap<String, String>;
 
 /// Reads a file as Compose does, into what was read before it.
 ///
-/// A value ends with its line, or before ` #`. In single quotes it is taken as it is; in double quotes a backslash escapes as in a
-/// shell's `echo`. In either it may have several lines, and another variable may follow the closing quote. Outside single quotes
-/// `$NAME` and similar forms are expanded, from `lookup` and then from the variables read so far. A bare name takes its value from
-/// `lookup`, and is ignored if there is none.
+/// A value ends with its line, or before ` #`. In single quotes it is taken as it is; in double
+/// quotes a backslash escapes as in a shell's `echo`. In either it may have several lines, and
+/// another variable may follow the closing quote. Outside single quotes `$NAME` and similar forms
+/// are expanded, from `lookup` and then from the variables read so far. A bare name takes its value
+/// from `lookup`, and is ignored if there is none.
 pub(crate) fn parse(
     text: &str,
     lookup: &dyn Fn(&str) -> Option<String>,
@@ -81,7 +82,8 @@ struct Reader<'text> {
     line: usize,
 }
 
-/// White space within a line. That is less than `char::is_whitespace` knows, which counts where lines are left out.
+/// White space within a line. That is less than `char::is_whitespace` knows, which counts where
+/// lines are left out.
 fn is_space(c: char) -> bool {
     matches!(
         c,
@@ -152,7 +154,8 @@ impl<'text> Reader<'text> {
             _ => {
                 let end = self.rest.find('\n').unwrap_or(self.rest.len());
                 let value = self.advance(end);
-                // Only a space makes a comment of it, and only behind a value: colours and channels begin with it too.
+                // Only a space makes a comment of it, and only behind a value: colours and channels
+                // begin with it too.
                 let value = value.split(" #").next().unwrap_or_default();
                 return Ok((value.trim_end().to_owned(), true));
             }

@@ -25,8 +25,8 @@ impl Environment {
         BTreeMap::clone(&self.0)
     }
 
-    /// Adds the variables of files. Later files take precedence over earlier ones, and existing variables over all files. Missing files are
-    /// ignored unless `must` is set.
+    /// Adds the variables of files. Later files take precedence over earlier ones, and existing
+    /// variables over all files. Missing files are ignored unless `must` is set.
     pub(crate) fn with_files(
         &self,
         notes: &Notes,

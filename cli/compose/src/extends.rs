@@ -44,7 +44,8 @@ impl<'a> Extender<'a> {
         }
     }
 
-    /// Extends every service of a document. Services that it doesn't contain are searched in the documents below it.
+    /// Extends every service of a document. Services that it doesn't contain are searched in the
+    /// documents below it.
     pub(crate) fn extend(mut self, document: &mut Map, below: &[&Node]) -> Result<()> {
         let Some(Value::Map(services)) = document.get("services").map(|node| &node.value) else {
             return Ok(());

@@ -1,6 +1,7 @@
 //! A project: what compose files describe when they run on one host.
 //!
-//! Its services are the same [`ServiceSpec`]s that a cluster gets, with the settings beside them that only make sense on one host.
+//! Its services are the same [`ServiceSpec`]s that a cluster gets, with the settings beside them
+//! that only make sense on one host.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -33,7 +34,8 @@ pub struct Project {
     pub networks: Vec<Network>,
     /// The named volumes.
     pub volumes: Vec<Volume>,
-    /// The secrets that services use, except external ones. Their names end with a digest of the content.
+    /// The secrets that services use, except external ones. Their names end with a digest of the
+    /// content.
     pub secrets: Vec<SecretSpec>,
     /// The configs that services use, likewise.
     pub configs: Vec<ConfigSpec>,
@@ -143,7 +145,8 @@ impl HostOptions {
     }
 }
 
-/// A command that runs in a container of a service. Settings that it lacks are those of the container.
+/// A command that runs in a container of a service. Settings that it lacks are those of the
+/// container.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Hook {

@@ -11,7 +11,8 @@ use crate::merge::{merge, remove_reset};
 use crate::project::{InputFile, load as load_file, parent};
 use crate::tree::{Map, Node, Value};
 
-/// Everything that a list of includes names, as one document; none when it names nothing. `path` is the file that has the list.
+/// Everything that a list of includes names, as one document; none when it names nothing. `path` is
+/// the file that has the list.
 pub(crate) fn load(
     list: &Node,
     path: &Option<PathBuf>,

@@ -8,7 +8,8 @@ use crate::location::{Notes, Path, TextRange};
 use crate::template::substitute;
 use crate::tree::{Node, Scalar, Value};
 
-/// Substitutes variables in all values of a document, except in extensions (`x-*`). Keys are not changed.
+/// Substitutes variables in all values of a document, except in extensions (`x-*`). Keys are not
+/// changed.
 pub(crate) fn interpolate(
     document: &mut Node,
     environment: &Environment,
@@ -99,7 +100,8 @@ impl Interpolator<'_> {
             let found = line[from..].find(fragment)? + from;
             Some((number, line[..found].chars().count()))
         };
-        // A value of several lines: few are longer than this, and another value is not to be taken for it.
+        // A value of several lines: few are longer than this, and another value is not to be taken
+        // for it.
         let below = || (at.line + 1..at.line + 100).find_map(|number| found(number, 0));
         let here = found(at.line, at.column as usize - 1);
         match here.or_else(below) {

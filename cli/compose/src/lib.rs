@@ -1,9 +1,11 @@
 #![forbid(unsafe_code)]
-//! Compose files: read, filled in, laid over each other, checked, and turned into what a cluster deploys or one host runs.
+//! Compose files: read, filled in, laid over each other, checked, and turned into what a cluster
+//! deploys or one host runs.
 //!
-//! The files become trees whose every node knows its place (`read`), short forms become long ones (`canonical`), several
-//! files one (`project`), and that a [`StackSpec`] or a [`Project`] (`convert`). Nothing of a file is left unread: an unsupported key is
-//! a [`Warning`], an unknown one an [`Error`]. The crate reads files and never writes one, and knows no cluster.
+//! The files become trees whose every node knows its place (`read`), short forms become long ones
+//! (`canonical`), several files one (`project`), and that a [`StackSpec`] or a [`Project`]
+//! (`convert`). Nothing of a file is left unread: an unsupported key is a [`Warning`], an unknown
+//! one an [`Error`]. The crate reads files and never writes one, and knows no cluster.
 
 mod canonical;
 mod convert;
@@ -52,7 +54,8 @@ use tree::Node;
 pub struct Loaded {
     /// The stack. `prune` and `allow_dip` are not set, because they are not part of files.
     pub stack: StackSpec,
-    /// What is needed to build images: the directory, and the services with their `build` if they have no `image`.
+    /// What is needed to build images: the directory, and the services with their `build` if they
+    /// have no `image`.
     pub sources: Project,
     /// Ignored or surprising settings, in file order.
     pub warnings: Vec<Warning>,
@@ -72,7 +75,8 @@ pub fn load(request: &Request) -> Result<Loaded, Error> {
     })
 }
 
-/// The files as one, everything resolved and in long form, as YAML. Loading that gives the same stack. It needs no name.
+/// The files as one, everything resolved and in long form, as YAML. Loading that gives the same
+/// stack. It needs no name.
 pub fn render(request: &Request) -> Result<String, Error> {
     let notes = Notes::default().printed(request.only_printed);
     let rendered = resolved(request, &notes).and_then(|resolved| {
@@ -82,8 +86,8 @@ pub fn render(request: &Request) -> Result<String, Error> {
     rendered.map_err(|fault| fault.into_error(&notes))
 }
 
-/// Loads files for one host. The project has the name in the request, in `COMPOSE_PROJECT_NAME`, in the files, or else that of its
-/// directory. Returns the first error.
+/// Loads files for one host. The project has the name in the request, in `COMPOSE_PROJECT_NAME`, in
+/// the files, or else that of its directory. Returns the first error.
 pub fn load_project(request: &Request) -> Result<(Project, Vec<Warning>), Error> {
     let (project, _, warnings) = for_host(request)?;
     Ok((project, warnings))

@@ -1,8 +1,8 @@
 //! One file laid over another.
 //!
-//! Mappings are merged key by key, single values replaced, lists appended; what names the same thing (a port, a mount, a file)
-//! replaces it. `!reset` and `!override` stay on what they were written at until everything is merged, so that it is the same
-//! in which order files are merged.
+//! Mappings are merged key by key, single values replaced, lists appended; what names the same
+//! thing (a port, a mount, a file) replaces it. `!reset` and `!override` stay on what they were
+//! written at until everything is merged, so that it is the same in which order files are merged.
 
 use std::collections::HashMap;
 

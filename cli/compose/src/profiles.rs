@@ -8,7 +8,8 @@ use crate::location::{Notes, Path};
 use crate::request::Request;
 use crate::tree::{Map, Node, Value};
 
-/// Removes the services whose profiles are not enabled, and optional dependencies on them. Returns their names.
+/// Removes the services whose profiles are not enabled, and optional dependencies on them. Returns
+/// their names.
 pub(crate) fn select(
     root: &mut Map,
     request: &Request,

@@ -1,5 +1,5 @@
-//! From the files that a person names to one document: read, filled in, made long, extended, with what they include, laid over
-//! each other.
+//! From the files that a person names to one document: read, filled in, made long, extended, with
+//! what they include, laid over each other.
 
 use std::path::{Path as FilePath, PathBuf};
 
@@ -28,7 +28,8 @@ pub(crate) struct Merged {
 }
 
 impl Merged {
-    /// The name in the environment or in the files. Otherwise that of the directory, without the characters that a name can't have.
+    /// The name in the environment or in the files. Otherwise that of the directory, without the
+    /// characters that a name can't have.
     pub(crate) fn project_name(&self) -> String {
         let variable = self.environment.get("COMPOSE_PROJECT_NAME");
         let written = self.root.given("name").and_then(Node::as_text);
@@ -138,8 +139,9 @@ pub(crate) struct InputFile {
     pub(crate) text: String,
 }
 
-/// Loads a file, with everything that it extends and includes. `chain` are the files that have included it. `below` is the document that it
-/// will be merged into; its services can extend services of that.
+/// Loads a file, with everything that it extends and includes. `chain` are the files that have
+/// included it. `below` is the document that it will be merged into; its services can extend
+/// services of that.
 pub(crate) fn load(
     input: InputFile,
     directory: &FilePath,

@@ -1,7 +1,8 @@
 //! From the text of a YAML file to trees.
 //!
-//! What a file says grows by its anchors: each use of one is a copy. The copies of a file are counted while they are made, and
-//! a file that would grow without measure is refused before it does.
+//! What a file says grows by its anchors: each use of one is a copy. The copies of a file are
+//! counted while they are made, and a file that would grow without measure is refused before it
+//! does.
 
 use std::collections::{HashMap, HashSet};
 

@@ -12,7 +12,8 @@ pub struct Request {
     pub files: Vec<Source>,
     /// Variables. They take precedence over those of `env_files`.
     pub env: BTreeMap<String, String>,
-    /// Files with variables, of which later ones take precedence; by default `.env` next to the first file, if it exists.
+    /// Files with variables, of which later ones take precedence; by default `.env` next to the
+    /// first file, if it exists.
     pub env_files: Vec<PathBuf>,
     /// Enabled profiles, by default those in `COMPOSE_PROFILES`; `*` means all.
     pub profiles: Vec<String>,
@@ -22,7 +23,8 @@ pub struct Request {
     pub project_directory: Option<PathBuf>,
     /// Services that were asked for by name. Their profiles are enabled.
     pub services: Vec<String>,
-    /// Nothing is going to be deployed. Then a missing file of a secret or config, or an unsupported volume driver, is only a warning.
+    /// Nothing is going to be deployed. Then a missing file of a secret or config, or an
+    /// unsupported volume driver, is only a warning.
     pub only_printed: bool,
     /// The project only serves to select containers that exist. Then the `env_file`, `secrets` and
     /// `configs` of services are not read, and no service has to be enabled.

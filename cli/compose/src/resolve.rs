@@ -1,4 +1,5 @@
-//! Resolves everything outside the document: variable files, variables, relative paths, the default network.
+//! Resolves everything outside the document: variable files, variables, relative paths, the default
+//! network.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -203,7 +204,8 @@ fn volumes(service: &mut Map, environment: &Environment, notes: &Notes) {
     }
 }
 
-/// Makes the contexts of a build absolute, and gives arguments without a value that of the environment.
+/// Makes the contexts of a build absolute, and gives arguments without a value that of the
+/// environment.
 fn build(service: &mut Map, environment: &Environment, notes: &Notes) {
     let Some(node) = service.get_mut("build") else {
         return;
@@ -250,7 +252,8 @@ fn watched_paths(service: &mut Map, environment: &Environment, notes: &Notes) {
     }
 }
 
-/// A directory that is bound as a volume is relative to the file, as one that is mounted by a service.
+/// A directory that is bound as a volume is relative to the file, as one that is mounted by a
+/// service.
 fn device(volume: &mut Node, environment: &Environment, notes: &Notes) {
     let options = volume
         .as_map_mut()

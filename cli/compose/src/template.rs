@@ -19,8 +19,9 @@ pub(crate) struct SubstitutionError {
 /// Deepest nesting of defaults.
 const MAX_DEPTH: usize = 32;
 
-/// Substitutes `$NAME`, `${NAME}`, `${NAME:-default}`, `${NAME-default}`, `${NAME:?message}`, `${NAME?message}`, `${NAME:+other}` and
-/// `${NAME+other}`. `$$` is a dollar sign, and so is one that isn't followed by a name.
+/// Substitutes `$NAME`, `${NAME}`, `${NAME:-default}`, `${NAME-default}`, `${NAME:?message}`,
+/// `${NAME?message}`, `${NAME:+other}` and `${NAME+other}`. `$$` is a dollar sign, and so is one
+/// that isn't followed by a name.
 pub(crate) fn substitute(
     template: &str,
     lookup: &dyn Fn(&str) -> Option<String>,
@@ -53,7 +54,8 @@ enum Modifier<'text> {
 
 struct Argument<'text> {
     parts: Vec<Part<'text>>,
-    /// As it is written, where a dollar sign in it can begin no name: a hash of a password, rather than a template.
+    /// As it is written, where a dollar sign in it can begin no name: a hash of a password, rather
+    /// than a template.
     literal: Option<&'text str>,
 }
 
@@ -67,7 +69,8 @@ impl<'text> Parser<'text> {
         &self.template[self.next..]
     }
 
-    /// Parses up to the end, or to the closing brace at this depth. Also returns whether there was a single dollar sign.
+    /// Parses up to the end, or to the closing brace at this depth. Also returns whether there was
+    /// a single dollar sign.
     fn parts(&mut self, depth: usize) -> Result<(Vec<Part<'text>>, bool), SubstitutionError> {
         let mut parts = Vec::new();
         let mut alone = false;

@@ -2,7 +2,8 @@
 
 use spec::mode::file_mode;
 
-/// A file mode: octal with a 0 before it or in quotes, as YAML 1.1 and Docker read it, else decimal.
+/// A file mode: octal with a 0 before it or in quotes, as YAML 1.1 and Docker read it, else
+/// decimal.
 pub(crate) fn mode(text: &str, plain: bool) -> Result<u32, String> {
     let digits = text.bytes().all(|byte| byte.is_ascii_digit());
     if plain && digits && !text.starts_with('0') {

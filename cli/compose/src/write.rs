@@ -102,7 +102,8 @@ fn block(text: &str) -> Option<&'static str> {
     }
 }
 
-/// In quotes where another reader could take it for something else. `plain`: it may be a number or truth.
+/// In quotes where another reader could take it for something else. `plain`: it may be a number or
+/// truth.
 fn quoted(text: &str, plain: bool) -> String {
     if plain && (number(text) || matches!(text, "true" | "false")) {
         return text.to_owned();

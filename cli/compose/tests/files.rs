@@ -1,4 +1,5 @@
-//! The files of `tests/files`, loaded and rendered; the expected output is in `tests/expected`. `UPDATE=1` rewrites it.
+//! The files of `tests/files`, loaded and rendered; the expected output is in `tests/expected`.
+//! `UPDATE=1` rewrites it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -25,7 +26,8 @@ fn request(files: &[&str]) -> Request {
     }
 }
 
-/// Renders it, with its warnings, and compares that with what is expected under that name. What is rendered is the same stack.
+/// Renders it, with its warnings, and compares that with what is expected under that name. What is
+/// rendered is the same stack.
 fn check(name: &str, request: &Request) {
     let loaded = load(request).unwrap_or_else(|error| panic!("{name}: {error}"));
     let rendered = render(request).unwrap_or_else(|error| panic!("{name}: {error}"));

@@ -1,4 +1,5 @@
-//! The hooks `post_start` and `pre_stop`. A container has them as labels, so that commands without compose files run them too.
+//! The hooks `post_start` and `pre_stop`. A container has them as labels, so that commands without
+//! compose files run them too.
 
 use std::io::{self, Read};
 use std::process::{Child, Command, Stdio};
@@ -95,7 +96,8 @@ impl Runner<'_> {
             .try_for_each(|hook| self.run_hook(container, hook))
     }
 
-    /// Runs the `pre_stop` hooks of a container, if it runs. A failure is only a warning, or nothing could stop the container.
+    /// Runs the `pre_stop` hooks of a container, if it runs. A failure is only a warning, or
+    /// nothing could stop the container.
     pub(crate) fn before_stop(&self, container: &Container) {
         let grace = container.record.spec.container.stop_timeout.unwrap_or(0);
         let timeout = PRE_STOP_TIMEOUT.max(Duration::from_secs(grace.unsigned_abs()));

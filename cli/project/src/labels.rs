@@ -1,4 +1,5 @@
-//! The labels by which the objects of a project are found. They are those of Docker Compose, so that other tools can read them.
+//! The labels by which the objects of a project are found. They are those of Docker Compose, so
+//! that other tools can read them.
 
 use engine::Container;
 use model::{Dependency, DependencyCondition};
@@ -27,7 +28,8 @@ pub const REPLACES: &str = engine::docker::REPLACES_LABEL;
 pub(crate) const NETWORK: &str = "com.docker.compose.network";
 /// The key of a volume in the files.
 pub(crate) const VOLUME: &str = "com.docker.compose.volume";
-/// The dependencies with `required: false`, separated by commas. Docker Compose has no label for that.
+/// The dependencies with `required: false`, separated by commas. Docker Compose has no label for
+/// that.
 pub(crate) const OPTIONAL: &str = "mini.compose.optional";
 /// The anonymous volumes that a container has taken over from its predecessor, separated by commas.
 pub(crate) const INHERITED: &str = "mini.compose.inherited-volumes";
@@ -40,8 +42,8 @@ pub(crate) const POST_START: &str = "mini.compose.post-start";
 /// The `pre_stop` hooks, as JSON.
 pub(crate) const PRE_STOP: &str = "mini.compose.pre-stop";
 
-/// The value of a label; empty if the container doesn't have it. Labels of its image don't count: an image that was committed from a
-/// container of a project has them all.
+/// The value of a label; empty if the container doesn't have it. Labels of its image don't count:
+/// an image that was committed from a container of a project has them all.
 pub fn get<'a>(container: &'a Container, label: &str) -> &'a str {
     let value = container.record.spec.container.labels.get(label);
     value.map_or("", String::as_str)
@@ -62,7 +64,8 @@ pub fn is_one_off(container: &Container) -> bool {
     get(container, ONE_OFF) == "True"
 }
 
-/// The name that a container has when its update is finished. Until then, the short ID of its predecessor comes before it.
+/// The name that a container has when its update is finished. Until then, the short ID of its
+/// predecessor comes before it.
 pub fn final_name(container: &Container) -> &str {
     let predecessor = get(container, REPLACES);
     match container.name().split_once('_') {

@@ -1,13 +1,15 @@
 #![forbid(unsafe_code)]
 //! Runs the services of compose files as containers of one host, without a daemon.
 //!
-//! A project has no record of its own. Its containers, networks and volumes have Docker Compose's names and labels, and they are all its
-//! state. So a command that is killed leaves nothing that the next one can't read.
+//! A project has no record of its own. Its containers, networks and volumes have Docker Compose's
+//! names and labels, and they are all its state. So a command that is killed leaves nothing that
+//! the next one can't read.
 //!
-//! Pure functions decide: what a command acts on (`scope`),
-//! what a container should be (`desired`), the next step for one replica (`step`), and whether something is ready
-//! (`readiness`). A [`Runner`] carries that out, with one thread for each service. The rules that a cluster has too come from
-//! `orchestrator` and `model`: the order of services, how many replicas meet a condition, and the pace of an update (`rollout`).
+//! Pure functions decide: what a command acts on (`scope`), what a container should be (`desired`),
+//! the next step for one replica (`step`), and whether something is ready (`readiness`). A
+//! [`Runner`] carries that out, with one thread for each service. The rules that a cluster has too
+//! come from `orchestrator` and `model`: the order of services, how many replicas meet a condition,
+//! and the pace of an update (`rollout`).
 
 mod desired;
 mod error;

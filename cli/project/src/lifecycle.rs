@@ -19,7 +19,8 @@ pub struct DownOptions {
     pub volumes: bool,
     /// Also remove the images of the services.
     pub images: Option<RemoveImages>,
-    /// The names of networks and volumes that are external now. They stay even if the project has once created them.
+    /// The names of networks and volumes that are external now. They stay even if the project has
+    /// once created them.
     pub external: Vec<String>,
     /// Seconds between the stop signal and SIGKILL; `None` for those of each container.
     pub stop_timeout: Option<i64>,
@@ -99,7 +100,8 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Starts the containers of services and of their dependencies, each when its conditions are met.
+    /// Starts the containers of services and of their dependencies, each when its conditions are
+    /// met.
     pub fn start(&self, selection: &Selection) -> Result<()> {
         let _lock = self.lock()?;
         let (scope, containers) = self.scope(Verb::Start, selection)?;
@@ -123,8 +125,8 @@ impl Runner<'_> {
         )
     }
 
-    /// Restarts the containers of services, and with `dependents` those that restart with them. Each
-    /// runs until its turn has come, so a dependency that fails leaves nothing else stopped.
+    /// Restarts the containers of services, and with `dependents` those that restart with them.
+    /// Each runs until its turn has come, so a dependency that fails leaves nothing else stopped.
     pub fn restart(
         &self,
         selection: &Selection,
@@ -294,8 +296,8 @@ fn members(containers: &[Container]) -> Vec<Member<'_>> {
     containers.iter().map(Member::of).collect()
 }
 
-/// Groups containers so that each depends only on those of earlier groups. Labels of different times can form a cycle; then there is one
-/// group.
+/// Groups containers so that each depends only on those of earlier groups. Labels of different
+/// times can form a cycle; then there is one group.
 fn waves<'c>(graph: &Graph, containers: &'c [Container]) -> Vec<Vec<&'c Container>> {
     let mut by_service: BTreeMap<&str, Vec<&Container>> = BTreeMap::new();
     for container in containers {
@@ -322,7 +324,8 @@ fn waves<'c>(graph: &Graph, containers: &'c [Container]) -> Vec<Vec<&'c Containe
     waves.into_iter().map(members).collect()
 }
 
-/// The anonymous volumes that were created for a container or its predecessors. Volumes that it mounts by name are left out.
+/// The anonymous volumes that were created for a container or its predecessors. Volumes that it
+/// mounts by name are left out.
 fn own_volumes(container: &Container) -> impl Iterator<Item = &str> {
     let created = container
         .record

@@ -6,7 +6,8 @@ use std::time::Duration;
 use engine::{HealthStatus, State, Status};
 use model::DependencyCondition;
 
-/// A container that has been restarted this often is not waited for any longer. With the back-off, that takes about half a minute.
+/// A container that has been restarted this often is not waited for any longer. With the back-off,
+/// that takes about half a minute.
 const MAX_RESTARTS: u32 = 8;
 
 /// How long a container without a health check must have run for `up --wait`. Docker Compose takes
@@ -23,7 +24,8 @@ pub(crate) enum Verdict {
     Failed(String),
 }
 
-/// Whether one container meets a condition of `depends_on`. As in a cluster, one without a health check is healthy while it runs.
+/// Whether one container meets a condition of `depends_on`. As in a cluster, one without a health
+/// check is healthy while it runs.
 pub(crate) fn of_condition(condition: DependencyCondition, state: &State) -> Verdict {
     use DependencyCondition::{CompletedSuccessfully, Started};
     match (condition, state.status) {
@@ -53,7 +55,8 @@ pub(crate) fn of_result(state: &State, age: Duration) -> Verdict {
     }
 }
 
-/// Combines the verdicts of named containers, of which `required` must be ready. The text begins with the name.
+/// Combines the verdicts of named containers, of which `required` must be ready. The text begins
+/// with the name.
 pub(crate) fn of_service(verdicts: &[(&str, Verdict)], required: u64) -> Verdict {
     let (mut ready, mut waiting, mut failed) = (0, Vec::new(), Vec::new());
     for (name, verdict) in verdicts {
@@ -85,8 +88,9 @@ pub(crate) struct Expectation {
 
 /// Whether a new container that has run for `age`, and listens on `ports`, may take over.
 ///
-/// Its health check decides. Without one, it must listen where its predecessor does, and on a port that it publishes. If it
-/// listens elsewhere, or neither of them listens at all, it must have run for the monitor time.
+/// Its health check decides. Without one, it must listen where its predecessor does, and on a port
+/// that it publishes. If it listens elsewhere, or neither of them listens at all, it must have run
+/// for the monitor time.
 pub(crate) fn of_successor(
     expected: &Expectation,
     state: &State,
@@ -148,7 +152,8 @@ mod tests {
 
     use super::*;
 
-    /// Reads `running`, `running healthy`, `exited 1`, or `restarting 1 8` with the number of restarts.
+    /// Reads `running`, `running healthy`, `exited 1`, or `restarting 1 8` with the number of
+    /// restarts.
     fn state(text: &str) -> State {
         let words: Vec<&str> = text.split(' ').collect();
         let number = |index: usize| words.get(index).and_then(|word| word.parse::<u32>().ok());
@@ -224,7 +229,8 @@ mod tests {
     #[test]
     fn a_successor_takes_over_when_it_is_healthy_or_listens() {
         type Ports = &'static [u16];
-        // Its state, the ports of the old one, the published ones, its own; verdicts before and after the monitor time.
+        // Its state, the ports of the old one, the published ones, its own; verdicts before and
+        // after the monitor time.
         let table: [(&str, Ports, Ports, Ports, &str); 11] = [
             ("running healthy", &[80], &[80], &[], "RR"),
             ("running starting", &[80], &[80], &[80], "WW"),

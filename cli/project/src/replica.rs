@@ -16,13 +16,14 @@ use crate::readiness::{self, Expectation, Verdict};
 use crate::runner::{Runner, is_active};
 use crate::step::{self, Goal, Observed, Step};
 
-/// How long a new container without a health check has to begin to listen, unless `x-gate-timeout` is set.
+/// How long a new container without a health check has to begin to listen, unless `x-gate-timeout`
+/// is set.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time in which a connection that was begun just before the switch reaches the old container.
 const IN_FLIGHT: Duration = Duration::from_millis(50);
 
-/// The time that a proxy which reads labels gets to notice the switch. Traefik applies changes at most
-/// every two seconds (`providersThrottleDuration`).
+/// The time that a proxy which reads labels gets to notice the switch. Traefik applies changes at
+/// most every two seconds (`providersThrottleDuration`).
 const PROXY_RELOAD: Duration = Duration::from_secs(3);
 
 /// What `up` asks of the replicas of one service.
@@ -32,7 +33,8 @@ pub(crate) struct Rules<'a> {
     pub(crate) image_volumes: Vec<PathBuf>,
     /// Whether a container counts as current, given whether its configuration and image are.
     pub(crate) is_current: &'a (dyn Fn(&Container, bool) -> bool + Sync),
-    /// Whether a running container must be restarted. It waits until the dependencies have been brought up.
+    /// Whether a running container must be restarted. It waits until the dependencies have been
+    /// brought up.
     pub(crate) needs_restart: &'a (dyn Fn(&Container) -> bool + Sync),
     /// Waits for the conditions of the dependencies.
     pub(crate) pass_gate: &'a (dyn Fn() -> Result<()> + Sync),
@@ -55,7 +57,8 @@ pub(crate) struct Replica<'a> {
 }
 
 impl<'a> Replica<'a> {
-    /// The replica with this number. `existing` are the containers of the service, the oldest first.
+    /// The replica with this number. `existing` are the containers of the service, the oldest
+    /// first.
     pub(crate) fn new(
         runner: &'a Runner<'a>,
         rules: &'a Rules<'a>,

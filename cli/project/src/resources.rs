@@ -186,7 +186,8 @@ impl Runner<'_> {
 
 type Labels = BTreeMap<String, String>;
 
-/// Writes a file to the disk, because a container that is restarted after a reboot needs it. Other users can't enter its directory.
+/// Writes a file to the disk, because a container that is restarted after a reboot needs it. Other
+/// users can't enter its directory.
 fn write(directory: &Path, path: &Path, file: &File<'_>) -> io::Result<()> {
     if file.original.is_some() || path.exists() {
         return Ok(());

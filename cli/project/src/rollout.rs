@@ -1,4 +1,5 @@
-//! Replaces the replicas of a service at the pace that its `update_config` sets. The cluster's [`advance`] decides which one is next.
+//! Replaces the replicas of a service at the pace that its `update_config` sets. The cluster's
+//! [`advance`] decides which one is next.
 
 use std::panic::resume_unwind;
 use std::thread;
@@ -16,7 +17,8 @@ use crate::runner::{Runner, try_in_parallel};
 const PAUSE: Duration = Duration::from_millis(5);
 
 impl Runner<'_> {
-    /// Brings all replicas of a service to their wanted state, and returns their containers. Those that serve now take turns.
+    /// Brings all replicas of a service to their wanted state, and returns their containers. Those
+    /// that serve now take turns.
     pub(crate) fn roll_out(
         &self,
         config: UpdateConfig,
@@ -97,7 +99,8 @@ impl Pace {
         let step = advance(&RolloutContext {
             rollout: &self.rollout,
             config: self.config,
-            // Each replica waits for the dependencies, and proves its new container, before it is finished.
+            // Each replica waits for the dependencies, and proves its new container, before it is
+            // finished.
             gate: Gate::Open,
             proven: true,
             canary: None,

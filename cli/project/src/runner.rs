@@ -17,7 +17,8 @@ use crate::readiness::{self, Verdict};
 const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
 /// A wait is reported when it has taken this long.
 const NOTICEABLE: Duration = Duration::from_millis(500);
-/// How many lines of a failed container's log an error shows. A failed replacement is removed with its log, so a stack trace must fit.
+/// How many lines of a failed container's log an error shows. A failed replacement is removed with
+/// its log, so a stack trace must fit.
 const LAST_LINES: u64 = 50;
 
 /// Something that a person should be told. Events come from several threads.
@@ -72,16 +73,19 @@ impl<'a> Runner<'a> {
         self.name
     }
 
-    /// Makes `up` and `start` in other threads end after their current step, with [`Error::Cancelled`].
+    /// Makes `up` and `start` in other threads end after their current step, with
+    /// [`Error::Cancelled`].
     pub fn cancel(&self) {
         self.is_cancelled.store(true, Ordering::Relaxed);
     }
 
-    /// The containers of the project, also stopped ones and those of `compose run`; sorted by service, number and age.
+    /// The containers of the project, also stopped ones and those of `compose run`; sorted by
+    /// service, number and age.
     pub fn containers(&self) -> Result<Vec<Container>> {
         let mut all = self.engine.containers(true)?;
         all.retain(|one| {
-            // The label of the project alone is also set by hand, to group containers in other tools.
+            // The label of the project alone is also set by hand, to group containers in other
+            // tools.
             labels::get(one, labels::PROJECT) == self.name
                 && !labels::get(one, labels::HASH).is_empty()
         });
@@ -150,8 +154,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Calls `look` with the time that has passed, until it is ready or has failed. The pauses grow with that time, so the end of a
-    /// wait is noticed at most 5 % late.
+    /// Calls `look` with the time that has passed, until it is ready or has failed. The pauses grow
+    /// with that time, so the end of a wait is noticed at most 5 % late.
     pub(crate) fn wait(
         &self,
         kind: &str,
@@ -180,7 +184,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Makes the service `waiter` wait until `required` of the containers are ready. An error shows the end of the log of one that failed.
+    /// Makes the service `waiter` wait until `required` of the containers are ready. An error shows
+    /// the end of the log of one that failed.
     pub(crate) fn wait_for_containers(
         &self,
         waiter: &str,
@@ -207,7 +212,8 @@ impl<'a> Runner<'a> {
         })
     }
 
-    /// Makes the service `waiter` wait for the condition of one dependency, which has these containers and this gate.
+    /// Makes the service `waiter` wait for the condition of one dependency, which has these
+    /// containers and this gate.
     pub(crate) fn wait_for_dependency(
         &self,
         waiter: &str,
@@ -284,7 +290,8 @@ impl<'a> Runner<'a> {
     }
 }
 
-/// The output of a process for an error message: each line is indented, and has a line break before it.
+/// The output of a process for an error message: each line is indented, and has a line break before
+/// it.
 pub(crate) fn indented(output: &[u8]) -> String {
     let text = String::from_utf8_lossy(output);
     text.lines().map(|line| format!("\n  {line}")).collect()

@@ -1,7 +1,7 @@
 //! The next step for one replica of a service. Pure.
 //!
-//! A replica has one container, or two while it is being replaced. Every step leaves a state from which this function goes on, so an
-//! interrupted `up` is completed by the next one.
+//! A replica has one container, or two while it is being replaced. Every step leaves a state from
+//! which this function goes on, so an interrupted `up` is completed by the next one.
 
 /// What is known of one container of a replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,7 +39,8 @@ pub(crate) enum Step {
     },
     /// Start the new one, wait until it is ready, and let it take over. If that fails, remove it.
     Switch,
-    /// Stop the old one and start the new one. If that can't be started, remove it and start the old one again.
+    /// Stop the old one and start the new one. If that can't be started, remove it and start the
+    /// old one again.
     Swap,
     /// Let the old one finish its connections, then stop and remove it.
     Retire,
@@ -98,7 +99,8 @@ fn replacing(old: &Observed, new: &Observed, goal: Goal) -> Step {
     } else if !new.is_current {
         Step::Discard
     } else if goal.start && !new.is_on_standby {
-        // Also if the old one is down: an interrupted swap may have stopped it, and needs it if the new one fails.
+        // Also if the old one is down: an interrupted swap may have stopped it, and needs it if the
+        // new one fails.
         Step::Swap
     } else if goal.start && old.is_active {
         Step::Switch

@@ -1,5 +1,5 @@
-//! Brings the services of a project to the state that its files describe. Each service has its own thread, which waits only for the
-//! services that it depends on.
+//! Brings the services of a project to the state that its files describe. Each service has its own
+//! thread, which waits only for the services that it depends on.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -34,7 +34,8 @@ pub struct UpOptions {
     pub renew_anonymous_volumes: bool,
     /// Remove the containers of services that are not in the files.
     pub remove_orphans: bool,
-    /// Return only when all containers are healthy, run without a health check, or have exited with 0.
+    /// Return only when all containers are healthy, run without a health check, or have exited
+    /// with 0.
     pub wait: bool,
     /// The limit for that wait, and for each wait for a dependency.
     pub wait_timeout: Option<Duration>,
@@ -55,8 +56,9 @@ pub enum Recreate {
 }
 
 impl Runner<'_> {
-    /// Creates, replaces, starts and removes containers until `services` of the project are as its files say. Their images must be on
-    /// this host. A service that fails holds up only those that depend on it.
+    /// Creates, replaces, starts and removes containers until `services` of the project are as its
+    /// files say. Their images must be on this host. A service that fails holds up only those that
+    /// depend on it.
     ///
     /// # Errors
     /// One for each service that failed, or the one that ended the command early.
@@ -93,7 +95,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Checks the request, deals with orphans, and creates networks, volumes and files. Returns the containers that exist.
+    /// Checks the request, deals with orphans, and creates networks, volumes and files. Returns the
+    /// containers that exist.
     fn begin(
         &self,
         project: &Project,
@@ -143,8 +146,8 @@ impl Runner<'_> {
             .map_err(|error| error.of_service(&service.name))
     }
 
-    /// Creates a container for `compose run`, and what it needs. It is a replica of the service with a random name, without a restart
-    /// policy and hooks, changed by `adjust`.
+    /// Creates a container for `compose run`, and what it needs. It is a replica of the service
+    /// with a random name, without a restart policy and hooks, changed by `adjust`.
     pub fn create_one_off(
         &self,
         project: &Project,
@@ -180,7 +183,8 @@ impl Runner<'_> {
         Ok(self.engine.create(&spec)?)
     }
 
-    /// Looks up the image of a service and the containers that it shares with. Also returns the volumes of the image.
+    /// Looks up the image of a service and the containers that it shares with. Also returns the
+    /// volumes of the image.
     fn template<'a>(
         &self,
         project: &'a Project,
@@ -249,7 +253,8 @@ impl Run<'_> {
             .map_err(|error| error.of_service(&service.name))
     }
 
-    /// The containers of a service; none if it failed. Waits until it is done, if it is part of this `up`.
+    /// The containers of a service; none if it failed. Waits until it is done, if it is part of
+    /// this `up`.
     fn containers_of(&self, name: &str) -> Vec<Container> {
         match self.results.get(name) {
             Some(result) => result.wait().clone().unwrap_or_default(),
@@ -385,8 +390,8 @@ impl Run<'_> {
                     .elapsed()
                     .ok()
             });
-            // On a busy host, the program begins well after the recorded start. And if the clock was
-            // set back, there is no age.
+            // On a busy host, the program begins well after the recorded start. And if the clock
+            // was set back, there is no age.
             readiness::of_result(state, age.unwrap_or(Duration::MAX).min(begun.elapsed()))
         };
         (self

@@ -1,4 +1,5 @@
-//! Finds the images in an archive of either format, and checks their documents. It does not change the store.
+//! Finds the images in an archive of either format, and checks their documents. It does not change
+//! the store.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -39,7 +40,8 @@ pub(super) struct ArchivedLayer<'a> {
     pub(super) chain_id: Digest,
 }
 
-/// The images to load. With `platform`, only those for it. Without, a name that has several platforms gets this host's.
+/// The images to load. With `platform`, only those for it. Without, a name that has several
+/// platforms gets this host's.
 pub(super) fn images<'a>(
     archive: &'a SpooledArchive,
     store: &'a Store,
@@ -203,7 +205,8 @@ impl<'a> Reader<'a> {
         self.file(&blob_file(digest))
     }
 
-    /// Finds a file. If it is named by a digest, as in `blobs/sha256/HEX` and `HEX.json`, its content must have that digest.
+    /// Finds a file. If it is named by a digest, as in `blobs/sha256/HEX` and `HEX.json`, its
+    /// content must have that digest.
     fn file(&self, name: &str) -> Result<&'a SpooledFile> {
         let file = self.archive.file(name);
         let file = file.ok_or_else(|| invalid(format!("it has no file {name:?}")))?;

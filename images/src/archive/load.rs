@@ -1,7 +1,8 @@
 //! Loads the images of an archive into the store.
 //!
-//! The archive is copied to a staging directory first, and its documents are checked. Then each image is unpacked and committed like one
-//! that was pulled. So a crash leaves each image complete or absent.
+//! The archive is copied to a staging directory first, and its documents are checked. Then each
+//! image is unpacked and committed like one that was pulled. So a crash leaves each image complete
+//! or absent.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -24,7 +25,8 @@ const PARALLEL: usize = 3;
 /// Options of [`load`].
 #[derive(Debug, Clone, Default)]
 pub struct LoadOptions {
-    /// Load only images for this platform. Without it, a name that has several platforms gets this host's.
+    /// Load only images for this platform. Without it, a name that has several platforms gets this
+    /// host's.
     pub platform: Option<Platform>,
     /// Limits for the archive, and for the content of each layer.
     pub limits: Limits,
@@ -43,11 +45,12 @@ pub struct Loaded {
     pub replaced: Option<Digest>,
 }
 
-/// Loads the images of an OCI archive or a Docker archive, which may be compressed with gzip or zstd. `report` is called for each name.
+/// Loads the images of an OCI archive or a Docker archive, which may be compressed with gzip or
+/// zstd. `report` is called for each name.
 ///
 /// # Errors
-/// [`Error::Invalid`] if the archive is damaged or is not one of images; [`Error::Layer`]; [`Error::NoPlatform`]; I/O errors. Images that
-/// were reported before the error stay.
+/// [`Error::Invalid`] if the archive is damaged or is not one of images; [`Error::Layer`];
+/// [`Error::NoPlatform`]; I/O errors. Images that were reported before the error stay.
 pub fn load(
     store: &Store,
     input: impl Read + Send,
@@ -153,7 +156,8 @@ impl Loader<'_> {
         (known.id != *id).then_some(known.id)
     }
 
-    /// Stores the configuration and a manifest, and returns the manifest's digest. The archive's own manifest is kept if it is still true.
+    /// Stores the configuration and a manifest, and returns the manifest's digest. The archive's
+    /// own manifest is kept if it is still true.
     fn store_documents(&self, image: &ArchivedImage<'_>, layers: &[Blob]) -> Result<Digest> {
         self.adopt(image.config)?;
         let config = descriptor(image.config, OCI_CONFIG);
@@ -200,8 +204,8 @@ impl Loader<'_> {
         prepared.into_iter().map(|(_, layer)| layer).collect()
     }
 
-    /// Unpacks and checks a layer, unless the store has it. A plain one is compressed at the same time, so that it takes less space, and
-    /// less time to push.
+    /// Unpacks and checks a layer, unless the store has it. A plain one is compressed at the same
+    /// time, so that it takes less space, and less time to push.
     fn prepare(&self, layer: &ArchivedLayer<'_>) -> Result<PreparedLayer> {
         if self.store.has_layer(&layer.chain_id)
             && let Some(blob) = self.store.blob_of_layer(&layer.chain_id, None)?

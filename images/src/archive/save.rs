@@ -17,12 +17,15 @@ use crate::store::{Image, ImageContent, Store, StoreError};
 
 const BUFFER: usize = 256 << 10;
 
-/// Writes `images` to `output` as a tar archive, each with the name in [`Image::reference`]. An image may be listed with several names.
+/// Writes `images` to `output` as a tar archive, each with the name in [`Image::reference`]. An
+/// image may be listed with several names.
 ///
-/// Layers stay compressed as they are, and each is written once. The same images always give the same bytes.
+/// Layers stay compressed as they are, and each is written once. The same images always give the
+/// same bytes.
 ///
 /// # Errors
-/// An image was removed meanwhile or is damaged: then nothing was written. I/O errors, also of `output`.
+/// An image was removed meanwhile or is damaged: then nothing was written. I/O errors, also of
+/// `output`.
 pub fn save(store: &Store, images: &[Image], output: impl Write) -> Result<()> {
     save_without(store, images, &[], output)
 }

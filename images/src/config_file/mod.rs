@@ -1,4 +1,5 @@
-//! Credentials as `docker login` and `minictl login` leave them: `config.json`, and the helper programs it names.
+//! Credentials as `docker login` and `minictl login` leave them: `config.json`, and the helper
+//! programs it names.
 
 mod helper;
 
@@ -91,7 +92,8 @@ pub(crate) fn find(registry: &str, source: &CredentialSource) -> Result<Credenti
     path.map_or(Ok(Credentials::Anonymous), |path| load(&path, registry))
 }
 
-/// Loads the credentials for `registry` (as in a reference: `docker.io`, `localhost:5000`) from the file at `path` or its helper.
+/// Loads the credentials for `registry` (as in a reference: `docker.io`, `localhost:5000`) from the
+/// file at `path` or its helper.
 ///
 /// # Errors
 /// [`Error::Configuration`] if the file can't be read or parsed, or its helper program fails.
@@ -113,7 +115,8 @@ pub(crate) fn load(path: &Path, registry: &str) -> Result<Credentials> {
     })
 }
 
-/// Stores a user name and a password for the registry, in the file or with the helper that the file names.
+/// Stores a user name and a password for the registry, in the file or with the helper that the file
+/// names.
 ///
 /// # Errors
 /// [`Error::Configuration`] if the file can't be changed, or its helper program fails.
@@ -225,7 +228,8 @@ fn parse_error(path: &Path, error: &serde_json::Error) -> Error {
     configuration_error(path, format!("is not Docker's config.json: {error}"))
 }
 
-/// Changes the entries of registries, and keeps the rest of the file. The file is replaced atomically and under a lock.
+/// Changes the entries of registries, and keeps the rest of the file. The file is replaced
+/// atomically and under a lock.
 fn change(path: &Path, change: impl FnOnce(&mut Map<String, Value>)) -> Result<()> {
     let written =
         |error: io::Error| configuration_error(path, format!("can't be written: {error}"));

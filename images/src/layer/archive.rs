@@ -1,7 +1,8 @@
 //! Reads tar archives with ustar, GNU and PAX headers.
 //!
-//! The `tar` crate decodes single headers. Headers that describe the *next* entry (long names, PAX records, sparse maps) are combined here,
-//! with limits for their size, and in the same way as other tools do it.
+//! The `tar` crate decodes single headers. Headers that describe the *next* entry (long names, PAX
+//! records, sparse maps) are combined here, with limits for their size, and in the same way as
+//! other tools do it.
 
 use std::fs::File;
 use std::io;
@@ -140,7 +141,8 @@ impl<'a> Archive<'a> {
         Ok(())
     }
 
-    /// Passes up to `want` bytes of the current file to `take`, and returns their number. An early end is an error.
+    /// Passes up to `want` bytes of the current file to `take`, and returns their number. An early
+    /// end is an error.
     pub(super) fn data(
         &mut self,
         want: u64,
@@ -157,14 +159,16 @@ impl<'a> Archive<'a> {
         Ok(length as u64)
     }
 
-    /// Reads the rest after the end of the archive. Returns the SHA-256 and the number of all bytes.
+    /// Reads the rest after the end of the archive. Returns the SHA-256 and the number of all
+    /// bytes.
     pub(super) fn finish(self) -> StoreResult<([u8; 32], u64)> {
         self.stream.finish().map_err(failed)
     }
 
     fn header(&mut self) -> StoreResult<Option<Header>> {
         self.stream.skip(self.unread).map_err(failed)?;
-        // `docker build -f` sends archives that end with the last byte of a file, and Go's reader accepts them.
+        // `docker build -f` sends archives that end with the last byte of a file, and Go's reader
+        // accepts them.
         if !self.stream.chunk(1).map_err(failed)?.is_empty() {
             self.stream.skip(self.padding).map_err(failed)?;
         }
@@ -298,7 +302,8 @@ impl<'a> Archive<'a> {
                 .unwrap_or_else(|| (header.mtime().unwrap_or(0) as i64, 0)),
             xattrs: pax.xattrs,
         };
-        // Only files have content; the size of other entries is ignored, like in Go's `archive/tar`, which most layers are built with.
+        // Only files have content; the size of other entries is ignored, like in Go's
+        // `archive/tar`, which most layers are built with.
         match &mut kind {
             Kind::File { .. } => {
                 self.expect(size)?;
@@ -369,8 +374,8 @@ impl<'a> Archive<'a> {
         Ok((pieces, real))
     }
 
-    /// The map of a sparse file in the PAX encoding 1.0. It fills the first blocks of the content, with one number in each line: the count
-    /// of pieces, then the offset and length of each.
+    /// The map of a sparse file in the PAX encoding 1.0. It fills the first blocks of the content,
+    /// with one number in each line: the count of pieces, then the offset and length of each.
     fn pax_sparse_map(&mut self) -> StoreResult<Vec<(u64, u64)>> {
         let malformed = || broken("the map of a sparse file is malformed");
         let stored = self.unread;
@@ -401,7 +406,8 @@ impl<'a> Archive<'a> {
     }
 }
 
-/// Checks that the pieces are in order, have `stored` bytes together, and fit in a file of `real` bytes.
+/// Checks that the pieces are in order, have `stored` bytes together, and fit in a file of `real`
+/// bytes.
 fn check_sparse_map(pieces: &[(u64, u64)], stored: u64, real: u64) -> StoreResult<()> {
     let mut end = 0u64;
     let mut sum = 0u64;

@@ -56,7 +56,8 @@ impl IdShift {
 }
 
 impl Attributes {
-    /// Attributes of directories that no layer has an entry for. They belong to the current user, which is root.
+    /// Attributes of directories that no layer has an entry for. They belong to the current user,
+    /// which is root.
     pub(crate) fn of_unknown_directory() -> Attributes {
         let (uid, gid) = own_ids();
         Attributes {
@@ -117,7 +118,8 @@ impl Attributes {
         self.apply_to_open(file, !self.is_own())
     }
 
-    /// Sets the attributes of an open file or directory. The owner is set first, because that removes setuid bits and capabilities.
+    /// Sets the attributes of an open file or directory. The owner is set first, because that
+    /// removes setuid bits and capabilities.
     pub(crate) fn apply_to_open(&self, file: BorrowedFd<'_>, set_owner: bool) -> io::Result<()> {
         if set_owner {
             fchown(
@@ -155,7 +157,8 @@ impl Attributes {
     /// Sets the attributes of a new device or FIFO.
     pub(crate) fn apply_to_node(&self, directory: BorrowedFd<'_>, name: &[u8]) -> io::Result<()> {
         self.chown_at(directory, name)?;
-        // This can't be a symlink: this process has just created it, in a directory that nobody else writes to.
+        // This can't be a symlink: this process has just created it, in a directory that nobody
+        // else writes to.
         fchmodat(
             directory,
             name,
@@ -200,7 +203,8 @@ impl Attributes {
         }
     }
 
-    /// Sets the extended attributes and the time of `name` in `directory`. A symlink is not followed.
+    /// Sets the extended attributes and the time of `name` in `directory`. A symlink is not
+    /// followed.
     pub(crate) fn finish_at(
         &self,
         directory: BorrowedFd<'_>,
@@ -260,7 +264,8 @@ fn own_ids() -> (u32, u32) {
     *OWN.get_or_init(|| (Uid::effective().as_raw(), Gid::effective().as_raw()))
 }
 
-/// Whether the attribute controls overlayfs (`trusted.overlay.*`, `user.overlay.*`). Archives must not set these.
+/// Whether the attribute controls overlayfs (`trusted.overlay.*`, `user.overlay.*`). Archives must
+/// not set these.
 pub(crate) fn belongs_to_overlay(name: &CStr) -> bool {
     name.to_bytes().split(|byte| *byte == b'.').nth(1) == Some(b"overlay")
 }
@@ -286,7 +291,8 @@ pub(crate) fn is_opaque(directory: BorrowedFd<'_>, name: &[u8]) -> io::Result<bo
     Ok(xattr::get(&path, opaque_attribute())?.as_deref() == Some(b"y"))
 }
 
-/// In a user namespace, overlays are mounted with `userxattr`, because `trusted.*` needs the host's root.
+/// In a user namespace, overlays are mounted with `userxattr`, because `trusted.*` needs the host's
+/// root.
 fn opaque_attribute() -> &'static CStr {
     match user_namespace::is_inside() {
         true => c"user.overlay.opaque",
@@ -294,8 +300,8 @@ fn opaque_attribute() -> &'static CStr {
     }
 }
 
-/// Ignores errors of file systems without extended attributes, of `user.*` on files that can't have them (xattr(7)), and of attributes
-/// that can't be set in a user namespace, like other tools.
+/// Ignores errors of file systems without extended attributes, of `user.*` on files that can't have
+/// them (xattr(7)), and of attributes that can't be set in a user namespace, like other tools.
 fn ignore_unsupported(result: io::Result<()>, name: &CStr, user_xattrs: bool) -> io::Result<()> {
     match result {
         Err(error) if error.raw_os_error() == Some(libc::EOPNOTSUPP) => Ok(()),

@@ -1,4 +1,5 @@
-//! Expands xz and bzip2 with the programs of the host. Layers never use them, but archives that people make do.
+//! Expands xz and bzip2 with the programs of the host. Layers never use them, but archives that
+//! people make do.
 
 use std::io::{self, Cursor, Read};
 use std::process::{Child, ChildStdout, Command, Stdio};

@@ -1,7 +1,9 @@
-//! Copies trees and archives into a directory that is in use, and that untrusted processes may change meanwhile.
+//! Copies trees and archives into a directory that is in use, and that untrusted processes may
+//! change meanwhile.
 //!
-//! The kernel resolves each parent directory inside a root (`RESOLVE_IN_ROOT`, openat2(2)). Everything else uses one name and the descriptor
-//! of that directory, and follows no symlink. So neither the entries nor a concurrent change can lead out of the root.
+//! The kernel resolves each parent directory inside a root (`RESOLVE_IN_ROOT`, openat2(2)).
+//! Everything else uses one name and the descriptor of that directory, and follows no symlink. So
+//! neither the entries nor a concurrent change can lead out of the root.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -37,8 +39,8 @@ pub enum Owner {
     Caller,
 }
 
-/// Creates files below a directory. Directories are merged with existing ones, and other files are replaced in one step. A directory never
-/// replaces a file, nor a file a directory.
+/// Creates files below a directory. Directories are merged with existing ones, and other files are
+/// replaced in one step. A directory never replaces a file, nor a file a directory.
 #[derive(Debug)]
 pub struct Extractor<'a> {
     root: BorrowedFd<'a>,
@@ -58,7 +60,8 @@ pub struct Extractor<'a> {
 type Fill<'f> = &'f mut dyn FnMut(&File) -> StoreResult<()>;
 
 impl<'a> Extractor<'a> {
-    /// Extracts to the existing directory `destination`. That path and all symlinks are resolved as if `root` were the root directory.
+    /// Extracts to the existing directory `destination`. That path and all symlinks are resolved as
+    /// if `root` were the root directory.
     pub fn new(root: BorrowedFd<'a>, destination: &Path, owner: Owner) -> Extractor<'a> {
         Extractor {
             root,
@@ -86,11 +89,13 @@ impl<'a> Extractor<'a> {
         }
     }
 
-    /// Copies `name` in `directory` and everything below it, as `new_name`. With the new name `.`, the content of a directory is copied
-    /// to the destination itself, whose attributes stay. Symlinks are not followed. Returns the bytes of all files.
+    /// Copies `name` in `directory` and everything below it, as `new_name`. With the new name `.`,
+    /// the content of a directory is copied to the destination itself, whose attributes stay.
+    /// Symlinks are not followed. Returns the bytes of all files.
     ///
     /// # Errors
-    /// A directory and a file with the same name, or I/O errors. Files that were copied before stay.
+    /// A directory and a file with the same name, or I/O errors. Files that were copied before
+    /// stay.
     pub fn copy(
         mut self,
         directory: BorrowedFd<'_>,
@@ -121,7 +126,8 @@ impl<'a> Extractor<'a> {
         Ok(total)
     }
 
-    /// Copies the content of `directory` to the destination, which also gets its mode, owner and time.
+    /// Copies the content of `directory` to the destination, which also gets its mode, owner and
+    /// time.
     ///
     /// # Errors
     /// As [`copy`](Self::copy).
@@ -135,10 +141,12 @@ impl<'a> Extractor<'a> {
         self.copy(directory, here, here).map(drop)
     }
 
-    /// Extracts a tar archive, which may be compressed with gzip or zstd. Returns the bytes of the expanded archive.
+    /// Extracts a tar archive, which may be compressed with gzip or zstd. Returns the bytes of the
+    /// expanded archive.
     ///
     /// # Errors
-    /// A damaged archive, a directory and a file with the same name, or I/O errors. Files that were extracted before stay.
+    /// A damaged archive, a directory and a file with the same name, or I/O errors. Files that were
+    /// extracted before stay.
     pub fn extract(mut self, reader: impl Read + Send) -> StoreResult<u64> {
         let extracted = stream::expand(reader, u64::MAX, &mut |_| {}, |stream| {
             let mut archive = Archive::new(stream);

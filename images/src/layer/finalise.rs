@@ -1,4 +1,5 @@
-//! Finalises an unpacked layer when the layers below it are known: whiteouts, hard links to lower files, and attributes of directories.
+//! Finalises an unpacked layer when the layers below it are known: whiteouts, hard links to lower
+//! files, and attributes of directories.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -59,7 +60,8 @@ struct Finaliser<'a> {
 }
 
 impl Finaliser<'_> {
-    /// Creates hard links to files of the layers below. The target is copied up first, so that both names are one file.
+    /// Creates hard links to files of the layers below. The target is copied up first, so that both
+    /// names are one file.
     fn create_links(&mut self) -> StoreResult<()> {
         for (name, target) in std::mem::take(&mut self.pending.links) {
             if self.stat(&target)?.is_none() {
@@ -168,7 +170,8 @@ impl Finaliser<'_> {
         }
     }
 
-    /// Directories without an entry in the archive get the attributes that they have in the layers below.
+    /// Directories without an entry in the archive get the attributes that they have in the layers
+    /// below.
     fn copy_attributes_from_below(&mut self) -> StoreResult<()> {
         let implicit = std::mem::take(&mut self.tree.implicit);
         for path in implicit.iter().rev() {
@@ -221,7 +224,8 @@ impl Finaliser<'_> {
         Ok(())
     }
 
-    /// Opens the parent directory of a path, and creates it if it is missing. Returns it with the last component.
+    /// Opens the parent directory of a path, and creates it if it is missing. Returns it with the
+    /// last component.
     fn open_parent<'p>(
         &mut self,
         path: &'p [u8],

@@ -18,10 +18,12 @@ const LIMITS: Limits = Limits {
     depth: 40,
 };
 
-/// Unpacks an archive as a layer on top of another one, in a store below `directory`. Returns whether it is a layer. Needs root.
+/// Unpacks an archive as a layer on top of another one, in a store below `directory`. Returns
+/// whether it is a layer. Needs root.
 ///
 /// # Panics
-/// If anything in `directory` changes except the layer's own directory, or if the layer is larger than allowed.
+/// If anything in `directory` changes except the layer's own directory, or if the layer is larger
+/// than allowed.
 pub fn layer(data: &[u8], directory: &Path) -> bool {
     let archive = with_checksums(data);
     let store = Store::open(directory.join("store")).expect("a store");

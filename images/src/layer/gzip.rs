@@ -1,7 +1,8 @@
 //! Compresses a layer on several threads, and computes its digests.
 //!
-//! The input is cut into blocks of a fixed size. Each is deflated on its own and ends at a byte boundary, so that the results form one
-//! gzip member (RFC 1952), as with pigz. The output does not depend on the number of threads.
+//! The input is cut into blocks of a fixed size. Each is deflated on its own and ends at a byte
+//! boundary, so that the results form one gzip member (RFC 1952), as with pigz. The output does not
+//! depend on the number of threads.
 
 use std::collections::VecDeque;
 use std::io::{self, Write};

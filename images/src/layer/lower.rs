@@ -15,7 +15,8 @@ use super::path;
 use super::walk::sorted_names;
 use crate::store::{StoreError, StoreResult};
 
-/// The roots of the layers below, topmost first, ending with the first that hides all layers below it.
+/// The roots of the layers below, topmost first, ending with the first that hides all layers below
+/// it.
 #[derive(Debug, Default)]
 pub(crate) struct Lower {
     layers: Vec<OwnedFd>,

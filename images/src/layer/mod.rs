@@ -1,12 +1,16 @@
-//! Converts between tar archives and directories: unpacks layers for overlayfs, writes new ones, and copies files.
+//! Converts between tar archives and directories: unpacks layers for overlayfs, writes new ones,
+//! and copies files.
 //!
-//! [`unpack`] writes the entries of a layer to a staging directory while they are downloaded. It does not need the layers below, so all
-//! layers of an image can be unpacked at once. `finalise` does the rest when the image is committed: whiteouts, hard links to files of lower
-//! layers, and directories that the archive has no entry for.
+//! [`unpack`] writes the entries of a layer to a staging directory while they are downloaded. It
+//! does not need the layers below, so all layers of an image can be unpacked at once. `finalise`
+//! does the rest when the image is committed: whiteouts, hard links to files of lower layers, and
+//! directories that the archive has no entry for.
 //!
-//! `upper` is the way back, from a writable layer to an archive. [`write_tar`] and [`Extractor`] use the same parts for plain trees.
+//! `upper` is the way back, from a writable layer to an archive. [`write_tar`] and [`Extractor`]
+//! use the same parts for plain trees.
 //!
-//! Invariant: no name, link, device or attribute in an archive can affect anything outside the staging directory.
+//! Invariant: no name, link, device or attribute in an archive can affect anything outside the
+//! staging directory.
 
 mod archive;
 mod attributes;
@@ -88,11 +92,13 @@ pub struct Unpacked {
 
 /// Unpacks the layer from `reader` into `staging`, and computes its diff ID.
 ///
-/// The first bytes show whether it is compressed with gzip, zstd or not at all; `media_type` only has to be that of a layer (image-spec,
-/// layer.md; Docker's schema 2). `reader` is read to its end. `progress` is called with the number of expanded bytes so far.
+/// The first bytes show whether it is compressed with gzip, zstd or not at all; `media_type` only
+/// has to be that of a layer (image-spec, layer.md; Docker's schema 2). `reader` is read to its
+/// end. `progress` is called with the number of expanded bytes so far.
 ///
 /// # Errors
-/// A damaged or malicious archive, an exceeded limit, I/O errors such as a full disk, or an error of `reader`.
+/// A damaged or malicious archive, an exceeded limit, I/O errors such as a full disk, or an error
+/// of `reader`.
 pub fn unpack(
     reader: impl Read + Send,
     media_type: &str,
@@ -118,7 +124,8 @@ pub fn unpack(
     })
 }
 
-/// Whether `reader` begins like a tar archive with at least one entry. It may be compressed with gzip or zstd.
+/// Whether `reader` begins like a tar archive with at least one entry. It may be compressed with
+/// gzip or zstd.
 pub fn is_archive(reader: impl Read + Send) -> bool {
     let has_entry = stream::expand(reader, u64::MAX, &mut |_| {}, |stream| {
         matches!(archive::Archive::new(stream).next(), Ok(Some(_)))

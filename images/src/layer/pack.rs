@@ -1,6 +1,7 @@
 //! Writes tar archives: ustar headers, and PAX records for long names and extended attributes.
 //!
-//! The same tree always gives the same bytes: entries are sorted, times are whole seconds, and owners are numbers without names.
+//! The same tree always gives the same bytes: entries are sorted, times are whole seconds, and
+//! owners are numbers without names.
 
 use std::ffi::OsStr;
 use std::io::{self, BufWriter, Read, Write};
@@ -24,8 +25,9 @@ pub fn write_tar(directory: BorrowedFd<'_>, out: impl Write) -> StoreResult<()> 
     write_tar_of(directory, OsStr::new("."), OsStr::new(""), None, out)
 }
 
-/// Writes `name` in `directory` and everything below it to `out` as a tar archive, in which it is called `new_name`. Symlinks are not
-/// followed, and sockets are left out. `shift` changes the owners in the archive.
+/// Writes `name` in `directory` and everything below it to `out` as a tar archive, in which it is
+/// called `new_name`. Symlinks are not followed, and sockets are left out. `shift` changes the
+/// owners in the archive.
 ///
 /// # Errors
 /// I/O errors of the tree, or of `out`.
@@ -107,7 +109,8 @@ impl<W: Write> TarWriter<W> {
     }
 }
 
-/// Copies through the writer's buffer. If `io::copy` sees two descriptors, it flushes the buffer for each file, however small.
+/// Copies through the writer's buffer. If `io::copy` sees two descriptors, it flushes the buffer
+/// for each file, however small.
 fn copy_buffered(mut from: impl Read, to: &mut BufWriter<impl Write>) -> io::Result<u64> {
     io::copy(&mut from as &mut dyn Read, to)
 }

@@ -3,13 +3,15 @@
 /// A name from an archive as a path relative to the layer's root.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Clamped {
-    /// Components joined by `/`, without `.`, `..`, empty ones, or a leading slash. Empty for the root itself.
+    /// Components joined by `/`, without `.`, `..`, empty ones, or a leading slash. Empty for the
+    /// root itself.
     pub(super) path: Vec<u8>,
     /// The name had a `..` that would leave the root.
     pub(super) escaped: bool,
 }
 
-/// Resolves a name like a path in a root directory: `/` is the layer's root, and `..` can't leave it.
+/// Resolves a name like a path in a root directory: `/` is the layer's root, and `..` can't leave
+/// it.
 pub(super) fn clamp(name: &[u8]) -> Clamped {
     let mut parts: Vec<&[u8]> = Vec::new();
     let mut escaped = false;

@@ -1,7 +1,7 @@
 //! PAX extended header records (POSIX.1-2017, pax, "Extended Header").
 //!
-//! Records are parsed by their length, not by newlines: values of extended attributes are binary, so a parser that splits at newlines could
-//! be made to see other records than other tools.
+//! Records are parsed by their length, not by newlines: values of extended attributes are binary,
+//! so a parser that splits at newlines could be made to see other records than other tools.
 
 use std::ffi::CString;
 

@@ -1,7 +1,8 @@
-//! Copies the files of a tar stream to the disk, so that they can be read in any order. Archives of images need this: what describes
-//! the images usually comes last.
+//! Copies the files of a tar stream to the disk, so that they can be read in any order. Archives of
+//! images need this: what describes the images usually comes last.
 //!
-//! The copies have numbers as names, and links are only followed in memory. So nothing in the archive decides where a file is written.
+//! The copies have numbers as names, and links are only followed in memory. So nothing in the
+//! archive decides where a file is written.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -48,7 +49,8 @@ enum Member {
 }
 
 impl SpooledArchive {
-    /// Reads an archive to its end. It may be compressed with gzip or zstd, and expand to at most `limit` bytes.
+    /// Reads an archive to its end. It may be compressed with gzip or zstd, and expand to at most
+    /// `limit` bytes.
     pub(crate) fn read(
         reader: impl Read + Send,
         directory: StagingDir,

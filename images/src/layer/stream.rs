@@ -9,7 +9,8 @@ use sha2::{Digest as _, Sha256};
 const COMPRESSED_BUFFER: usize = 128 * 1024;
 const EXPANDED_BUFFER: usize = 256 * 1024;
 
-/// The compression of a layer, detected from its first bytes, because media types are often wrong. The diff ID is checked anyway.
+/// The compression of a layer, detected from its first bytes, because media types are often wrong.
+/// The diff ID is checked anyway.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Compression {
     None,
@@ -20,7 +21,8 @@ pub(crate) enum Compression {
 /// How many expanded buffers may wait between the two threads of a layer.
 const QUEUE: usize = 4;
 
-/// The expanded bytes, as slices of large buffers, so that the content of files is copied only once.
+/// The expanded bytes, as slices of large buffers, so that the content of files is copied only
+/// once.
 ///
 /// Decompressing and hashing take as long as writing files, so they have their own thread.
 pub(super) struct Stream<'a> {
@@ -41,7 +43,8 @@ enum Message {
     Failed(io::Error),
 }
 
-/// Decompresses `reader` for `consumer`. `limit` is the maximum of expanded bytes; `progress` is called with their number so far.
+/// Decompresses `reader` for `consumer`. `limit` is the maximum of expanded bytes; `progress` is
+/// called with their number so far.
 pub(super) fn expand<T>(
     reader: impl Read + Send,
     limit: u64,

@@ -1,7 +1,8 @@
 //! The directory that a layer is written to. All access to it goes through this module.
 //!
-//! Every operation uses a single path component and the descriptor of its parent directory. These descriptors come from `openat2(2)`, which
-//! stays below the root and refuses symlinks. So no name or link in a layer can reach anything outside.
+//! Every operation uses a single path component and the descriptor of its parent directory. These
+//! descriptors come from `openat2(2)`, which stays below the root and refuses symlinks. So no name
+//! or link in a layer can reach anything outside.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -16,7 +17,8 @@ use nix::unistd::{UnlinkatFlags, unlinkat};
 
 use super::path;
 
-/// How many directories stay open. Archives list the entries of a directory together, so few are needed.
+/// How many directories stay open. Archives list the entries of a directory together, so few are
+/// needed.
 const CACHED_DIRECTORIES: usize = 40;
 /// How many symlinks are followed in one path (path_resolution(7)).
 const MAX_LINKS: usize = 40;
@@ -56,7 +58,8 @@ impl Tree {
         })
     }
 
-    /// Opens a directory. With `create`, missing directories are created (mode 0755) and added to `implicit`.
+    /// Opens a directory. With `create`, missing directories are created (mode 0755) and added to
+    /// `implicit`.
     pub(super) fn directory(
         &mut self,
         directory: &[u8],
@@ -101,7 +104,8 @@ impl Tree {
         }
     }
 
-    /// Resolves a directory's path with the symlinks of this layer, without leaving the root. `None` if there are too many symlinks.
+    /// Resolves a directory's path with the symlinks of this layer, without leaving the root.
+    /// `None` if there are too many symlinks.
     pub(super) fn follow(&mut self, directory: &[u8]) -> Result<Option<Vec<u8>>, OpenError> {
         let mut rest: Vec<Vec<u8>> = directory
             .split(|byte| *byte == b'/')
@@ -146,7 +150,8 @@ impl Tree {
         Ok(Some(resolved))
     }
 
-    /// Removes `name` in `directory` recursively; `path` is its full path. Returns whether it was a directory.
+    /// Removes `name` in `directory` recursively; `path` is its full path. Returns whether it was a
+    /// directory.
     pub(super) fn remove(
         &mut self,
         directory: BorrowedFd<'_>,

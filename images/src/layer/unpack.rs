@@ -195,7 +195,8 @@ impl Writer<'_, '_> {
         Ok(())
     }
 
-    /// Opens the parent directory of an entry, and creates missing directories. Symlinks of this layer are followed, but never out of it.
+    /// Opens the parent directory of an entry, and creates missing directories. Symlinks of this
+    /// layer are followed, but never out of it.
     fn parent(&mut self, entry: &Entry, above: &[u8]) -> StoreResult<(Rc<OwnedFd>, Vec<u8>)> {
         let error = match self.tree.directory(above, true) {
             Ok(fd) => return Ok((fd, above.to_vec())),
@@ -268,7 +269,8 @@ impl Writer<'_, '_> {
                     "a device 0:0 would hide files of lower layers: only whiteouts may do that",
                 )));
             }
-            // A user namespace can't create devices, and could not open them. Containers get their own `/dev` anyway.
+            // A user namespace can't create devices, and could not open them. Containers get their
+            // own `/dev` anyway.
             Kind::Character { .. } | Kind::Block { .. } if sys::user_namespace::is_inside() => {}
             Kind::Character { major, minor } => create_node(
                 directory,
@@ -289,7 +291,8 @@ impl Writer<'_, '_> {
         Ok(())
     }
 
-    /// Creates a hard link to a file of this layer. If the layer does not have the target, the link is left for later.
+    /// Creates a hard link to a file of this layer. If the layer does not have the target, the link
+    /// is left for later.
     fn link(
         &mut self,
         entry: &Entry,
@@ -369,7 +372,8 @@ impl Writer<'_, '_> {
         forget_keys(&mut self.pending.links, path);
     }
 
-    /// Sets the attributes of all directories, the deepest first. This is done last, because changes in a directory change its time.
+    /// Sets the attributes of all directories, the deepest first. This is done last, because
+    /// changes in a directory change its time.
     fn apply_all_directory_attributes(&mut self) -> StoreResult<()> {
         for (path, attributes) in self.pending.directories.iter().rev() {
             apply_directory_attributes(&mut self.tree, path, attributes)?;
@@ -410,7 +414,8 @@ fn forget_keys<V>(map: &mut BTreeMap<Vec<u8>, V>, path: &[u8]) {
     }
 }
 
-/// Checks the parent directories of an entry: one with a reserved name, like `.wh.x`, can't contain anything.
+/// Checks the parent directories of an entry: one with a reserved name, like `.wh.x`, can't contain
+/// anything.
 fn reserved_parent(above: &[u8]) -> NameKind<'_> {
     above
         .split(|byte| *byte == b'/')

@@ -1,7 +1,8 @@
 //! Reads the upper directory of an overlay mount: as a layer's archive, or as a list of changes.
 //!
-//! Overlayfs records a deleted file as a device 0:0, and a replaced directory with an attribute. A layer has the entries `.wh.NAME` and
-//! `.wh..wh..opq` for them (image-spec, layer.md, "Whiteouts").
+//! Overlayfs records a deleted file as a device 0:0, and a replaced directory with an attribute. A
+//! layer has the entries `.wh.NAME` and `.wh..wh..opq` for them (image-spec, layer.md,
+//! "Whiteouts").
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -27,10 +28,11 @@ use crate::store::{StoreError, StoreResult};
 /// How a layer is written.
 #[derive(Debug, Clone, Default)]
 pub struct LayerOptions {
-    /// Paths to leave out, such as mount points. They must not pass through symlinks. Directories that are in the writable layer only
-    /// because of them are left out too.
+    /// Paths to leave out, such as mount points. They must not pass through symlinks. Directories
+    /// that are in the writable layer only because of them are left out too.
     pub exclude: Vec<PathBuf>,
-    /// Later modification times are replaced by this one, in seconds since the epoch: `SOURCE_DATE_EPOCH`.
+    /// Later modification times are replaced by this one, in seconds since the epoch:
+    /// `SOURCE_DATE_EPOCH`.
     pub latest_time: Option<i64>,
 }
 
@@ -166,7 +168,8 @@ impl Upper {
         walk(self.root.as_fd(), b".", b"", visit)
     }
 
-    /// Whether `path` is a directory that has only entries that are left out, and no changes of its own. `own` is the upper directory.
+    /// Whether `path` is a directory that has only entries that are left out, and no changes of its
+    /// own. `own` is the upper directory.
     fn has_nothing_else(&self, own: &Lower, path: &[u8]) -> io::Result<bool> {
         let Some(entry) = own.lookup(path)?.filter(|entry| is_directory(&entry.stat)) else {
             return Ok(false);
@@ -204,7 +207,8 @@ impl Upper {
         check().map_err(failed("look up", found.path))
     }
 
-    /// The names that the layers below have in a replaced directory, and the upper directory has not.
+    /// The names that the layers below have in a replaced directory, and the upper directory has
+    /// not.
     fn lost_names(&self, found: &Found<'_>) -> io::Result<Vec<Vec<u8>>> {
         let own = sorted_names(found.handle())?;
         let mut names = self.lower.names(found.path)?;
@@ -287,7 +291,8 @@ impl<W: Write> LayerWriter<'_, W> {
         Ok(attributes.same_access(&below.map_err(failed("look up", b""))?))
     }
 
-    /// Checks the attributes of overlayfs. In place, it removes those that are not needed, and sets the time that the archive has.
+    /// Checks the attributes of overlayfs. In place, it removes those that are not needed, and sets
+    /// the time that the archive has.
     fn settle(&self, found: &Found<'_>, time: i64, hides: bool) -> io::Result<()> {
         let path = beneath(found.directory, OsStr::from_bytes(found.name));
         for (name, _) in found.xattrs()? {
@@ -311,7 +316,8 @@ impl<W: Write> LayerWriter<'_, W> {
         Ok(())
     }
 
-    /// In place, removes what the archive does not have, or puts a whiteout in its place. The time of its directory stays.
+    /// In place, removes what the archive does not have, or puts a whiteout in its place. The time
+    /// of its directory stays.
     fn remove(&self, found: &Found<'_>, whiteout: bool) -> StoreResult<()> {
         let remove = || -> io::Result<()> {
             let before = fstat(found.directory)?;

@@ -1,7 +1,8 @@
 //! Walks a directory tree in the order of its names, while untrusted processes may change it.
 //!
-//! Every step uses one name and the descriptor of its directory, and follows no symlink. A file is opened for reading only after its
-//! descriptor showed that it is a regular file. So the walk can't be led out of the tree, or made to open a device.
+//! Every step uses one name and the descriptor of its directory, and follows no symlink. A file is
+//! opened for reading only after its descriptor showed that it is a regular file. So the walk can't
+//! be led out of the tree, or made to open a device.
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
@@ -47,7 +48,8 @@ pub(super) enum Next {
     Skip,
 }
 
-/// Calls `visit` for `name` in `directory` and everything below it, parents first. `path` is the path that `name` is reported under.
+/// Calls `visit` for `name` in `directory` and everything below it, parents first. `path` is the
+/// path that `name` is reported under.
 ///
 /// Files that disappear meanwhile are left out, and so is the content of procfs and sysfs.
 pub(super) fn walk(
@@ -102,7 +104,8 @@ impl<'a> Found<'a> {
         })
     }
 
-    /// Describes it as an entry of an archive; `None` for a socket, which is of no use without the process that listens on it.
+    /// Describes it as an entry of an archive; `None` for a socket, which is of no use without the
+    /// process that listens on it.
     pub(super) fn entry(&self, links: &mut HardLinks) -> StoreResult<Option<Entry>> {
         let (major, minor) = (
             major(self.stat.st_rdev) as u32,

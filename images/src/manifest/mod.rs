@@ -166,7 +166,8 @@ struct RawPlatform {
     variant: Option<String>,
 }
 
-/// Parses a document. `content_type` is the header of the response that it came from, if there was one.
+/// Parses a document. `content_type` is the header of the response that it came from, if there was
+/// one.
 pub(crate) fn parse(bytes: &[u8], content_type: Option<&str>) -> Result<Document, ManifestError> {
     let named = content_type.map_or_else(String::new, |name| format!(" ({name})"));
     let raw: RawDocument = serde_json::from_slice(bytes).map_err(|error| match bytes.first() {

@@ -1,4 +1,5 @@
-//! A bounded channel, without copies, for a layer's bytes from the thread that downloads them to the one that unpacks them.
+//! A bounded channel, without copies, for a layer's bytes from the thread that downloads them to
+//! the one that unpacks them.
 
 use std::io::{self, Read};
 use std::sync::Arc;

@@ -10,7 +10,8 @@ use crate::store;
 /// Reads a document like a pull for this platform. Returns whether it is part of an image.
 ///
 /// # Panics
-/// If an image for another platform is selected, if something else is accepted as a layer, or if the store reads the manifest differently.
+/// If an image for another platform is selected, if something else is accepted as a layer, or if
+/// the store reads the manifest differently.
 pub fn manifest(data: &[u8]) -> bool {
     let host = Platform::host();
     let config = ImageConfiguration::from_reader(data);

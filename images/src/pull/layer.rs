@@ -100,8 +100,8 @@ impl<'scope, 'env> LayerDownloads<'scope, 'env> {
         }
     }
 
-    /// Downloads what is missing, and unpacks the layer at the same time. Returns `None` if the data on the disk or from a mirror was
-    /// wrong, and the download has to start again.
+    /// Downloads what is missing, and unpacks the layer at the same time. Returns `None` if the
+    /// data on the disk or from a mirror was wrong, and the download has to start again.
     async fn download(
         &self,
         blob: &'env Blob,
@@ -311,8 +311,9 @@ struct Unpacker {
 }
 
 impl Unpacker {
-    /// Sends the bytes that end at `offset`, without those that it got before a restart. An error in the content does not stop the
-    /// download: the digest shows whether the registry or the image is at fault.
+    /// Sends the bytes that end at `offset`, without those that it got before a restart. An error
+    /// in the content does not stop the download: the digest shows whether the registry or the
+    /// image is at fault.
     async fn send(&mut self, mut bytes: bytes::Bytes, offset: u64) -> StoreResult<()> {
         let Some(sender) = &self.sender else {
             return Ok(());

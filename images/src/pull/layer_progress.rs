@@ -9,7 +9,8 @@ use crate::progress::{LayerState, Progress, PullEvent};
 /// The shortest time between two events that only count bytes.
 const INTERVAL: Duration = Duration::from_millis(50);
 
-/// Reports the progress of one layer. Shared by the thread that downloads it and the one that unpacks it.
+/// Reports the progress of one layer. Shared by the thread that downloads it and the one that
+/// unpacks it.
 pub(super) struct LayerProgress<'a> {
     progress: &'a dyn Progress,
     digest: &'a Digest,

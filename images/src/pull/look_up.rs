@@ -29,12 +29,14 @@ pub struct RemoteDescriptor {
     pub size: usize,
 }
 
-/// Asks the registry what a name refers to. Stores nothing, and uses only the options about connections.
+/// Asks the registry what a name refers to. Stores nothing, and uses only the options about
+/// connections.
 ///
 /// Blocks until there is an answer, so don't call it from async code.
 ///
 /// # Errors
-/// The registry can't be reached, refuses the request, or does not know the image. See [`Error::kind`].
+/// The registry can't be reached, refuses the request, or does not know the image. See
+/// [`Error::kind`].
 pub fn look_up(reference: &Reference, options: &PullOptions) -> Result<RemoteImage> {
     describe(reference, options).map(|descriptor| descriptor.image)
 }

@@ -1,7 +1,8 @@
 //! Pulls an image into the store.
 //!
-//! One thread downloads all layers. It hashes the bytes of a layer as they arrive, writes them to the store, and passes them to a thread
-//! that unpacks them. What the store has already, even of a partial download, is not requested again.
+//! One thread downloads all layers. It hashes the bytes of a layer as they arrive, writes them to
+//! the store, and passes them to a thread that unpacks them. What the store has already, even of a
+//! partial download, is not requested again.
 
 mod chunks;
 #[cfg(any(test, feature = "fuzz"))]
@@ -39,11 +40,13 @@ const WRITEBACK_FROM: u64 = 8 << 20;
 
 /// Downloads what the store lacks of an image, and tags it.
 ///
-/// Blocks until it is done, so don't call it from async code. Several pulls may run at once, in one process or in many; each layer is
-/// downloaded only once. If a pull is killed, the next one resumes its downloads.
+/// Blocks until it is done, so don't call it from async code. Several pulls may run at once, in one
+/// process or in many; each layer is downloaded only once. If a pull is killed, the next one
+/// resumes its downloads.
 ///
 /// # Errors
-/// The images in the store stay as they were, and partial downloads are kept for the next pull. See [`Error::kind`].
+/// The images in the store stay as they were, and partial downloads are kept for the next pull. See
+/// [`Error::kind`].
 pub fn pull(
     store: &Store,
     reference: &Reference,
@@ -119,7 +122,8 @@ pub fn pull(
     Ok(image)
 }
 
-/// Waits while another process pulls the same image; then there is nothing left to do. The lock is on the manifest's file.
+/// Waits while another process pulls the same image; then there is nothing left to do. The lock is
+/// on the manifest's file.
 fn lock_manifest(store: &Store, resolved: &Resolved, progress: &dyn Progress) -> Result<File> {
     let object = format!("manifest {}", resolved.manifest);
     let Some(file) = store.blob(&resolved.manifest)? else {
@@ -163,7 +167,8 @@ async fn unless_cancelled<T>(
     Err(Error::Cancelled)
 }
 
-/// Downloads and unpacks all layers, several at once; `None` stands for layers that the store has already.
+/// Downloads and unpacks all layers, several at once; `None` stands for layers that the store has
+/// already.
 fn layers(
     runtime: &tokio::runtime::Runtime,
     store: &Store,
@@ -255,7 +260,8 @@ fn runs_on(image: &Image, wanted: &Platform) -> bool {
 /// The credentials for the registry of an image.
 ///
 /// # Errors
-/// [`Error::Configuration`] if the credentials file can't be read or parsed, or its helper program fails.
+/// [`Error::Configuration`] if the credentials file can't be read or parsed, or its helper program
+/// fails.
 pub fn credentials(reference: &Reference, source: &CredentialSource) -> Result<Credentials> {
     config_file::find(reference.registry(), source)
 }

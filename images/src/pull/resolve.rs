@@ -1,4 +1,5 @@
-//! Resolves a name to the manifest and configuration for one platform, and fetches only what the store lacks.
+//! Resolves a name to the manifest and configuration for one platform, and fetches only what the
+//! store lacks.
 
 use std::cell::Cell;
 use std::io::Read;
@@ -70,7 +71,8 @@ impl Resolver<'_> {
         }
     }
 
-    /// Resolves a tag. If the store knows the name, this first requests only the digest, which usually has not changed.
+    /// Resolves a tag. If the store knows the name, this first requests only the digest, which
+    /// usually has not changed.
     async fn by_tag(&self, reference: &Reference) -> Result<(Digest, Document)> {
         let tag = reference.tag().unwrap_or("latest");
         if matches!(self.store.find(reference), Ok(Some(_)))
@@ -109,8 +111,8 @@ impl Resolver<'_> {
         Ok(document)
     }
 
-    /// Follows indexes to the manifest for a platform; `Err` lists the platforms that are available. `is_selected` means that an index has
-    /// this document for the platform.
+    /// Follows indexes to the manifest for a platform; `Err` lists the platforms that are
+    /// available. `is_selected` means that an index has this document for the platform.
     async fn select_manifest(
         &self,
         digest: &Digest,

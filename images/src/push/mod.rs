@@ -1,7 +1,8 @@
 //! Pushes an image, or a list of images for several platforms, to a registry.
 //!
-//! Blobs are sent as the store has them, several at once on one thread. The manifest comes last, so a tag changes only when the registry
-//! has everything. After a failure or a crash, the next push skips the blobs that are complete.
+//! Blobs are sent as the store has them, several at once on one thread. The manifest comes last, so
+//! a tag changes only when the registry has everything. After a failure or a crash, the next push
+//! skips the blobs that are complete.
 
 #[cfg(test)]
 mod tests;
@@ -35,7 +36,8 @@ pub struct Pushed {
     pub size: usize,
 }
 
-/// Pushes the image that has the name `reference` in the store. Of `options`, only those about connections and credentials are used.
+/// Pushes the image that has the name `reference` in the store. Of `options`, only those about
+/// connections and credentials are used.
 ///
 /// Blocks until it is done, so don't call it from async code.
 ///
@@ -59,7 +61,8 @@ pub fn push(
     Ok(pushed)
 }
 
-/// Pushes images of the store, one for each platform, and then an index of them under the name `reference`.
+/// Pushes images of the store, one for each platform, and then an index of them under the name
+/// `reference`.
 ///
 /// Blocks until it is done, so don't call it from async code.
 ///
@@ -89,12 +92,14 @@ pub fn push_index(
     })?
 }
 
-/// Pushes a manifest list. Images from other repositories are first added to the list's repository, without downloading their layers.
+/// Pushes a manifest list. Images from other repositories are first added to the list's repository,
+/// without downloading their layers.
 ///
 /// Blocks until it is done, so don't call it from async code.
 ///
 /// # Errors
-/// The registry can't be reached, no longer has one of the images, or refuses the list. See [`Error::kind`].
+/// The registry can't be reached, no longer has one of the images, or refuses the list. See
+/// [`Error::kind`].
 pub fn push_list(
     store: &Store,
     list: &ManifestList,
@@ -239,8 +244,8 @@ fn tag_of(reference: &Reference) -> Result<&str> {
     }
 }
 
-/// The other repositories of the registry of `target` in which an image of this host has the layer. Old names come first: a base image was
-/// pulled before anything was built on it.
+/// The other repositories of the registry of `target` in which an image of this host has the layer.
+/// Old names come first: a base image was pulled before anything was built on it.
 fn mount_sources(
     known: &[(Reference, Vec<String>)],
     target: &Reference,

@@ -14,7 +14,8 @@ use crate::options::CredentialSource;
 use crate::progress::NoProgress;
 use crate::registry::tests::{FakeRegistry, Request, Response, SampleImage, respond};
 
-/// What a registry that accepts pushes has stored. Like docker-registry, it appends whatever it gets, and names relative addresses.
+/// What a registry that accepts pushes has stored. Like docker-registry, it appends whatever it
+/// gets, and names relative addresses.
 #[derive(Default)]
 struct Storage {
     /// Repositories and digests.
@@ -194,7 +195,8 @@ fn once(
     }
 }
 
-/// Issues tokens that are their scopes, and accepts those that allow the request. The repository `secret` can't be read.
+/// Issues tokens that are their scopes, and accepts those that allow the request. The repository
+/// `secret` can't be read.
 fn with_tokens(request: &Request) -> Option<Response> {
     if url(request).path() == "/token" {
         let scopes = parameters(request, "scope").join(" ");

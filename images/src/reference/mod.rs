@@ -48,7 +48,8 @@ const DEFAULT_TAG: &str = "latest";
 const MAX_REPOSITORY: usize = 255;
 const MAX_TAG: usize = 128;
 
-/// The full name of an image: registry, repository, and a tag, a digest or both. If it has both, the digest decides.
+/// The full name of an image: registry, repository, and a tag, a digest or both. If it has both,
+/// the digest decides.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Reference {
     registry: String,
@@ -99,12 +100,14 @@ impl Reference {
         (&self.registry, &self.repository) == (&other.registry, &other.repository)
     }
 
-    /// Whether the image is not in a registry, but was pushed to a cluster. A digest in such a name is the image's ID.
+    /// Whether the image is not in a registry, but was pushed to a cluster. A digest in such a name
+    /// is the image's ID.
     pub fn is_in_cluster(&self) -> bool {
         self.registry == CLUSTER
     }
 
-    /// The name that the image gets when it is pushed to a cluster: `cluster.local/web:2` for `web:2` and for `example.com/web:2`.
+    /// The name that the image gets when it is pushed to a cluster: `cluster.local/web:2` for
+    /// `web:2` and for `example.com/web:2`.
     pub fn in_cluster(&self) -> Reference {
         let short = self
             .repository

@@ -1,4 +1,5 @@
-//! Parses authentication challenges (RFC 9110, 11.6.1; distribution's token specification), and decides who may get credentials. Pure.
+//! Parses authentication challenges (RFC 9110, 11.6.1; distribution's token specification), and
+//! decides who may get credentials. Pure.
 
 use reqwest::Url;
 
@@ -33,7 +34,8 @@ pub(super) enum Scope {
 }
 
 impl Scope {
-    /// The scopes to request after a challenge. A push starts with requests that only read, so it asks for more than they need.
+    /// The scopes to request after a challenge. A push starts with requests that only read, so it
+    /// asks for more than they need.
     pub(super) fn to_request(&self, bearer: &Bearer) -> Vec<String> {
         let mut scopes: Vec<String> = bearer
             .scope
@@ -150,8 +152,9 @@ fn is_token(c: char) -> bool {
 
 /// Whether the token server `realm` may get the user's credentials for `registry`.
 ///
-/// Docker sends them to any host that a registry names. Here it must be the same host (on any port) or one in the same domain, such as
-/// `auth.docker.io` for `registry-1.docker.io`, and the connection must not be weaker than that to the registry.
+/// Docker sends them to any host that a registry names. Here it must be the same host (on any port)
+/// or one in the same domain, such as `auth.docker.io` for `registry-1.docker.io`, and the
+/// connection must not be weaker than that to the registry.
 pub(super) fn may_see_credentials(registry: &Url, realm: &Url) -> bool {
     if registry.scheme() == "https" && realm.scheme() != "https" {
         return false;
@@ -163,7 +166,8 @@ pub(super) fn may_see_credentials(registry: &Url, realm: &Url) -> bool {
         || domain(registry).is_some_and(|own| domain(realm) == Some(own))
 }
 
-/// The registered domain of a host name: the last two labels, or three for suffixes like `co.uk`. Shorter names and addresses have none.
+/// The registered domain of a host name: the last two labels, or three for suffixes like `co.uk`.
+/// Shorter names and addresses have none.
 fn domain(host: &str) -> Option<&str> {
     if host.starts_with('[')
         || host

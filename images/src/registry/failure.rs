@@ -51,7 +51,8 @@ impl Failure {
         }
     }
 
-    /// Waits until the next attempt is due. Returns the error if there is to be none after `attempts_made` of `attempts`.
+    /// Waits until the next attempt is due. Returns the error if there is to be none after
+    /// `attempts_made` of `attempts`.
     pub(crate) async fn back_off(
         self,
         attempts_made: u32,
@@ -303,7 +304,8 @@ pub(super) fn describe(status: StatusCode, body: &[u8]) -> String {
     }
 }
 
-/// Finds the TLS error in a chain of causes. The `source` of an `io::Error` skips the error that it wraps.
+/// Finds the TLS error in a chain of causes. The `source` of an `io::Error` skips the error that it
+/// wraps.
 fn tls_error<'e>(error: &'e (dyn StdError + 'static)) -> Option<&'e rustls::Error> {
     if let Some(found) = error.downcast_ref::<rustls::Error>() {
         return Some(found);

@@ -7,11 +7,13 @@ use super::failure::describe;
 use super::range::{RangeResponse, classify};
 use super::redirect::follow;
 
-/// Parses a text as an error, an authentication challenge, a redirect and a range, all from registry.example.org. Returns whether it is
-/// one of them, without redirects within the registry, since any text is one.
+/// Parses a text as an error, an authentication challenge, a redirect and a range, all from
+/// registry.example.org. Returns whether it is one of them, without redirects within the registry,
+/// since any text is one.
 ///
 /// # Panics
-/// If credentials would be sent to a server of another owner or without TLS, or if an error message contains control characters.
+/// If credentials would be sent to a server of another owner or without TLS, or if an error message
+/// contains control characters.
 pub fn answer(data: &[u8]) -> bool {
     let words = describe(StatusCode::NOT_FOUND, data);
     assert!(!words.contains(char::is_control) && words.chars().count() < 300);

@@ -1,8 +1,9 @@
-//! A registry client (distribution-spec, "Pull" and "Push"). Size, time and attempts are limited, and all content is
-//! checked against its digest.
+//! A registry client (distribution-spec, "Pull" and "Push"). Size, time and attempts are limited,
+//! and all content is checked against its digest.
 //!
-//! Pure modules make the decisions: `endpoint` (which hosts to ask), `challenge` (who may get credentials), `redirect` (which redirects to
-//! follow), `range` (what part of a blob a response contains), `retry` (when to try again).
+//! Pure modules make the decisions: `endpoint` (which hosts to ask), `challenge` (who may get
+//! credentials), `redirect` (which redirects to follow), `range` (what part of a blob a response
+//! contains), `retry` (when to try again).
 
 mod challenge;
 mod endpoint;
@@ -158,7 +159,8 @@ impl Client {
         })
     }
 
-    /// The digest of the manifest with the tag `target`, if the registry answers a `HEAD` request with it.
+    /// The digest of the manifest with the tag `target`, if the registry answers a `HEAD` request
+    /// with it.
     pub(crate) async fn head(&self, target: &str) -> Option<Digest> {
         let context = self.context("manifest");
         let request = self.manifest_request(Method::HEAD, target, &context);
@@ -166,7 +168,8 @@ impl Client {
         content_digest(&response)?.parse().ok()
     }
 
-    /// Fetches a manifest or an index by tag or digest, and checks it against the expected digest and the server's header.
+    /// Fetches a manifest or an index by tag or digest, and checks it against the expected digest
+    /// and the server's header.
     pub(crate) async fn manifest(
         &self,
         target: &str,
@@ -314,7 +317,8 @@ impl Client {
         })
     }
 
-    /// After a failure: switches from a mirror to the next host. Returns false if this is the registry itself.
+    /// After a failure: switches from a mirror to the next host. Returns false if this is the
+    /// registry itself.
     pub(crate) fn skip_mirror(&self) -> bool {
         let current = self.current.get();
         let is_mirror = current + 1 < self.sessions.len();

@@ -50,8 +50,8 @@ fn parse(text: &str) -> Option<(u64, u64, Option<u64>)> {
     Some((first.parse().ok()?, last.parse().ok()?, total))
 }
 
-/// How many bytes of a blob of `size` an upload has, from its header `Range: 0-LAST`. `None` if that is not certain: registries send `0-0`
-/// both for no byte and for one.
+/// How many bytes of a blob of `size` an upload has, from its header `Range: 0-LAST`. `None` if
+/// that is not certain: registries send `0-0` both for no byte and for one.
 pub(super) fn uploaded(header: &str, size: u64) -> Option<u64> {
     let range = header.strip_prefix("bytes=").unwrap_or(header);
     let last: u64 = range.strip_prefix("0-")?.parse().ok()?;

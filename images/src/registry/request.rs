@@ -55,7 +55,8 @@ impl<'a> Request<'a> {
         request.header(ACCEPT_ENCODING, "identity")
     }
 
-    /// Sets a header. `value` is a number or a media type, so it has no characters that a header can't contain.
+    /// Sets a header. `value` is a number or a media type, so it has no characters that a header
+    /// can't contain.
     pub(super) fn header(mut self, name: HeaderName, value: &str) -> Request<'a> {
         if let Ok(value) = HeaderValue::from_str(value) {
             self.headers.insert(name, value);

@@ -8,7 +8,8 @@ use jiff::Timestamp;
 const MAX_DELAY: Duration = Duration::from_secs(90);
 /// Attempts to connect: few, so that a wrong address is reported soon.
 const MAX_CONNECTS: u32 = 3;
-/// Attempts that stall: few, because each takes a whole timeout, and other pulls may need the layer.
+/// Attempts that stall: few, because each takes a whole timeout, and other pulls may need the
+/// layer.
 const MAX_STALLS: u32 = 2;
 
 /// An attempt that transfers this many bytes resets the count of attempts.
@@ -27,7 +28,8 @@ pub(crate) enum RetryClass {
     Busy(Option<Duration>),
 }
 
-/// The delay before the next try after `attempts_made` of them; `None` to give up. `jitter` is between 0 and 1.
+/// The delay before the next try after `attempts_made` of them; `None` to give up. `jitter` is
+/// between 0 and 1.
 pub(crate) fn wait(
     class: RetryClass,
     attempts_made: u32,

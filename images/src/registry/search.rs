@@ -1,4 +1,5 @@
-//! Searches a registry for repositories: with Docker Hub's search API, or else in the registry's catalog.
+//! Searches a registry for repositories: with Docker Hub's search API, or else in the registry's
+//! catalog.
 
 use reqwest::header::LINK;
 use reqwest::{Method, Url};

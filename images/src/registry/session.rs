@@ -18,7 +18,8 @@ use super::transport::{Body, Transport};
 use crate::auth::Credentials;
 use crate::error::{Error, Result};
 
-/// How often a request is repeated with other credentials, whether it got them itself or a concurrent request did.
+/// How often a request is repeated with other credentials, whether it got them itself or a
+/// concurrent request did.
 const MAX_ROUNDS: u32 = 8;
 /// How many tokens one request may get if earlier ones worked for other requests.
 const MAX_RENEWALS: u32 = 3;
@@ -84,7 +85,8 @@ impl Session {
         }
     }
 
-    /// Makes one attempt, with each protocol that is allowed until one works. The response has a status that the request expects.
+    /// Makes one attempt, with each protocol that is allowed until one works. The response has a
+    /// status that the request expects.
     pub(super) async fn send(
         &self,
         transport: &Transport,
@@ -185,7 +187,8 @@ impl Session {
         }
     }
 
-    /// The failure of an upload that needed a new token. It is not simply sent again, because the registry may have kept a part of it.
+    /// The failure of an upload that needed a new token. It is not simply sent again, because the
+    /// registry may have kept a part of it.
     fn refused_upload(&self, context: &ErrorContext) -> Failure {
         Failure {
             error: Error::Unauthorized {
@@ -199,7 +202,8 @@ impl Session {
         }
     }
 
-    /// Sends a request and follows redirects. Only the server of `own`, which the credentials are for, gets them.
+    /// Sends a request and follows redirects. Only the server of `own`, which the credentials are
+    /// for, gets them.
     async fn exchange(
         &self,
         transport: &Transport,
@@ -287,7 +291,8 @@ impl Session {
         Ok((header, auth_state.generation))
     }
 
-    /// Handles a `401`: gets the credentials that the server asks for, or fails. Returns how many tokens it fetched.
+    /// Handles a `401`: gets the credentials that the server asks for, or fails. Returns how many
+    /// tokens it fetched.
     async fn answer_challenge(
         &self,
         transport: &Transport,

@@ -198,7 +198,8 @@ impl Transport {
         Ok(bytes)
     }
 
-    /// The client for a URL. It is created when it is first needed, since reading the system's certificates is slow.
+    /// The client for a URL. It is created when it is first needed, since reading the system's
+    /// certificates is slow.
     fn client(&self, url: &Url) -> Result<&reqwest::Client> {
         let host = authority(url);
         // Anybody on the local network could answer for this name (RFC 6762).

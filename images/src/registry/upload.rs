@@ -1,8 +1,9 @@
 //! Uploads blobs and manifests to one repository (distribution-spec, "Push").
 //!
-//! A blob takes three requests: `POST` starts an upload, one `PATCH` streams the content, and `PUT` completes it. If the `PATCH` fails, the
-//! registry is asked how much it has. Nothing is ever sent twice to the same upload, because registries append whatever they get. A small
-//! blob is not worth resuming: it goes with the `PUT`, which saves a round trip.
+//! A blob takes three requests: `POST` starts an upload, one `PATCH` streams the content, and `PUT`
+//! completes it. If the `PATCH` fails, the registry is asked how much it has. Nothing is ever sent
+//! twice to the same upload, because registries append whatever they get. A small blob is not worth
+//! resuming: it goes with the `PUT`, which saves a round trip.
 
 use std::fs::File;
 use std::sync::Arc;
@@ -74,7 +75,8 @@ impl Uploader {
         }
     }
 
-    /// Makes sure that the repository has a blob, and returns how it got it. `progress` gets the states before that.
+    /// Makes sure that the repository has a blob, and returns how it got it. `progress` gets the
+    /// states before that.
     pub(crate) async fn blob(
         &self,
         upload: &BlobUpload,
@@ -182,7 +184,8 @@ impl Uploader {
         let request = Request::new(Method::HEAD, path, context).expect(&[200, 404]);
         match self.send(&request).await {
             Ok(response) => Ok(response.status() == StatusCode::OK),
-            // A response to HEAD has no message. The upload either works, or is refused with a reason.
+            // A response to HEAD has no message. The upload either works, or is refused with a
+            // reason.
             Err(Failure {
                 error: Error::Unauthorized { .. },
                 ..
@@ -191,8 +194,8 @@ impl Uploader {
         }
     }
 
-    /// Asks the registry to take a blob from another repository, and returns that repository. A registry that can't do this starts an
-    /// upload instead: then `Err` has its address.
+    /// Asks the registry to take a blob from another repository, and returns that repository. A
+    /// registry that can't do this starts an upload instead: then `Err` has its address.
     async fn mount(
         &self,
         upload: &BlobUpload,
@@ -200,7 +203,8 @@ impl Uploader {
     ) -> Result<String, Option<Url>> {
         let mut started = None;
         for source in &upload.sources {
-            // This needs a token for both repositories. It has its own session, so that a refusal does not affect the push.
+            // This needs a token for both repositories. It has its own session, so that a refusal
+            // does not affect the push.
             let scopes = vec![
                 push_scope(&self.reference),
                 format!("repository:{source}:pull"),
@@ -268,7 +272,8 @@ impl Uploader {
             .map_err(retry_lost_upload)
     }
 
-    /// Asks how much of an interrupted upload has arrived. If the registry does not tell, the upload starts again.
+    /// Asks how much of an interrupted upload has arrived. If the registry does not tell, the
+    /// upload starts again.
     async fn ask_for_position(
         &self,
         location: &Url,
@@ -291,7 +296,8 @@ impl Uploader {
         }))
     }
 
-    /// The address of an upload that a response names. It may be relative, and is checked like a redirect.
+    /// The address of an upload that a response names. It may be relative, and is checked like a
+    /// redirect.
     fn location(&self, response: &Response, context: &ErrorContext) -> Result<Url> {
         let next = match header(response, LOCATION) {
             Some(location) => {

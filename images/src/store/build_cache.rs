@@ -1,4 +1,5 @@
-//! The steps of the build cache: `steps/KEY.json`. Each keeps its layer, and those below it, from garbage collection.
+//! The steps of the build cache: `steps/KEY.json`. Each keeps its layer, and those below it, from
+//! garbage collection.
 
 use std::fs::{self, File};
 use std::path::PathBuf;

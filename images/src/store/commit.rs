@@ -26,7 +26,8 @@ pub struct ImageCommit<'a> {
     pub target: &'a Digest,
     /// The manifest of the chosen platform.
     pub manifest: &'a Digest,
-    /// One for each layer of the manifest, bottom first; `None` for layers that the store has already.
+    /// One for each layer of the manifest, bottom first; `None` for layers that the store has
+    /// already.
     pub layers: Vec<Option<(StagingDir, Unpacked)>>,
 }
 
@@ -57,11 +58,13 @@ struct StagedLayer {
 }
 
 impl Store {
-    /// Completes the layers, syncs everything to the disk, moves it to its final names, and writes the image's name last.
+    /// Completes the layers, syncs everything to the disk, moves it to its final names, and writes
+    /// the image's name last.
     ///
     /// # Errors
-    /// [`StoreError::Mismatch`] if a layer does not match the configuration; [`StoreError::Missing`] if a layer is neither given nor in the
-    /// store; invalid layers; I/O errors, such as a full disk. Then the given layers are deleted.
+    /// [`StoreError::Mismatch`] if a layer does not match the configuration;
+    /// [`StoreError::Missing`] if a layer is neither given nor in the store; invalid layers; I/O
+    /// errors, such as a full disk. Then the given layers are deleted.
     pub fn commit_image(&self, commit: ImageCommit<'_>) -> StoreResult<Image> {
         let manifest = self.manifest(commit.manifest)?;
         let config_digest = parse_digest("manifest", &manifest.config.digest)?;
@@ -103,7 +106,8 @@ impl Store {
         self.image(&record)
     }
 
-    /// Syncs a complete layer and the file with its blob to the disk, and moves both to their final names.
+    /// Syncs a complete layer and the file with its blob to the disk, and moves both to their final
+    /// names.
     pub(crate) fn commit_layer(
         &self,
         staging: StagingDir,
@@ -117,7 +121,8 @@ impl Store {
         fs::rename(blob, &target).map_err(StoreError::io("rename to", &target))?;
         self.seal(&[target])?;
         let target = self.layer_path(id);
-        // If the store has the layer, the new copy is deleted, and that must not happen under the lock.
+        // If the store has the layer, the new copy is deleted, and that must not happen under the
+        // lock.
         if self.has_layer(id) {
             drop(locked);
             return Ok(());

@@ -32,7 +32,8 @@ impl ImageContent {
 impl Store {
     /// The content of an image, which is added to `lease`.
     ///
-    /// The manifest is the original one, unless a layer was never downloaded because the store had it in another compression.
+    /// The manifest is the original one, unless a layer was never downloaded because the store had
+    /// it in another compression.
     pub(crate) fn content(&self, image: &Image, lease: &Lease) -> Result<ImageContent> {
         lease.add(
             [&image.manifest, &image.id]
@@ -68,8 +69,9 @@ impl Store {
         })
     }
 
-    /// A blob in the store with the content of an unpacked layer: `preferred` if it is there, or else the one that the layer was unpacked
-    /// from. They differ if a pull has skipped the layer, because the store had it in another compression.
+    /// A blob in the store with the content of an unpacked layer: `preferred` if it is there, or
+    /// else the one that the layer was unpacked from. They differ if a pull has skipped the layer,
+    /// because the store had it in another compression.
     pub(crate) fn blob_of_layer(
         &self,
         chain: &Digest,
@@ -105,7 +107,8 @@ impl Store {
             .collect())
     }
 
-    /// The names of all images, the oldest name first, each with the digests of the layers that its manifest lists.
+    /// The names of all images, the oldest name first, each with the digests of the layers that its
+    /// manifest lists.
     pub(crate) fn layers_by_name(&self) -> StoreResult<Vec<(Reference, Vec<String>)>> {
         let mut records = self.ref_records()?;
         records.sort_by_key(|(_, record)| record.tagged);
@@ -117,7 +120,8 @@ impl Store {
         Ok(readable.collect())
     }
 
-    /// Records that `reference` now refers to `manifest` at its registry, unless the name was given to another image meanwhile.
+    /// Records that `reference` now refers to `manifest` at its registry, unless the name was given
+    /// to another image meanwhile.
     pub(crate) fn record_push(
         &self,
         image: &Image,

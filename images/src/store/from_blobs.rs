@@ -6,7 +6,8 @@ use crate::layer::{self, Limits};
 use crate::reference::Reference;
 
 impl Store {
-    /// The digests and sizes of a manifest and of the blobs that it lists: itself first, then the configuration and the layers.
+    /// The digests and sizes of a manifest and of the blobs that it lists: itself first, then the
+    /// configuration and the layers.
     ///
     /// # Errors
     /// The manifest is missing or damaged; I/O errors.
@@ -20,7 +21,8 @@ impl Store {
         Ok(blobs)
     }
 
-    /// Unpacks the image of a manifest whose blobs are all in the store, and names it. The image may be for any platform.
+    /// Unpacks the image of a manifest whose blobs are all in the store, and names it. The image
+    /// may be for any platform.
     ///
     /// # Errors
     /// A blob is missing; invalid documents or layers; I/O errors.

@@ -73,7 +73,8 @@ impl Image {
 }
 
 impl Store {
-    /// Finds an image by name. A name with a digest also finds images that were pulled by another name of the same repository.
+    /// Finds an image by name. A name with a digest also finds images that were pulled by another
+    /// name of the same repository.
     ///
     /// # Errors
     /// A damaged store, or I/O errors.
@@ -170,7 +171,8 @@ impl Store {
                 object: format!("image {}", image.id),
             });
         }
-        // The index that the image was pulled through exists only in the repository that it came from.
+        // The index that the image was pulled through exists only in the repository that it came
+        // from.
         let target = match &image.reference {
             Some(known) if known.is_in_repository_of(reference) => &image.digest,
             _ => &image.manifest,
@@ -184,11 +186,12 @@ impl Store {
         self.write_name(&locked, &record)
     }
 
-    /// Removes a name, and the image if it has no other name. With `force`, an image that containers use is kept as an untagged one.
+    /// Removes a name, and the image if it has no other name. With `force`, an image that
+    /// containers use is kept as an untagged one.
     ///
     /// # Errors
-    /// [`StoreError::Missing`] if the name does not exist, [`StoreError::InUse`] if this is the last name and a container uses the image,
-    /// or I/O errors.
+    /// [`StoreError::Missing`] if the name does not exist, [`StoreError::InUse`] if this is the
+    /// last name and a container uses the image, or I/O errors.
     pub fn untag(&self, reference: &Reference, force: bool) -> StoreResult<Vec<Removed>> {
         let name = reference.canonical();
         let locked = self.lock()?;

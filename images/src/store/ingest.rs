@@ -1,4 +1,5 @@
-//! Writes downloaded blobs to the store: one writer for each digest, across all processes. Downloads can be resumed after a crash.
+//! Writes downloaded blobs to the store: one writer for each digest, across all processes.
+//! Downloads can be resumed after a crash.
 
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, Write};
@@ -21,7 +22,8 @@ pub enum BlobStatus {
     Busy,
 }
 
-/// A blob that is being written. If it is dropped without [`Ingest::commit`], the next writer can resume it.
+/// A blob that is being written. If it is dropped without [`Ingest::commit`], the next writer can
+/// resume it.
 #[derive(Debug)]
 pub struct Ingest {
     digest: Digest,
@@ -38,7 +40,8 @@ pub struct Ingest {
 }
 
 impl Store {
-    /// Starts or resumes writing the blob `digest` of `size` bytes. Does not wait for other writers.
+    /// Starts or resumes writing the blob `digest` of `size` bytes. Does not wait for other
+    /// writers.
     ///
     /// # Errors
     /// I/O errors.
@@ -119,7 +122,8 @@ impl Store {
         }
     }
 
-    /// Adds a file of a staging directory to the store. The caller has computed its digest, and holds a lease on it.
+    /// Adds a file of a staging directory to the store. The caller has computed its digest, and
+    /// holds a lease on it.
     pub(crate) fn adopt_blob(&self, digest: &Digest, path: &Path) -> StoreResult<()> {
         if self.blob(digest)?.is_some() {
             return Ok(());
@@ -136,7 +140,8 @@ impl Store {
         }
     }
 
-    /// Whether the blob exists with this size. If a crash may have damaged it, its digest is checked too.
+    /// Whether the blob exists with this size. If a crash may have damaged it, its digest is
+    /// checked too.
     fn has_complete_blob(&self, digest: &Digest, size: u64) -> StoreResult<bool> {
         if self.blob_size(digest)? != Some(size) {
             return Ok(false);
@@ -168,7 +173,8 @@ impl Ingest {
     /// Appends bytes.
     ///
     /// # Errors
-    /// [`StoreError::Mismatch`] if the blob becomes too large, or I/O errors. If the disk is full, the partial blob is deleted.
+    /// [`StoreError::Mismatch`] if the blob becomes too large, or I/O errors. If the disk is full,
+    /// the partial blob is deleted.
     pub fn write(&mut self, bytes: &[u8]) -> StoreResult<()> {
         let offset = self.offset + bytes.len() as u64;
         if offset > self.size {
@@ -200,7 +206,8 @@ impl Ingest {
         Ok(())
     }
 
-    /// Checks size and digest, and moves the blob to its final name. It is synced when its image is committed.
+    /// Checks size and digest, and moves the blob to its final name. It is synced when its image is
+    /// committed.
     ///
     /// # Errors
     /// [`StoreError::Mismatch`], and the blob is deleted; or I/O errors.

@@ -1,4 +1,5 @@
-//! Leases protect the content of a running pull from garbage collection, until the image has its name.
+//! Leases protect the content of a running pull from garbage collection, until the image has its
+//! name.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -84,7 +85,8 @@ impl Lease {
         &self.store
     }
 
-    /// Adds digests of blobs and chain IDs of layers. Whatever the store has of them after this call is kept.
+    /// Adds digests of blobs and chain IDs of layers. Whatever the store has of them after this
+    /// call is kept.
     ///
     /// # Errors
     /// I/O errors.
@@ -93,7 +95,8 @@ impl Lease {
             .into_iter()
             .map(|digest| format!("{digest}\n"))
             .collect();
-        // Under the store's lock, so that a garbage collection sees all lines, or has finished before.
+        // Under the store's lock, so that a garbage collection sees all lines, or has finished
+        // before.
         let _locked = self.store.lock()?;
         (&self.file)
             .write_all(lines.as_bytes())

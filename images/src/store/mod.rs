@@ -14,11 +14,13 @@
 //! ```
 //!
 //! Invariants:
-//! - Content gets its final name only when it is complete and checked, and a name in `refs/` is written only after everything that it
-//!   refers to was synced.
-//! - After a crash, incomplete objects are recognised: blobs that were not marked as synced are hashed before use, partial downloads are
-//!   hashed and resumed, and unlocked directories in `staging` and `trash` are deleted when the store is opened.
-//! - The store's lock is held only for renames and small files, never during downloads, or while trees are written or deleted.
+//! - Content gets its final name only when it is complete and checked, and a name in `refs/` is
+//!   written only after everything that it refers to was synced.
+//! - After a crash, incomplete objects are recognised: blobs that were not marked as synced are
+//!   hashed before use, partial downloads are hashed and resumed, and unlocked directories in
+//!   `staging` and `trash` are deleted when the store is opened.
+//! - The store's lock is held only for renames and small files, never during downloads, or while
+//!   trees are written or deleted.
 
 mod build_cache;
 mod commit;
@@ -81,7 +83,8 @@ pub(crate) struct StoreLock {
 }
 
 impl Store {
-    /// Opens the store in `root`, creates it if it is missing, and deletes what killed processes left.
+    /// Opens the store in `root`, creates it if it is missing, and deletes what killed processes
+    /// left.
     ///
     /// # Errors
     /// I/O errors.
@@ -99,8 +102,8 @@ impl Store {
         &self.root
     }
 
-    /// Opens a blob for reading; `None` if it does not exist. If a crash may have damaged it, its digest is checked first, and a damaged blob
-    /// is deleted.
+    /// Opens a blob for reading; `None` if it does not exist. If a crash may have damaged it, its
+    /// digest is checked first, and a damaged blob is deleted.
     ///
     /// # Errors
     /// I/O errors.

@@ -1,4 +1,5 @@
-//! Writes `oci-layout` and `index.json` (image-spec, image-layout.md), so that other tools can read the store.
+//! Writes `oci-layout` and `index.json` (image-spec, image-layout.md), so that other tools can read
+//! the store.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -42,7 +43,8 @@ impl Store {
         replace(&path, content, Durable::Yes).map_err(StoreError::io("write", &path))
     }
 
-    /// Writes `index.json` from the records in `refs/`, without images whose manifest is missing or malformed.
+    /// Writes `index.json` from the records in `refs/`, without images whose manifest is missing or
+    /// malformed.
     pub(crate) fn write_index(&self, _locked: &StoreLock) -> StoreResult<()> {
         let mut manifests = Vec::new();
         for (_, record) in self.ref_records()? {

@@ -18,7 +18,8 @@ pub(crate) struct RefRecord {
     /// The full name; missing for an untagged image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) reference: Option<String>,
-    /// The digest that the name referred to at the registry: of an index, or of the manifest itself.
+    /// The digest that the name referred to at the registry: of an index, or of the manifest
+    /// itself.
     pub(crate) target: String,
     pub(crate) manifest: String,
     /// Seconds since the epoch.
@@ -69,7 +70,8 @@ pub(crate) struct SnapshotRecord {
     pub(crate) layers: Vec<String>,
 }
 
-/// The fields of an image manifest (image-spec, manifest.md; Docker's schema 2) that the store needs.
+/// The fields of an image manifest (image-spec, manifest.md; Docker's schema 2) that the store
+/// needs.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Manifest {
@@ -100,7 +102,8 @@ where
 }
 
 impl Store {
-    /// Reads all records in `refs/`, with their file names. Skips files that a power cut has damaged.
+    /// Reads all records in `refs/`, with their file names. Skips files that a power cut has
+    /// damaged.
     pub(crate) fn ref_records(&self) -> StoreResult<Vec<(String, RefRecord)>> {
         let directory = self.root.join("refs");
         let mut records = Vec::new();
@@ -108,7 +111,8 @@ impl Store {
             .into_iter()
             .filter(|name| name.ends_with(".json"))
         {
-            // After an I/O error the record may be intact, and its image must not look like garbage.
+            // After an I/O error the record may be intact, and its image must not look like
+            // garbage.
             match read_json::<RefRecord>(&directory.join(&name)) {
                 Err(StoreError::Malformed { .. }) => {}
                 read => records.extend(read?.map(|record| (name, record))),
@@ -169,7 +173,8 @@ impl Store {
     }
 }
 
-/// The file name for an image name: special characters become `%XX`, and long names are hashed. The record has the full name.
+/// The file name for an image name: special characters become `%XX`, and long names are hashed. The
+/// record has the full name.
 pub(crate) fn ref_file_name(reference: &str) -> String {
     let mut name = String::new();
     for byte in reference.bytes() {

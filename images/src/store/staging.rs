@@ -9,7 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::{Store, StoreError, StoreLock, StoreResult, names_in};
 
-/// A directory below `staging/` to unpack a layer in. It is deleted on drop, unless it was published.
+/// A directory below `staging/` to unpack a layer in. It is deleted on drop, unless it was
+/// published.
 #[derive(Debug)]
 pub struct StagingDir {
     path: PathBuf,

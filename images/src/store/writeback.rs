@@ -1,4 +1,5 @@
-//! Writes dirty pages to the disk while layers are unpacked or compressed, so that the sync at the end is short.
+//! Writes dirty pages to the disk while layers are unpacked or compressed, so that the sync at the
+//! end is short.
 
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
@@ -10,7 +11,8 @@ use super::{Store, StoreResult};
 const INTERVAL: Duration = Duration::from_millis(100);
 
 impl Store {
-    /// Syncs again and again while `work` runs. It fails if a sync fails, because the kernel reports a lost write only once (syncfs(2)).
+    /// Syncs again and again while `work` runs. It fails if a sync fails, because the kernel
+    /// reports a lost write only once (syncfs(2)).
     pub(crate) fn with_writeback<T>(&self, work: impl FnOnce() -> T) -> StoreResult<T> {
         thread::scope(|scope| {
             let (stop, stopped) = channel::<()>();

@@ -1,5 +1,5 @@
-//! Connects blocking code that writes or reads an archive with a stream of messages. The channel between them is bounded, so the slower
-//! side sets the pace.
+//! Connects blocking code that writes or reads an archive with a stream of messages. The channel
+//! between them is bounded, so the slower side sets the pace.
 
 use std::io::{self, Read, Write};
 
@@ -17,7 +17,8 @@ pub fn writer() -> (ChunkWriter, mpsc::Receiver<Bytes>) {
     (ChunkWriter(sender), receiver)
 }
 
-/// Creates a reader for a thread that may block, and the sender of what it reads. Dropping the sender ends the data.
+/// Creates a reader for a thread that may block, and the sender of what it reads. Dropping the
+/// sender ends the data.
 pub fn reader() -> (mpsc::Sender<Bytes>, ChunkReader) {
     let (sender, receiver) = mpsc::channel(AHEAD);
     let current = Bytes::new();

@@ -1,4 +1,5 @@
-//! The codec for messages: tonic's own, with smaller buffers, because there are thousands of mostly idle streams.
+//! The codec for messages: tonic's own, with smaller buffers, because there are thousands of mostly
+//! idle streams.
 
 use std::marker::PhantomData;
 

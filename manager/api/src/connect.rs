@@ -16,9 +16,11 @@ use tower::service_fn;
 
 /// The timeout for a TCP connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The timeout for a TLS handshake. A manager may have thousands of them to do, and a retry would only add another one.
+/// The timeout for a TLS handshake. A manager may have thousands of them to do, and a retry would
+/// only add another one.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The timeout for a daemon on the same host. If it had stopped, the socket would be closed, so it is only busy.
+/// The timeout for a daemon on the same host. If it had stopped, the socket would be closed, so it
+/// is only busy.
 const LOCAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A channel over a unix socket; connects when it is first used.
@@ -31,16 +33,17 @@ pub fn unix(path: &Path) -> Channel {
     }))
 }
 
-/// A channel to `address` (`host:port`) over TLS. It connects when it is first used, and again when the connection is lost. `config` is
-/// called for each connection, because certificates are renewed.
+/// A channel to `address` (`host:port`) over TLS. It connects when it is first used, and again when
+/// the connection is lost. `config` is called for each connection, because certificates are
+/// renewed.
 pub fn tls(
     address: &str,
     config: impl Fn() -> Arc<ClientConfig> + Send + Sync + Clone + 'static,
     server: ServerName<'static>,
 ) -> Channel {
     let address = address.to_owned();
-    // hyper treats a connection as idle if its channel was dropped and one response is still streaming. A node's session is in that state
-    // after each renewal of its certificate.
+    // hyper treats a connection as idle if its channel was dropped and one response is still
+    // streaming. A node's session is in that state after each renewal of its certificate.
     let endpoint = endpoint().keep_alive_while_idle(true);
     endpoint.connect_with_connector_lazy(service_fn(move |_: Uri| {
         let (address, connector, server) = (
@@ -66,7 +69,8 @@ pub fn tls(
     }))
 }
 
-/// A channel over whatever `open` returns; called when it is first used, and again when the connection is lost.
+/// A channel over whatever `open` returns; called when it is first used, and again when the
+/// connection is lost.
 pub fn through<I, F>(open: impl Fn() -> F + Send + Sync + Clone + 'static) -> Channel
 where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,

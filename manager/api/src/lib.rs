@@ -19,11 +19,13 @@ pub mod v1 {
 pub const CLUSTER_PORT: u16 = 2377;
 /// The port on which every node sends layers to other nodes.
 pub const IMAGE_PORT: u16 = 7949;
-/// A node's socket of the Docker Engine API, to which managers connect their clients: the name of a link in its run root.
+/// A node's socket of the Docker Engine API, to which managers connect their clients: the name of a
+/// link in its run root.
 pub const DOCKER_SOCKET: &str = "docker.sock";
 /// The maximum size of a request, in bytes.
 pub const MAX_MESSAGE_BYTES: usize = 16 << 20;
-/// The maximum size of a reply, in bytes. A node's assignments contain all of its secrets and configs.
+/// The maximum size of a reply, in bytes. A node's assignments contain all of its secrets and
+/// configs.
 pub const MAX_REPLY_BYTES: usize = 64 << 20;
 
 /// A client of the control API that accepts replies of any allowed size.

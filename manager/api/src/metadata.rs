@@ -11,6 +11,7 @@ pub const CALLER_ROLE: &str = "mini-caller-role";
 /// Address that the caller came from.
 pub const CALLER_ADDRESS: &str = "mini-caller-address";
 
-/// The ID in the certificate of the node that sent a request to the image port. The listener puts it into the request's extensions.
+/// The ID in the certificate of the node that sent a request to the image port. The listener puts
+/// it into the request's extensions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallingNode(pub String);

@@ -82,7 +82,8 @@ impl AddAssign for UsageSample {
     }
 }
 
-/// The usage of the last hour, for at most 1,000 subjects of each kind. After two minutes, a minute is one sample with its peaks.
+/// The usage of the last hour, for at most 1,000 subjects of each kind. After two minutes, a minute
+/// is one sample with its peaks.
 #[derive(Debug, Default)]
 pub struct Histories(HashMap<Subject, History>);
 
@@ -93,8 +94,9 @@ struct History {
 }
 
 impl Histories {
-    /// Records one moment. The samples of a subject that occurs more than once are added up. Subjects without a sample in the last hour
-    /// are forgotten, and so are those that no longer `exist`.
+    /// Records one moment. The samples of a subject that occurs more than once are added up.
+    /// Subjects without a sample in the last hour are forgotten, and so are those that no longer
+    /// `exist`.
     pub fn record(
         &mut self,
         now_ms: i64,

@@ -1,4 +1,5 @@
-//! Refusals that programs react to. The reason is in the details of the status, so the message can change.
+//! Refusals that programs react to. The reason is in the details of the status, so the message can
+//! change.
 
 use prost::Message;
 use tonic::{Code, Status};

@@ -14,7 +14,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
-/// Sends a request, and repeats it while its outcome is unknown. The managers carry it out only once for each `request_id`.
+/// Sends a request, and repeats it while its outcome is unknown. The managers carry it out only
+/// once for each `request_id`.
 pub async fn call<Q: Clone, A, F>(
     channel: &Channel,
     request_id: &str,
@@ -55,12 +56,14 @@ pub fn message(status: &Status) -> String {
     }
 }
 
-/// Whether the request may or may not have been carried out: no manager could take it, or the leader was lost.
+/// Whether the request may or may not have been carried out: no manager could take it, or the
+/// leader was lost.
 pub fn is_outcome_unknown(status: &Status) -> bool {
     matches!(status.code(), Code::Unavailable | Code::Unknown)
 }
 
-/// Why the connection failed; `None` if the daemon has answered. Retries don't help against such errors.
+/// Why the connection failed; `None` if the daemon has answered. Retries don't help against such
+/// errors.
 pub fn connection_error(status: &Status) -> Option<io::ErrorKind> {
     let mut cause: Option<&(dyn Error + 'static)> = status.source();
     while let Some(error) = cause {

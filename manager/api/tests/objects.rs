@@ -1,4 +1,5 @@
-//! The objects of the proto files are those of the model: every field of one is read and written by the other.
+//! The objects of the proto files are those of the model: every field of one is read and written by
+//! the other.
 
 use prost::Message;
 use prost_reflect::{

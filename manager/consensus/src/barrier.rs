@@ -1,5 +1,6 @@
-//! Linearizable reads that share the confirmation of the leadership. A reader can't use a confirmation that has started before it, because a
-//! write that it must see may have come in between. So all waiting readers share the next one.
+//! Linearizable reads that share the confirmation of the leadership. A reader can't use a
+//! confirmation that has started before it, because a write that it must see may have come in
+//! between. So all waiting readers share the next one.
 
 use std::future::Future;
 

@@ -12,7 +12,8 @@ pub(crate) const SNAPSHOT_EVERY: u64 = 10_000;
 pub struct Timings {
     /// How often a leader sends a heartbeat.
     pub heartbeat: Duration,
-    /// The shortest election timeout. Each follower chooses a random one between this and `election_max`.
+    /// The shortest election timeout. Each follower chooses a random one between this and
+    /// `election_max`.
     pub election_min: Duration,
     /// The longest election timeout.
     pub election_max: Duration,
@@ -84,11 +85,13 @@ impl Timings {
             election_timeout_min: millis(self.election_min),
             election_timeout_max: millis(self.election_max),
             enable_pre_vote: Some(true),
-            // A restarted leader may have lost entries that the others have, because it sends them before they are on its own
-            // disk: staying leader in the same term would reuse their indexes.
+            // A restarted leader may have lost entries that the others have, because it sends them
+            // before they are on its own disk: staying leader in the same term would reuse their
+            // indexes.
             enable_leader_restore: Some(false),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_every),
-            // A follower that was unreachable for a moment catches up from the log, not from a snapshot.
+            // A follower that was unreachable for a moment catches up from the log, not from a
+            // snapshot.
             max_in_snapshot_log_to_keep: snapshot_every / 2,
             purge_batch_size: 256,
             replication_lag_threshold: snapshot_every / 2,

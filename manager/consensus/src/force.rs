@@ -1,7 +1,8 @@
 //! Starts a new group from one member after the majority was lost.
 //!
-//! It is unknown which of the last entries in this member's log were committed, so all of them are kept. They include every acknowledged
-//! command that this member has received, and perhaps commands that were never acknowledged.
+//! It is unknown which of the last entries in this member's log were committed, so all of them are
+//! kept. They include every acknowledged command that this member has received, and perhaps
+//! commands that were never acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,8 +49,9 @@ pub enum ForceError {
     Refused(String),
 }
 
-/// Makes `member`, with the new Raft ID `id`, the only member of its group: replays the whole log into a snapshot with this membership. The
-/// caller starts the member afterwards. After a crash, it can be repeated.
+/// Makes `member`, with the new Raft ID `id`, the only member of its group: replays the whole log
+/// into a snapshot with this membership. The caller starts the member afterwards. After a crash, it
+/// can be repeated.
 pub async fn force_new_group<S: StateMachine, D: Disk>(
     group: &str,
     id: u64,
@@ -77,7 +79,8 @@ pub async fn force_new_group<S: StateMachine, D: Disk>(
     }
     let last: LogId = machine.applied().ok_or(ForceError::Empty)?;
     machine.set_membership(sole_member(last, id, member)?);
-    // The old log is removed after the new snapshot is written, so that this can be repeated after a crash.
+    // The old log is removed after the new snapshot is written, so that this can be repeated after
+    // a crash.
     machine.builder().write()?;
     reset_log(&log, last, id).await?;
     Ok(Forced {
@@ -86,7 +89,8 @@ pub async fn force_new_group<S: StateMachine, D: Disk>(
     })
 }
 
-/// Writes a state to the disk of a new member, which becomes the only one of its group, at that position of the log.
+/// Writes a state to the disk of a new member, which becomes the only one of its group, at that
+/// position of the log.
 #[allow(
     clippy::too_many_arguments,
     reason = "a disk in three parts, a member in two, a state in two"
@@ -125,7 +129,8 @@ fn sole_member(last: LogId, id: u64, member: Member) -> Result<GroupMembership, 
     Ok(GroupMembership::new(Some(last), membership))
 }
 
-/// Starts the log after `last`, in a higher term than this member has ever seen, so that an old member that returns can't win an election.
+/// Starts the log after `last`, in a higher term than this member has ever seen, so that an old
+/// member that returns can't win an election.
 async fn reset_log(log: &Arc<dyn Submit>, last: LogId, id: u64) -> Result<(), ForceError> {
     change(
         log,

@@ -1,16 +1,19 @@
 #![forbid(unsafe_code)]
 //! Raft for opaque bytes.
 //!
-//! A group of members agrees on a sequence of *commands*. Every member applies them, in that order, to its [`StateMachine`].
-//! This crate does not know what a command means, or how members are reached. The protocol is openraft's; ours are
-//! the log on disk (crate `wal`), the snapshots on disk ([`snapshot`](snapshots)), and the messages' bytes ([`record`](mod@record)):
-//! types of a library are never stored on disk.
+//! A group of members agrees on a sequence of *commands*. Every member applies them, in that order,
+//! to its [`StateMachine`]. This crate does not know what a command means, or how members are
+//! reached. The protocol is openraft's; ours are the log on disk (crate `wal`), the snapshots on
+//! disk ([`snapshot`](snapshots)), and the messages' bytes ([`record`](mod@record)): types of a
+//! library are never stored on disk.
 //!
 //! Invariants:
-//! - A vote is synced to disk before it is sent, and an entry before this member acknowledges it. A leader sends entries before they are on its own
-//!   disk, so after a restart it never continues to lead in its old term.
-//! - A command that [`Consensus::propose`] has acknowledged is never lost while the disks of a majority survive. If the result is unknown, it returns
-//!   [`ProposeError::Unknown`], neither success nor failure.
+//! - A vote is synced to disk before it is sent, and an entry before this member acknowledges it. A
+//!   leader sends entries before they are on its own disk, so after a restart it never continues to
+//!   lead in its old term.
+//! - A command that [`Consensus::propose`] has acknowledged is never lost while the disks of a
+//!   majority survive. If the result is unknown, it returns [`ProposeError::Unknown`], neither
+//!   success nor failure.
 //! - A Raft ID is never used again, not even by the same host.
 
 mod barrier;

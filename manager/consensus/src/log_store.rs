@@ -1,5 +1,5 @@
-//! openraft's log over ours. The log on disk counts positions from 1, openraft indexes from 0: position = index + 1, so that
-//! position 0 can mean "before everything".
+//! openraft's log over ours. The log on disk counts positions from 1, openraft indexes from 0:
+//! position = index + 1, so that position 0 can mean "before everything".
 
 use std::collections::VecDeque;
 use std::fmt::Debug;

@@ -32,19 +32,23 @@ impl From<LogId> for Position {
     }
 }
 
-/// The state that the group replicates. It must be deterministic: no clock, no randomness, and no input except the commands.
+/// The state that the group replicates. It must be deterministic: no clock, no randomness, and no
+/// input except the commands.
 pub trait StateMachine: Send + Sync + 'static {
-    /// Applies a command and returns its reply. Called in the order of the log, once for every index.
+    /// Applies a command and returns its reply. Called in the order of the log, once for every
+    /// index.
     ///
     /// # Errors
-    /// If the command can't be understood. Then the state must not change, and the member stops, because it can't skip a command.
+    /// If the command can't be understood. Then the state must not change, and the member stops,
+    /// because it can't skip a command.
     fn apply(&mut self, at: Position, command: &[u8]) -> Result<Bytes, String>;
 
-    /// Makes everything that was applied visible to readers. Called after a batch, in a long one after every thousand commands, and before
-    /// their replies are sent.
+    /// Makes everything that was applied visible to readers. Called after a batch, in a long one
+    /// after every thousand commands, and before their replies are sent.
     fn publish(&mut self, at: Position);
 
-    /// Returns the current state as records, for a snapshot. They are iterated later, on another thread.
+    /// Returns the current state as records, for a snapshot. They are iterated later, on another
+    /// thread.
     fn image(&self) -> Box<dyn Iterator<Item = Bytes> + Send + Sync>;
 
     /// Replaces the state by that of a snapshot. After an error, the old state stays.
@@ -55,7 +59,8 @@ pub trait StateMachine: Send + Sync + 'static {
     ) -> Result<(), String>;
 }
 
-/// How many entries of a long batch are published together. After a restart, there may be a million.
+/// How many entries of a long batch are published together. After a restart, there may be a
+/// million.
 const PUBLISH_AFTER: usize = 1000;
 /// The same in bytes.
 const PUBLISH_AFTER_BYTES: usize = 2 << 20;
@@ -273,7 +278,8 @@ impl<S: StateMachine, D: Disk> RaftStateMachine<Group> for Machine<S, D> {
         snapshot: StoredSnapshot<D>,
     ) -> Result<(), io::Error> {
         debug_assert_eq!(meta.last_log_id, snapshot.meta.last_log_id);
-        // Restored first, because a snapshot that the state machine refuses must not become the newest on disk.
+        // Restored first, because a snapshot that the state machine refuses must not become the
+        // newest on disk.
         let snapshot = self.store.adopt(snapshot).map_err(io::Error::other)?;
         self.load(&snapshot).map_err(io::Error::other)?;
         self.current = Some(self.store.publish(&snapshot).map_err(io::Error::other)?);

@@ -33,7 +33,8 @@ pub enum Rpc {
     Append,
     /// A vote.
     Vote,
-    /// Asks whether a vote would be granted, so that a member that was unreachable does not disturb the group.
+    /// Asks whether a vote would be granted, so that a member that was unreachable does not disturb
+    /// the group.
     PreVote,
     /// Transfers the leadership.
     Transfer,
@@ -255,7 +256,8 @@ impl<T: Transport, D: Disk> RaftNetworkV2<Group> for Link<T, D> {
     }
 }
 
-/// A stored snapshot as it goes over the wire: header, body, trailer, decrypted (the connection uses TLS).
+/// A stored snapshot as it goes over the wire: header, body, trailer, decrypted (the connection
+/// uses TLS).
 fn records<D: Disk>(head: SnapshotPart, stored: StoredSnapshot<D>) -> SnapshotStream {
     let encode = |part| Bytes::from(SnapshotRecord { part: Some(part) }.encode_to_vec());
     let mut trailer = Some(SnapshotTrailer::default());

@@ -1,5 +1,5 @@
-//! The formats of log entries, snapshots and messages between members: Protocol Buffers of our own, so that a new version of openraft does not
-//! change data on disk. Fields are only added.
+//! The formats of log entries, snapshots and messages between members: Protocol Buffers of our own,
+//! so that a new version of openraft does not change data on disk. Fields are only added.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -14,7 +14,8 @@ thread_local! {
     static SIMULATED: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-/// Seeds the election timeouts of all members on this thread, for deterministic simulations. By default, they use the thread's random generator.
+/// Seeds the election timeouts of all members on this thread, for deterministic simulations. By
+/// default, they use the thread's random generator.
 pub fn seed_simulation(seed: u64) {
     SIMULATED.set(Some(seed));
 }

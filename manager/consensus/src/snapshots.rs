@@ -1,5 +1,6 @@
-//! Snapshots on disk: `snapshot-<index>` holds the records header, body..., trailer, each `len u32 | crc32c u32 | sealed
-//! bytes`, little endian. A snapshot is written under another name, synced and renamed: so a snapshot with its final name is complete.
+//! Snapshots on disk: `snapshot-<index>` holds the records header, body..., trailer, each
+//! `len u32 | crc32c u32 | sealed bytes`, little endian. A snapshot is written under another name,
+//! synced and renamed: so a snapshot with its final name is complete.
 
 use std::io;
 use std::sync::Arc;
@@ -110,7 +111,8 @@ impl<D: Disk> SnapshotStore<D> {
         }
     }
 
-    /// Removes drafts that a crash has left. Call this only at the start, before any snapshot is written.
+    /// Removes drafts that a crash has left. Call this only at the start, before any snapshot is
+    /// written.
     pub(crate) fn remove_drafts(&self) -> Result<(), SnapshotError> {
         for draft in self
             .names()?

@@ -93,7 +93,8 @@ impl RootCa {
             .unwrap_or_default()
     }
 
-    /// Issues a certificate (PEM) for a request (PEM). Only the key of the request is used; node and role are given here.
+    /// Issues a certificate (PEM) for a request (PEM). Only the key of the request is used; node
+    /// and role are given here.
     pub fn issue(
         &self,
         request_pem: &str,
@@ -129,7 +130,8 @@ impl RootCa {
             .pem())
     }
 
-    /// Signs the certificate of another root (PEM), so that clients that trust this root also trust certificates of the other.
+    /// Signs the certificate of another root (PEM), so that clients that trust this root also trust
+    /// certificates of the other.
     pub fn cross_sign(&self, other: &RootCa, cluster_id: &str) -> Result<String, IdentityError> {
         let unreadable = IdentityError::unreadable("the new root's certificate");
         let bundle = TrustBundle::from_pem(&other.certificate_pem)?;
@@ -158,7 +160,8 @@ impl RootCa {
     }
 }
 
-/// Whether the key of a request (PEM) is on the curve P-256 (RFC 5480, section 2.1.1.1). The signature algorithm does not show that.
+/// Whether the key of a request (PEM) is on the curve P-256 (RFC 5480, section 2.1.1.1). The
+/// signature algorithm does not show that.
 fn is_p256(request_pem: &str) -> Result<bool, IdentityError> {
     let unreadable = |error: &dyn std::fmt::Display| IdentityError::Refused(error.to_string());
     let (_, pem) = x509_parser::pem::parse_x509_pem(request_pem.as_bytes())

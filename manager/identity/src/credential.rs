@@ -27,7 +27,8 @@ impl NodeKey {
         self.0.serialize_pem()
     }
 
-    /// A certificate request, PEM. It has no data about the node, because the authority decides that.
+    /// A certificate request, PEM. It has no data about the node, because the authority decides
+    /// that.
     pub fn request_pem(&self) -> Result<String, IdentityError> {
         let unreadable = IdentityError::unreadable("a new certificate request");
         let request = CertificateParams::default()
@@ -64,8 +65,8 @@ impl Credential {
         peer(&chain[0])
     }
 
-    /// When to renew the certificate: between a half and four fifths of its lifetime. `unit` (0 to 1) selects the time, so that nodes that have
-    /// joined together do not renew together.
+    /// When to renew the certificate: between a half and four fifths of its lifetime. `unit` (0
+    /// to 1) selects the time, so that nodes that have joined together do not renew together.
     pub fn renew_at(&self, unit: f64) -> Result<Timestamp, IdentityError> {
         let peer = self.peer()?;
         let granted = (peer.not_before + BACKDATED).min(peer.not_after);

@@ -1,9 +1,11 @@
 #![forbid(unsafe_code)]
-//! Identities of nodes: keys, certificates, join tokens, the certificate authority, and disk encryption.
+//! Identities of nodes: keys, certificates, join tokens, the certificate authority, and disk
+//! encryption.
 //!
-//! A node's certificate contains its ID (CN), its role (OU) and its cluster (O). The authority sets all three, and ignores what a request says.
-//! A join token has the digest of the cluster's roots, so that a new node can authenticate the cluster before it sends the secret part. This
-//! crate uses no network and no clock.
+//! A node's certificate contains its ID (CN), its role (OU) and its cluster (O). The authority sets
+//! all three, and ignores what a request says. A join token has the digest of the cluster's roots,
+//! so that a new node can authenticate the cluster before it sends the secret part. This crate uses
+//! no network and no clock.
 
 mod authority;
 mod base36;

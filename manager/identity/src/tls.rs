@@ -31,8 +31,8 @@ pub fn server_name() -> ServerName<'static> {
     ServerName::try_from(Role::Manager.name()).expect("a DNS name")
 }
 
-/// A server with this credential. Clients may have no certificate, because joining nodes have none yet. Otherwise, it must be a valid one of this
-/// cluster.
+/// A server with this credential. Clients may have no certificate, because joining nodes have none
+/// yet. Otherwise, it must be a valid one of this cluster.
 pub fn server_config(credential: &Credential) -> Result<Arc<ServerConfig>, IdentityError> {
     let verifier = WebPkiClientVerifier::builder_with_provider(
         Arc::new(credential.bundle.store()?),
@@ -82,8 +82,8 @@ pub fn anonymous_config(bundle: &TrustBundle) -> Result<Arc<ClientConfig>, Ident
     Ok(into_config(config))
 }
 
-/// A client that accepts any server. Use it only to get the cluster's roots, and check them against the digest in the join token before sending
-/// anything else.
+/// A client that accepts any server. Use it only to get the cluster's roots, and check them against
+/// the digest in the join token before sending anything else.
 pub fn unverified_config() -> Result<Arc<ClientConfig>, IdentityError> {
     let config = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])

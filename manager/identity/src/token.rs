@@ -11,7 +11,8 @@ const PREFIX: &str = "MINITKN-1-";
 const DIGEST_DIGITS: usize = 50;
 const SECRET_DIGITS: usize = 25;
 
-/// A join token: `MINITKN-1-<digest of the roots>-<secret>`, both in base 36. Only the managers know which role it is for.
+/// A join token: `MINITKN-1-<digest of the roots>-<secret>`, both in base 36. Only the managers
+/// know which role it is for.
 #[derive(Clone, PartialEq, Eq)]
 pub struct JoinToken {
     digest: [u8; 32],

@@ -1,4 +1,5 @@
-//! The file with a node's identity. It is replaced atomically, so that key and certificate always match.
+//! The file with a node's identity. It is replaced atomically, so that key and certificate always
+//! match.
 
 use std::fs;
 use std::io;
@@ -116,7 +117,8 @@ impl Vault {
         Vault { path }
     }
 
-    /// Loads the identity; `None` if the node belongs to no cluster. A [`Locked`] one needs its unlock key.
+    /// Loads the identity; `None` if the node belongs to no cluster. A [`Locked`] one needs its
+    /// unlock key.
     pub fn load(&self) -> Result<Option<Result<Identity, Locked>>, VaultError> {
         let bytes = match fs::read(&self.path) {
             Ok(bytes) => bytes,

@@ -21,8 +21,8 @@ bN/pEtWaH6DaE1N+vI70J10vgab0ocXS8jq3p5KtPS4LZzmR9Rqpnj42sy53K9ia
 V8v5ubs0gNZU21JoNQSIaL36q3aBwfCfsg==
 -----END CERTIFICATE REQUEST-----
 ";
-/// Made by `openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-384 -sha256 -subj /CN=node1`: its signature algorithm is the one that
-/// P-256 keys use, but its key is P-384.
+/// Made by `openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-384 -sha256 -subj /CN=node1`: its
+/// signature algorithm is the one that P-256 keys use, but its key is P-384.
 const P384_WITH_SHA256: &str = "\
 -----BEGIN CERTIFICATE REQUEST-----
 MIIBCDCBjwIBADAQMQ4wDAYDVQQDDAVub2RlMTB2MBAGByqGSM49AgEGBSuBBAAi

@@ -31,16 +31,20 @@ pub struct Cluster {
     /// Certificates that were revoked before they expired.
     #[prost(message, repeated, tag = "8")]
     pub revoked: Vec<Revocation>,
-    /// The key that encrypts gossip between nodes: 32 bytes. Empty in a cluster that was created before there was gossip.
+    /// The key that encrypts gossip between nodes: 32 bytes. Empty in a cluster that was created
+    /// before there was gossip.
     #[prost(bytes = "vec", tag = "9")]
     pub gossip_key: Vec<u8>,
-    /// The next gossip key, used as soon as every node has it: 32 bytes. Empty if the key is not being replaced.
+    /// The next gossip key, used as soon as every node has it: 32 bytes. Empty if the key is not
+    /// being replaced.
     #[prost(bytes = "vec", tag = "10")]
     pub next_gossip_key: Vec<u8>,
-    /// The longest validity that certificates had before it was shortened, in seconds; 0 if it never was.
+    /// The longest validity that certificates had before it was shortened, in seconds; 0 if it
+    /// never was.
     #[prost(uint64, tag = "12")]
     pub longest_life_s: u64,
-    /// Whether a removed node knows the next key, so that it has to be replaced again after it comes into use.
+    /// Whether a removed node knows the next key, so that it has to be replaced again after it
+    /// comes into use.
     #[prost(bool, tag = "13")]
     pub replace_next_gossip_key: bool,
 }
@@ -75,8 +79,8 @@ pub struct ClusterSpec {
     /// Labels.
     #[prost(btree_map = "string, string", tag = "9")]
     pub labels: BTreeMap<String, String>,
-    /// Whether new workers wait until a person approves them. `None` if an earlier `minictl` sent the request, which doesn't know this
-    /// field.
+    /// Whether new workers wait until a person approves them. `None` if an earlier `minictl` sent
+    /// the request, which doesn't know this field.
     #[prost(bool, optional, tag = "10")]
     pub approve_workers: Option<bool>,
 }
@@ -132,7 +136,8 @@ pub struct Revocation {
     /// The node that had it. All of its certificates are revoked.
     #[prost(string, tag = "1")]
     pub node_id: String,
-    /// When the last of them expires, so that this entry can be removed: milliseconds since 1970 (UTC).
+    /// When the last of them expires, so that this entry can be removed: milliseconds since 1970
+    /// (UTC).
     #[prost(int64, tag = "2")]
     pub until_ms: i64,
 }
@@ -141,8 +146,8 @@ pub struct Revocation {
 const DEFAULT_LIFE_S: u64 = 90 * 24 * 3600;
 
 impl Cluster {
-    /// Replaces the settings, but keeps those that an earlier `minictl` doesn't know. Certificates that were already issued keep their
-    /// validity.
+    /// Replaces the settings, but keeps those that an earlier `minictl` doesn't know. Certificates
+    /// that were already issued keep their validity.
     pub fn replace_spec(&mut self, spec: ClusterSpec) {
         if spec.certificate_life_s < self.spec.certificate_life_s {
             self.longest_life_s = self.longest_life_s.max(self.spec.certificate_life_s);
@@ -154,8 +159,8 @@ impl Cluster {
         };
     }
 
-    /// The longest validity of certificates that are in use, in seconds. At least the default, because earlier settings may not have been
-    /// recorded.
+    /// The longest validity of certificates that are in use, in seconds. At least the default,
+    /// because earlier settings may not have been recorded.
     pub fn longest_life(&self) -> u64 {
         let known = self.longest_life_s.max(self.spec.certificate_life_s);
         known.max(DEFAULT_LIFE_S)

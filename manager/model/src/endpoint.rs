@@ -1,4 +1,5 @@
-//! What nodes need to know to reach tasks on other nodes. Managers compute it from the store; it is never stored itself.
+//! What nodes need to know to reach tasks on other nodes. Managers compute it from the store; it is
+//! never stored itself.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,8 @@ pub struct Peer {
     /// The address at which other nodes reach it, without port.
     #[prost(string, tag = "4")]
     pub address: String,
-    /// The public key for encrypted networks; see [`NodeDescription::tunnel_key`](crate::NodeDescription::tunnel_key).
+    /// The public key for encrypted networks; see
+    /// [`NodeDescription::tunnel_key`](crate::NodeDescription::tunnel_key).
     #[prost(bytes = "vec", tag = "5")]
     pub tunnel_key: Vec<u8>,
 }
@@ -54,7 +56,8 @@ pub struct ServiceEndpoints {
     /// Labels of the service that begin with `mini.`: rules of the HTTP ingress among them.
     #[prost(btree_map = "string, string", tag = "9")]
     pub options: BTreeMap<String, String>,
-    /// How long a task may keep its open connections while it drains, in milliseconds; `None` for 10 s.
+    /// How long a task may keep its open connections while it drains, in milliseconds; `None` for
+    /// 10 s.
     #[prost(uint64, optional, tag = "10")]
     pub drain_ms: Option<u64>,
 }

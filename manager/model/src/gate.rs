@@ -1,6 +1,7 @@
 //! What waits for what.
 
-/// A gate that has opened. It stays open for these two revisions, whatever happens to the dependency later.
+/// A gate that has opened. It stays open for these two revisions, whatever happens to the
+/// dependency later.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Latch {
     /// Full name of the dependency.
@@ -29,7 +30,8 @@ pub struct GateWait {
     /// Since when: milliseconds since 1970 (UTC).
     #[prost(int64, tag = "2")]
     pub since_ms: i64,
-    /// When the wait times out. Extended by time without a leader, and by time in which images are pulled.
+    /// When the wait times out. Extended by time without a leader, and by time in which images are
+    /// pulled.
     #[prost(int64, tag = "3")]
     pub deadline_ms: i64,
     /// When a leader last looked.

@@ -50,7 +50,8 @@ pub enum RouteError {
 /// The HTTP routing rules of a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpRules {
-    /// `mini.http.host`: names in lower case, `*.` in front for every name below; none for every name.
+    /// `mini.http.host`: names in lower case, `*.` in front for every name below; none for every
+    /// name.
     pub hosts: Vec<String>,
     /// `mini.http.path`.
     pub path_prefix: String,
@@ -91,8 +92,8 @@ const PATH: &str = "mini.http.path";
 const CERTIFICATE: &str = "mini.http.tls.certificate";
 const KEY: &str = "mini.http.tls.key";
 
-/// Gives the labels that a rollback restores the certificate of the `current` ones, if both have one for
-/// the same hosts: the old one has usually expired. Returns whether that changed them.
+/// Gives the labels that a rollback restores the certificate of the `current` ones, if both have
+/// one for the same hosts: the old one has usually expired. Returns whether that changed them.
 pub fn keep_certificate(
     current: &BTreeMap<String, String>,
     restored: &mut BTreeMap<String, String>,
@@ -133,8 +134,8 @@ impl Default for HttpRules {
     }
 }
 
-/// Parses the labels of a service. Unknown labels that begin with `mini.http.` are refused, because a typo would otherwise go unnoticed.
-/// The error says what to write.
+/// Parses the labels of a service. Unknown labels that begin with `mini.http.` are refused, because
+/// a typo would otherwise go unnoticed. The error says what to write.
 pub fn rules(labels: &BTreeMap<String, String>) -> Result<HttpRules, RulesError> {
     let mut rules = HttpRules::default();
     if let Some(unknown) = labels
@@ -201,7 +202,8 @@ fn hosts(list: &str) -> Result<Vec<String>, RouteError> {
     Ok(hosts)
 }
 
-/// Accepts names and addresses that clients can request, such as `example.org`, `*.example.org` or `10.0.0.1`.
+/// Accepts names and addresses that clients can request, such as `example.org`, `*.example.org` or
+/// `10.0.0.1`.
 pub fn check_host(host: &str) -> Result<(), RouteError> {
     let name = host.strip_prefix("*.").unwrap_or(host);
     let part_is_fine = |part: &str| {

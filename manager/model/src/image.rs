@@ -7,7 +7,8 @@ use crate::{Meta, Platform};
 /// How the names of these images begin.
 pub const CLUSTER_PREFIX: &str = "cluster.local/";
 
-/// One version of an image that was pushed to the cluster. Its content is in the image stores of nodes, not in the managers' log.
+/// One version of an image that was pushed to the cluster. Its content is in the image stores of
+/// nodes, not in the managers' log.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ClusterImage {
     /// Its name and the digest of its configuration: `cluster.local/web:2@sha256:...`.
@@ -25,7 +26,8 @@ pub struct ClusterImage {
     /// The ID of the manager that it was pushed to.
     #[prost(string, tag = "5")]
     pub origin: String,
-    /// When its name was removed or given to another image: milliseconds since 1970 (UTC). 0 while the name refers to it.
+    /// When its name was removed or given to another image: milliseconds since 1970 (UTC). 0 while
+    /// the name refers to it.
     #[prost(int64, tag = "6")]
     pub superseded_ms: i64,
     /// The IDs of the nodes that have it, sorted.

@@ -1,8 +1,10 @@
 #![forbid(unsafe_code)]
-//! The objects of a cluster, as they are stored and sent. This crate has no logic that needs a clock, files or a network.
+//! The objects of a cluster, as they are stored and sent. This crate has no logic that needs a
+//! clock, files or a network.
 //!
-//! The types have Protocol Buffers tags, so the same definition is used in code, on disk and on the wire. The `.proto` files in
-//! `manager/api/proto` have the same definitions for other languages, and a test compares them. Fields are only ever added.
+//! The types have Protocol Buffers tags, so the same definition is used in code, on disk and on the
+//! wire. The `.proto` files in `manager/api/proto` have the same definitions for other languages,
+//! and a test compares them. Fields are only ever added.
 
 pub mod claim;
 pub mod cluster;
@@ -67,8 +69,9 @@ spec::into_message!(
     notation::SettingError
 );
 
-/// The feature level of this program. The cluster's level is raised when every manager supports it, and a manager refuses to start if the
-/// cluster's level is higher than its own.
+/// The feature level of this program. The cluster's level is raised when every manager supports it,
+/// and a manager refuses to start if the cluster's level is higher than its own.
 ///
-/// Nothing depends on a level yet. The numbers up to this one are in the files of development builds, and must not be used again.
+/// Nothing depends on a level yet. The numbers up to this one are in the files of development
+/// builds, and must not be used again.
 pub const FEATURE_LEVEL: u32 = 8;

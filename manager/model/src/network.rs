@@ -47,12 +47,14 @@ pub struct Network {
     /// Why it can't be used, for people; empty if it can.
     #[prost(string, tag = "7")]
     pub trouble: String,
-    /// The slices from which nodes give addresses to tasks, allocated by the managers. A node may have several.
+    /// The slices from which nodes give addresses to tasks, allocated by the managers. A node may
+    /// have several.
     #[prost(message, repeated, tag = "8")]
     pub slices: Vec<Slice>,
 }
 
-/// ID and name of the network that carries published ports for services without another suitable network. The managers create it.
+/// ID and name of the network that carries published ports for services without another suitable
+/// network. The managers create it.
 pub const INGRESS: &str = "ingress";
 
 /// Options that set the MTU.
@@ -63,8 +65,9 @@ const MIN_MTU: u32 = 1280;
 const PREFIX: u8 = 96;
 
 impl Network {
-    /// The first 96 bits of its IPv6 addresses; the IPv4 address follows: 10.0.15.66 has fd12:3456:789a:bcde::a00:f42. `None` without IPv6.
-    /// It is computed from the requested range or from the ID, so that it doesn't have to be stored.
+    /// The first 96 bits of its IPv6 addresses; the IPv4 address follows: 10.0.15.66 has
+    /// fd12:3456:789a:bcde::a00:f42. `None` without IPv6. It is computed from the requested range
+    /// or from the ID, so that it doesn't have to be stored.
     pub fn ipv6_prefix(&self) -> Option<Ipv6Addr> {
         self.ipv6_range().map(|(prefix, _)| prefix)
     }
@@ -144,7 +147,8 @@ fn own_range(id: &str) -> Ipv6Addr {
     Ipv6Addr::from(u128::from(0xfd << 56 | hash >> 8) << 64)
 }
 
-/// A slice of a network's range. Tasks on one node get their addresses from it, and it is routed to that node.
+/// A slice of a network's range. Tasks on one node get their addresses from it, and it is routed to
+/// that node.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Slice {
     /// The node.
@@ -173,7 +177,8 @@ pub struct NetworkSpec {
     /// With IPv6: see [`Network::ipv6_prefix`].
     #[prost(bool, tag = "5")]
     pub ipv6: bool,
-    /// Ranges in CIDR notation, at most one of IPv4 and one of IPv6. The managers choose the missing ones.
+    /// Ranges in CIDR notation, at most one of IPv4 and one of IPv6. The managers choose the
+    /// missing ones.
     #[prost(string, repeated, tag = "6")]
     pub subnets: Vec<String>,
     /// Whether traffic between hosts is encrypted.

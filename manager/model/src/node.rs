@@ -30,14 +30,17 @@ pub struct Node {
     /// Its place in the managers' group, when it has one.
     #[prost(message, optional, tag = "7")]
     pub member: Option<ManagerMember>,
-    /// The lowest free number from 1, allocated by the managers; 0 before. Packet marks identify nodes by it.
+    /// The lowest free number from 1, allocated by the managers; 0 before. Packet marks identify
+    /// nodes by it.
     #[prost(uint32, tag = "8")]
     pub number: u32,
-    /// Since when it is leaving the cluster or being removed: milliseconds since 1970 (UTC); 0 otherwise. Its tasks stop before their
-    /// successors start. A manager that doesn't know this field drains the node.
+    /// Since when it is leaving the cluster or being removed: milliseconds since 1970 (UTC); 0
+    /// otherwise. Its tasks stop before their successors start. A manager that doesn't know this
+    /// field drains the node.
     #[prost(int64, tag = "9")]
     pub leaving_ms: i64,
-    /// Whether it waits for approval. Until then it gets no tasks, and only the addresses of the managers.
+    /// Whether it waits for approval. Until then it gets no tasks, and only the addresses of the
+    /// managers.
     #[prost(bool, tag = "10")]
     pub pending: bool,
     /// Its last report of volumes and paths; `None` before the first one.
@@ -61,7 +64,8 @@ pub struct NodeSpec {
 
 /// What a node reports about itself when it registers.
 ///
-/// Nothing here is verified, except that no other node has the same name. A compromised node can report anything.
+/// Nothing here is verified, except that no other node has the same name. A compromised node can
+/// report anything.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct NodeDescription {
     /// Its name, which no other active node has.
@@ -82,10 +86,12 @@ pub struct NodeDescription {
     /// The highest feature level that its daemon understands.
     #[prost(uint32, tag = "6")]
     pub feature_level: u32,
-    /// Its public key for encrypted networks (X25519, 32 bytes). Empty if it doesn't support encryption.
+    /// Its public key for encrypted networks (X25519, 32 bytes). Empty if it doesn't support
+    /// encryption.
     #[prost(bytes = "vec", tag = "7")]
     pub tunnel_key: Vec<u8>,
-    /// Ranges that its host uses: addresses, routes, local networks, name servers. Networks of the cluster avoid them.
+    /// Ranges that its host uses: addresses, routes, local networks, name servers. Networks of the
+    /// cluster avoid them.
     #[prost(message, repeated, tag = "8")]
     pub used_ranges: Vec<AddressRange>,
     /// The release of its kernel, as `uname -r` prints it.

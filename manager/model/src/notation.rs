@@ -1,5 +1,5 @@
-//! Dependencies, autoscaling and canaries as options and labels spell them: `db:service_healthy`, `min=1,max=9,cpu=60%`,
-//! `replicas=1,for=30s`. Also the default name of a service.
+//! Dependencies, autoscaling and canaries as options and labels spell them: `db:service_healthy`,
+//! `min=1,max=9,cpu=60%`, `replicas=1,for=30s`. Also the default name of a service.
 
 use std::fmt;
 
@@ -184,7 +184,8 @@ pub fn canary(text: &str) -> Result<Canaries, SettingError> {
     })
 }
 
-/// A name for a service that was given none: the last part of the image's name, and the start of a new ID.
+/// A name for a service that was given none: the last part of the image's name, and the start of a
+/// new ID.
 pub fn service_name(image: &str, id: &str) -> String {
     let name = image.split('@').next().unwrap_or_default();
     let last = name.rsplit('/').next().unwrap_or_default();

@@ -34,7 +34,8 @@ impl PortSpec {
         }
     }
 
-    /// Converts the notation that people write, which may contain ranges, to one entry for each port.
+    /// Converts the notation that people write, which may contain ranges, to one entry for each
+    /// port.
     pub fn all_of(requested: &PublishedPorts) -> Result<Vec<PortSpec>, HostIpError> {
         let host_ip = requested.host_ip.map(|address| address.to_string());
         let port = |(published, target): (u16, u16)| PortSpec {
@@ -55,7 +56,8 @@ impl PortSpec {
         Ok(ports)
     }
 
-    /// Whether `other` already includes this port. All loopback addresses are the same here, because each node only answers itself on them.
+    /// Whether `other` already includes this port. All loopback addresses are the same here,
+    /// because each node only answers itself on them.
     pub fn repeats(&self, other: &PortSpec) -> bool {
         let is_private =
             |port: &PortSpec| port.mode() != PublishMode::Host && !port.host_ip.is_empty();

@@ -289,7 +289,8 @@ pub struct SpreadPreference {
     /// `node.labels.zone`, `engine.labels.rack`, `node.hostname`.
     #[prost(string, tag = "1")]
     pub over: String,
-    /// The maximum difference between two values. Tasks wait rather than exceed it. 0 for a preference only.
+    /// The maximum difference between two values. Tasks wait rather than exceed it. 0 for a
+    /// preference only.
     #[prost(uint32, tag = "2")]
     pub max_skew: u32,
 }
@@ -404,10 +405,12 @@ pub struct EndpointSpec {
     /// Whether tasks of the node that is asked are preferred while there is one.
     #[prost(bool, tag = "3")]
     pub prefer_local: bool,
-    /// How long a task may keep its open connections while it drains, in milliseconds; `None` for 10 s.
+    /// How long a task may keep its open connections while it drains, in milliseconds; `None` for
+    /// 10 s.
     #[prost(uint64, optional, tag = "4")]
     pub drain_ms: Option<u64>,
-    /// Requested virtual addresses, by the name of the network. On other networks, the managers choose one.
+    /// Requested virtual addresses, by the name of the network. On other networks, the managers
+    /// choose one.
     #[prost(btree_map = "string, string", tag = "5")]
     pub addresses: BTreeMap<String, String>,
 }
@@ -450,8 +453,8 @@ pub struct PortSpec {
     /// On every node, or where the task is.
     #[prost(enumeration = "PublishMode", tag = "5")]
     pub mode: i32,
-    /// The only address of the nodes on which the port is published; empty for all. With mode `ingress` it must be a loopback address, and
-    /// each node only answers itself.
+    /// The only address of the nodes on which the port is published; empty for all. With mode
+    /// `ingress` it must be a loopback address, and each node only answers itself.
     #[prost(string, tag = "6")]
     pub host_ip: String,
 }

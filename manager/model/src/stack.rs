@@ -19,7 +19,8 @@ pub struct Stack {
     /// Number of the newest deployment, from 1; 0 if it has none.
     #[prost(uint64, tag = "4")]
     pub deployment: u64,
-    /// Whether it is being removed: services in reverse order of their dependencies, then the stack.
+    /// Whether it is being removed: services in reverse order of their dependencies, then the
+    /// stack.
     #[prost(bool, tag = "5")]
     pub removing: bool,
 }
@@ -52,8 +53,8 @@ pub struct Deployment {
     /// For people: `stack up`, `rollback to 3`.
     #[prost(string, tag = "6")]
     pub reason: String,
-    /// Why it failed, for people: `rolled back: shop_web: 1 of 3 tasks failed`. Stored when the next deployment replaces it; empty if it
-    /// succeeded.
+    /// Why it failed, for people: `rolled back: shop_web: 1 of 3 tasks failed`. Stored when the
+    /// next deployment replaces it; empty if it succeeded.
     #[prost(string, tag = "7")]
     pub trouble: String,
 }
@@ -77,8 +78,8 @@ pub struct StackSpec {
     /// Its networks.
     #[prost(message, repeated, tag = "3")]
     pub networks: Vec<NetworkSpec>,
-    /// Its secrets. Their names end with a digest of the content, so that changed content makes a new secret. In stored deployments, the
-    /// content is empty.
+    /// Its secrets. Their names end with a digest of the content, so that changed content makes a
+    /// new secret. In stored deployments, the content is empty.
     #[prost(message, repeated, tag = "4")]
     pub secrets: Vec<SecretSpec>,
     /// Its configs, likewise.

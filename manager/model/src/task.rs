@@ -2,7 +2,8 @@
 
 use crate::Meta;
 
-/// One attempt to run one slot of a service. It is assigned to a node once, and its state only moves forward.
+/// One attempt to run one slot of a service. It is assigned to a node once, and its state only
+/// moves forward.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Task {
     /// Drawn when it was made.
@@ -47,7 +48,8 @@ pub struct Task {
     /// Its host ports, as allocated.
     #[prost(message, repeated, tag = "15")]
     pub ports: Vec<crate::PortSpec>,
-    /// Since when it is draining, before it is stopped: milliseconds since 1970 (UTC); 0 if it isn't.
+    /// Since when it is draining, before it is stopped: milliseconds since 1970 (UTC); 0 if it
+    /// isn't.
     #[prost(int64, tag = "16")]
     pub draining_ms: i64,
     /// Volumes (by name) and paths that its node had before. If one that the task mounts is
@@ -110,8 +112,8 @@ impl TaskStatus {
         self
     }
 
-    /// Whether it ended through no fault of its own. A task that is interrupted right after its start
-    /// may well be the reason.
+    /// Whether it ended through no fault of its own. A task that is interrupted right after its
+    /// start may well be the reason.
     pub fn was_interrupted(&self) -> bool {
         const STARTUP_MS: i64 = 5_000;
         self.cause() == Cause::Interrupted && self.ran_ms() >= STARTUP_MS

@@ -18,15 +18,16 @@ impl Acks {
         Acks { covered: None }
     }
 
-    /// `covered` has, for each node ID, the version up to which the node has nothing left to program. A node that isn't in it has
-    /// programmed nothing.
+    /// `covered` has, for each node ID, the version up to which the node has nothing left to
+    /// program. A node that isn't in it has programmed nothing.
     pub fn new(covered: BTreeMap<String, u64>) -> Self {
         Acks {
             covered: Some(covered),
         }
     }
 
-    /// The sorted names of the nodes that have not programmed a version yet. Nodes that are down are ignored.
+    /// The sorted names of the nodes that have not programmed a version yet. Nodes that are down
+    /// are ignored.
     pub fn missing(&self, view: &View, version: u64) -> Vec<String> {
         let mut names: Vec<String> = self
             .lagging(view, version)

@@ -1,4 +1,5 @@
-//! Placement constraints, such as `node.labels.disk == ssd`. Syntax and meaning are those of SwarmKit.
+//! Placement constraints, such as `node.labels.disk == ssd`. Syntax and meaning are those of
+//! SwarmKit.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -77,7 +78,8 @@ const ENGINE_LABELS: &str = "engine.labels.";
 const KEYS: &str = "node.id, node.hostname, node.ip, node.role, node.platform.os, node.platform.arch, node.labels.<name> or engine.labels.<name>";
 
 impl Constraint {
-    /// Reads `<key> == <value>` or `<key> != <value>`. The error names the expression and says what to write.
+    /// Reads `<key> == <value>` or `<key> != <value>`. The error names the expression and says what
+    /// to write.
     pub fn parse(expression: &str) -> Result<Self, ConstraintError> {
         let wrong = |why| ConstraintError {
             expression: expression.trim().to_owned(),

@@ -1,5 +1,6 @@
-//! How a task that receives requests is stopped. First its successor must be ready and every node must know it. Then the task drains, and
-//! when every node knows that too, it is told to stop. A task without requests stops at once.
+//! How a task that receives requests is stopped. First its successor must be ready and every node
+//! must know it. Then the task drains, and when every node knows that too, it is told to stop. A
+//! task without requests stops at once.
 
 use model::{Revision, Service, Task};
 use store::View;
@@ -30,7 +31,8 @@ pub(crate) struct Wait {
     pub(crate) since_ms: i64,
 }
 
-/// The next step for a task that has to stop. `successor` is the task that replaces it, if that one already receives requests.
+/// The next step for a task that has to stop. `successor` is the task that replaces it, if that one
+/// already receives requests.
 pub(crate) fn next(view: &View, acks: &Acks, task: &Task, successor: Option<&Task>) -> Step {
     if !is_runnable(task) || !may_be_sent_to(view, task) {
         return Step::End;
@@ -68,7 +70,8 @@ pub(crate) fn slow_nodes_message(nodes: &[String]) -> String {
     }
 }
 
-/// Whether nodes send requests to tasks of a revision: they are attached to a network of the cluster.
+/// Whether nodes send requests to tasks of a revision: they are attached to a network of the
+/// cluster.
 pub(crate) fn is_balanced(service: &Service, revision: Option<&Revision>) -> bool {
     let task = revision.map_or(&service.spec.task, |revision| &revision.task);
     allocator::attached_networks(task).next().is_some()

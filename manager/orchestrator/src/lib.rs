@@ -1,21 +1,24 @@
 #![forbid(unsafe_code)]
-//! All decisions of the managers about services. The input is the state ([`store::View`]), the time and new IDs; the output is a [`Plan`]
-//! of changes, which the caller commits. There is no clock, no randomness, no file access and no async task, so the same input gives the
-//! same plan.
+//! All decisions of the managers about services. The input is the state ([`store::View`]), the time
+//! and new IDs; the output is a [`Plan`] of changes, which the caller commits. There is no clock,
+//! no randomness, no file access and no async task, so the same input gives the same plan.
 //!
-//! - [`service`]: the tasks of a service: slots, restarts, jobs. [`rollout`] paces updates, [`gate`] delays starts, [`restart`] delays
-//!   restarts, and [`reaper`] removes old tasks. Before a task stops, every node must know that it no longer receives requests (`drain`,
-//!   [`acks`]).
+//! - [`service`]: the tasks of a service: slots, restarts, jobs. [`rollout`] paces updates,
+//!   [`gate`] delays starts, [`restart`] delays restarts, and [`reaper`] removes old tasks. Before
+//!   a task stops, every node must know that it no longer receives requests (`drain`, [`acks`]).
 //! - [`planner`]: what is planned when, and how plans become transactions.
 //! - [`status`]: the progress of a service, for people. [`stability`]: whether its tasks work.
-//! - [`scheduler`]: which node runs a task, or why none can. [`constraint`]: placement constraints. [`data`]: which nodes have the
-//!   volumes and directories that a task needs.
-//! - [`allocator`]: ranges of networks, virtual addresses, published ports, node numbers. [`endpoints`]: where the tasks of services are
-//!   reached.
-//! - [`stack`]: deployments and removals of stacks. [`autoscale`]: changes of the number of replicas.
-//! - [`images`]: which nodes keep an image that was pushed to the cluster, and who downloads a layer from whom.
+//! - [`scheduler`]: which node runs a task, or why none can. [`constraint`]: placement constraints.
+//!   [`data`]: which nodes have the volumes and directories that a task needs.
+//! - [`allocator`]: ranges of networks, virtual addresses, published ports, node numbers.
+//!   [`endpoints`]: where the tasks of services are reached.
+//! - [`stack`]: deployments and removals of stacks. [`autoscale`]: changes of the number of
+//!   replicas.
+//! - [`images`]: which nodes keep an image that was pushed to the cluster, and who downloads a
+//!   layer from whom.
 //!
-//! Invariant: planning twice changes nothing. After a plan is committed, the next one is empty or makes further progress.
+//! Invariant: planning twice changes nothing. After a plan is committed, the next one is empty or
+//! makes further progress.
 //!
 //! # `minictl stack up`
 //!
@@ -43,25 +46,33 @@
 //!    └─ minirun monitor ─ health checks ─ health.json ─ inotify ─ worker                                task: Running
 //! ```
 //!
-//! - **`stack up` only watches.** It asks for the stack (`GetStack`) whenever a task, a service or a stack changes, until everything runs. If you interrupt it, the
-//!   deployment continues.
-//! - **Revisions.** A task refers to its service and the number of a *revision*, an object that never changes. A rollback asks for an older number, and tasks that
-//!   still have that revision stay. A change that affects no task (replicas, labels, gates) creates no revision.
-//! - **Plans are pure functions** of the state, the time and a source of IDs. What must survive a leader is in the store: rollouts, opened gates, waits with their
-//!   deadlines, restart attempts and pauses. A new leader continues from there.
-//! - **Rounds.** Events mark services as *dirty*, and only those are planned. A round plans on a *speculative* view, which already contains what this round has
-//!   allocated and placed. Each plan is committed on the versions that it saw; if another change came first, it is made again. When nothing happens, planning again
-//!   changes nothing.
-//! - **Claims.** The leader and the nodes both change tasks. So the leader claims the tasks that a plan is about to change. Reports that arrived before are written
-//!   first, and the plan is made again; later reports wait. Neither can block the other for ever.
-//! - **A gate only holds back the start.** A waiting task already has its node, image, networks and container. So waiting costs no time for pulling, and you learn
-//!   early if a task cannot be placed or its image cannot be pulled. The gate opens when one view of the state shows the dependency as healthy, and remembers the
-//!   version of that view.
-//! - **A task never changes its node, and its state only moves forward.** A report that would take it back is dropped. To run elsewhere, the slot gets another
-//!   task. No task starts while another one of its slot may be alive, except when it replaces that one start-first. On a node that is down, no task counts as
-//!   alive: all are replaced at once, and ended when the node comes back.
-//! - **A slot stays with its data**, which is the exception to that. The scheduler stores a `DataClaim` before it assigns a task with a local volume or a bind
-//!   mount. Nodes report which volumes and paths they have, and reject a task whose claimed data is missing (`docs/guides/data.md`).
+//! - **`stack up` only watches.** It asks for the stack (`GetStack`) whenever a task, a service or
+//!   a stack changes, until everything runs. If you interrupt it, the deployment continues.
+//! - **Revisions.** A task refers to its service and the number of a *revision*, an object that
+//!   never changes. A rollback asks for an older number, and tasks that still have that revision
+//!   stay. A change that affects no task (replicas, labels, gates) creates no revision.
+//! - **Plans are pure functions** of the state, the time and a source of IDs. What must survive a
+//!   leader is in the store: rollouts, opened gates, waits with their deadlines, restart attempts
+//!   and pauses. A new leader continues from there.
+//! - **Rounds.** Events mark services as *dirty*, and only those are planned. A round plans on a
+//!   *speculative* view, which already contains what this round has allocated and placed. Each plan
+//!   is committed on the versions that it saw; if another change came first, it is made again. When
+//!   nothing happens, planning again changes nothing.
+//! - **Claims.** The leader and the nodes both change tasks. So the leader claims the tasks that a
+//!   plan is about to change. Reports that arrived before are written first, and the plan is made
+//!   again; later reports wait. Neither can block the other for ever.
+//! - **A gate only holds back the start.** A waiting task already has its node, image, networks and
+//!   container. So waiting costs no time for pulling, and you learn early if a task cannot be
+//!   placed or its image cannot be pulled. The gate opens when one view of the state shows the
+//!   dependency as healthy, and remembers the version of that view.
+//! - **A task never changes its node, and its state only moves forward.** A report that would take
+//!   it back is dropped. To run elsewhere, the slot gets another task. No task starts while another
+//!   one of its slot may be alive, except when it replaces that one start-first. On a node that is
+//!   down, no task counts as alive: all are replaced at once, and ended when the node comes back.
+//! - **A slot stays with its data**, which is the exception to that. The scheduler stores a
+//!   `DataClaim` before it assigns a task with a local volume or a bind mount. Nodes report which
+//!   volumes and paths they have, and reject a task whose claimed data is missing
+//!   (`docs/guides/data.md`).
 //!
 //! # A task leaves its service
 //!
@@ -73,9 +84,11 @@
 //!    ├─ Shutdown      is committed; the task's own node waits for its open connections, and then sends the signal
 //! ```
 //!
-//! Each message to a node has the version of the state that it describes. When the node's kernel is up to date, the node reports that version as `programmed`. Only
-//! the leader knows how far each node is; a new leader learns it from the first report of each session. A node that is down does not have to acknowledge. One that
-//! is silent and not yet down is named, and waited for up to 30 s. No step waits for a fixed time.
+//! Each message to a node has the version of the state that it describes. When the node's kernel is
+//! up to date, the node reports that version as `programmed`. Only the leader knows how far each
+//! node is; a new leader learns it from the first report of each session. A node that is down does
+//! not have to acknowledge. One that is silent and not yet down is named, and waited for up to 30
+//! s. No step waits for a fixed time.
 
 pub mod acks;
 pub mod allocator;

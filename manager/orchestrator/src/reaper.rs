@@ -1,8 +1,9 @@
 //! Removes old tasks and revisions.
 //!
-//! Each slot keeps as many ended tasks as the cluster's `task_history` says. Tasks that were scaled down, of earlier runs of a job, and of
-//! removed nodes are not kept. Tasks of a slot that is no longer used are kept for ten minutes. Tasks of a node that is down are kept until
-//! the node is back or removed, because they may still be running.
+//! Each slot keeps as many ended tasks as the cluster's `task_history` says. Tasks that were scaled
+//! down, of earlier runs of a job, and of removed nodes are not kept. Tasks of a slot that is no
+//! longer used are kept for ten minutes. Tasks of a node that is down are kept until the node is
+//! back or removed, because they may still be running.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -23,7 +24,8 @@ const UNUSED_MS: i64 = 600_000;
 /// The number of newest revisions that are always kept.
 const KEPT_REVISIONS: usize = 10;
 
-/// Removes old tasks and revisions of a service. [`crate::service::reconcile`] does this when there is nothing else to do.
+/// Removes old tasks and revisions of a service. [`crate::service::reconcile`] does this when there
+/// is nothing else to do.
 pub fn reap(view: &View, service_id: &str, now_ms: i64) -> Plan {
     match view.services().get(service_id) {
         Some(service) => forget(view, service, &Slots::of(view, service_id), now_ms),

@@ -1,4 +1,5 @@
-//! Backup and restore of the whole state of a cluster. The file contains the keys of the cluster, so whoever has it can add nodes.
+//! Backup and restore of the whole state of a cluster. The file contains the keys of the cluster,
+//! so whoever has it can add nodes.
 
 use std::path::Path;
 
@@ -30,8 +31,8 @@ pub enum BackupError {
     Damaged(String),
 }
 
-/// Writes a backup: magic, then the length (u64, little endian) and the bytes of each record, then a length of all ones, and SHA-256 of
-/// everything before.
+/// Writes a backup: magic, then the length (u64, little endian) and the bytes of each record, then
+/// a length of all ones, and SHA-256 of everything before.
 pub fn write(state: State) -> impl Iterator<Item = Bytes> + Send {
     let mut digest = Sha256::new();
     let mut pending = BytesMut::from(&MAGIC[..]);
@@ -94,7 +95,8 @@ pub(crate) async fn stream(
     ))
 }
 
-/// The first manager of a cluster that is restored from a backup, or that is forced to continue after its majority was lost.
+/// The first manager of a cluster that is restored from a backup, or that is forced to continue
+/// after its majority was lost.
 pub struct Founder {
     /// Its node.
     pub node_id: String,
@@ -173,7 +175,8 @@ pub async fn admit(manager: &Manager, node: model::Node) -> Result<(), Status> {
     admitted.await.map(|_| ())
 }
 
-/// After a forced start, this node is the only manager. The others are workers until they join again.
+/// After a forced start, this node is the only manager. The others are workers until they join
+/// again.
 pub async fn settle(
     manager: &Manager,
     founder: &Founder,

@@ -1,5 +1,6 @@
-//! Replies of the leader that another manager forwards. If the leader is lost in the middle of a reply, the reply ends with a proper
-//! status. So the caller keeps its connection and can retry over it.
+//! Replies of the leader that another manager forwards. If the leader is lost in the middle of a
+//! reply, the reply ends with a proper status. So the caller keeps its connection and can retry
+//! over it.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

@@ -111,7 +111,8 @@ impl Gateway {
             Err(Refusal::ByView(status, _) | Refusal::Final(status)) => return Err(status.clone()),
         };
         if caller.is_stranger() {
-            // Only a complete request goes on: tonic reserves the memory that a message announces, here or at the leader.
+            // Only a complete request goes on: tonic reserves the memory that a message announces,
+            // here or at the leader.
             request = receive(request, MAX_UNAUTHENTICATED_BYTES)
                 .await?
                 .map(Body::new);
@@ -132,7 +133,8 @@ impl Gateway {
         }
         let caller = match admitted {
             Ok(caller) => caller,
-            // If this manager leads, nobody knows more than it does, but it may only just have been elected.
+            // If this manager leads, nobody knows more than it does, but it may only just have been
+            // elected.
             Err(_) => {
                 self.manager.read().await?;
                 self.check_access(&request).map_err(Refusal::into_status)?
@@ -143,7 +145,8 @@ impl Gateway {
         Ok(answered.unwrap_or_else(|never| match never {}))
     }
 
-    /// Checks the caller's access. If only this manager's replica refuses it, which may be outdated, the leader decides.
+    /// Checks the caller's access. If only this manager's replica refuses it, which may be
+    /// outdated, the leader decides.
     fn check_access(&self, request: &Request<Body>) -> Result<Caller, Refusal> {
         if self.origin == Origin::Socket {
             return Ok(Caller::person());
@@ -162,8 +165,8 @@ impl Gateway {
         )
     }
 
-    /// Forwards the registration of a node. When the leader is lost, thousands of nodes register at once. Their requests are sent to the
-    /// next leader, so that they don't have to retry.
+    /// Forwards the registration of a node. When the leader is lost, thousands of nodes register at
+    /// once. Their requests are sent to the next leader, so that they don't have to retry.
     async fn begin_session(
         &self,
         request: Request<Body>,
@@ -228,7 +231,8 @@ impl Gateway {
         let channel = channel.ready().await.map_err(lost)?;
         tokio::select! {
             answered = channel.call(request) => answered.map(|answered| answered.map(CompleteBody::wrap)).map_err(lost),
-            // A leader that is frozen or cut off would otherwise hold up the request until its connection times out.
+            // A leader that is frozen or cut off would otherwise hold up the request until its
+            // connection times out.
             () = self.manager.succeeded(leader) => Err(unreachable(
                 "another manager leads now; it is unknown whether the request was carried out".to_owned(),
             )),
@@ -236,8 +240,8 @@ impl Gateway {
     }
 }
 
-/// A header whose value changes each time. It is marked as sensitive, so that HPACK doesn't store it: the table would take some kilobytes
-/// for each of thousands of nodes.
+/// A header whose value changes each time. It is marked as sensitive, so that HPACK doesn't store
+/// it: the table would take some kilobytes for each of thousands of nodes.
 fn passing(value: &str) -> Result<HeaderValue, InvalidHeaderValue> {
     let mut header = HeaderValue::from_str(value)?;
     header.set_sensitive(true);

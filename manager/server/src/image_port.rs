@@ -14,9 +14,11 @@ use crate::gate::Connection;
 use crate::listener::Listening;
 use crate::tls::Tls;
 
-/// Serves `routes` to hosts with a certificate of this cluster, until it is dropped. Each request has a [`CallingNode`].
+/// Serves `routes` to hosts with a certificate of this cluster, until it is dropped. Each request
+/// has a [`CallingNode`].
 ///
-/// A certificate may be that of a removed node, so a service has to ask the leader before it answers.
+/// A certificate may be that of a removed node, so a service has to ask the leader before it
+/// answers.
 ///
 /// # Errors
 /// If the server fails.

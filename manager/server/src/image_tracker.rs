@@ -1,6 +1,7 @@
 //! The leader's memory of images: what nodes have reported, and who is downloading which blob.
 //!
-//! A new leader starts without it. Nodes report again, and the store says which nodes have complete images.
+//! A new leader starts without it. Nodes report again, and the store says which nodes have complete
+//! images.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,7 +26,8 @@ pub(crate) struct ImageTracker {
     reported: Notify,
     /// Changes when nodes may have something to fetch or remove.
     work: watch::Sender<()>,
-    /// By image and digest. The same layer in another image is tracked apart, because other nodes may have access to that one.
+    /// By image and digest. The same layer in another image is tracked apart, because other nodes
+    /// may have access to that one.
     blobs: Mutex<BTreeMap<(String, String), TrackedBlob>>,
 }
 

@@ -24,8 +24,9 @@ use crate::unauthenticated::{
 
 /// The timeout of a TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The length of the kernel's queue of new connections (listen(2); limited by `net.core.somaxconn`). If it is full, a client retries after
-/// one second, then two, then four. When a manager is lost, thousands of nodes connect to the others at once.
+/// The length of the kernel's queue of new connections (listen(2); limited by
+/// `net.core.somaxconn`). If it is full, a client retries after one second, then two, then four.
+/// When a manager is lost, thousands of nodes connect to the others at once.
 const BACKLOG: u32 = 16_384;
 
 /// A port that is bound, but not served yet.
@@ -75,7 +76,8 @@ impl Listening {
         }
     }
 
-    /// Returns the connections of nodes after their handshake, and closes all others. Ends when the receiver is dropped.
+    /// Returns the connections of nodes after their handshake, and closes all others. Ends when the
+    /// receiver is dropped.
     pub(crate) fn connections_of_nodes(self, tls: Tls) -> mpsc::Receiver<io::Result<Incoming>> {
         let (queue, connections) = mpsc::channel(64);
         tokio::spawn(async move {

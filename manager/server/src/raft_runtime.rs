@@ -1,5 +1,5 @@
-//! A separate thread for Raft. Heartbeats must be sent and answered in time even if the other threads are busy, or the group would elect a
-//! new leader just when there is most to do.
+//! A separate thread for Raft. Heartbeats must be sent and answered in time even if the other
+//! threads are busy, or the group would elect a new leader just when there is most to do.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -11,7 +11,8 @@ use tokio::task::JoinHandle;
 
 /// The nice value of the thread. It needs root, and has little effect.
 const NICE: i32 = -15;
-/// The nice value of its blocking threads, which apply log entries and plan for services. Everything else waits for them.
+/// The nice value of its blocking threads, which apply log entries and plan for services.
+/// Everything else waits for them.
 const BLOCKING_NICE: i32 = -10;
 /// The maximum number of these threads, and how long idle ones are kept.
 const BLOCKING_THREADS: usize = 4;

@@ -37,7 +37,8 @@ struct EventLog {
 struct Inbox {
     batches: VecDeque<Arc<[Event]>>,
     waiting: usize,
-    /// There were too many events, or the state was replaced, so the whole state has to be read again.
+    /// There were too many events, or the state was replaced, so the whole state has to be read
+    /// again.
     lost: bool,
 }
 
@@ -127,7 +128,8 @@ impl Replica {
 }
 
 impl Follower {
-    /// The current view, and the events since the last call; `None` if the whole state has to be read again.
+    /// The current view, and the events since the last call; `None` if the whole state has to be
+    /// read again.
     pub(crate) fn take(&mut self) -> (View, Option<Vec<Arc<[Event]>>>) {
         let _events = self.replica.events();
         let view = self.replica.view();

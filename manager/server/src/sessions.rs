@@ -1,4 +1,5 @@
-//! Sessions of nodes. Only the leader has them, in memory. A new leader starts without any, and gives nodes more time at first.
+//! Sessions of nodes. Only the leader has them, in memory. A new leader starts without any, and
+//! gives nodes more time at first.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,8 +11,8 @@ use crate::dispatcher::{Laggards, SessionStreams};
 
 /// How many heartbeats may be missed.
 const MAX_MISSED_HEARTBEATS: u32 = 3;
-/// The approximate number of heartbeats that the leader receives per second. With many nodes, each sends them less often, because gossip
-/// notices failures sooner anyway.
+/// The approximate number of heartbeats that the leader receives per second. With many nodes, each
+/// sends them less often, because gossip notices failures sooner anyway.
 const MAX_HEARTBEATS_PER_SECOND: u64 = 500;
 /// After a change of the leader, nodes get this much more time to find the new one.
 const ELECTION_GRACE: Duration = Duration::from_secs(10);
@@ -79,8 +80,8 @@ impl Sessions {
         self.extend_all(now);
     }
 
-    /// Sets the interval of heartbeats. It is longer if there are many nodes. A longer interval applies at once, a shorter one from each
-    /// node's next heartbeat.
+    /// Sets the interval of heartbeats. It is longer if there are many nodes. A longer interval
+    /// applies at once, a shorter one from each node's next heartbeat.
     pub(crate) fn set_period(&mut self, period: Duration) {
         let before = self.grace();
         self.period = period;
@@ -120,7 +121,8 @@ impl Sessions {
         Opened { id, streams }
     }
 
-    /// A node was refused. The reason is shown until it registers. Returns whether the reason is new.
+    /// A node was refused. The reason is shown until it registers. Returns whether the reason is
+    /// new.
     pub(crate) fn refuse(&mut self, node: &str, reason: &str) -> bool {
         let known = self.refused.insert(node.to_owned(), reason.to_owned());
         known.as_deref() != Some(reason)
@@ -138,15 +140,17 @@ impl Sessions {
         self.reservations.entry(what).or_default().clone()
     }
 
-    /// The address of the node's session, if it differs from this one and the session is still active.
+    /// The address of the node's session, if it differs from this one and the session is still
+    /// active.
     pub(crate) fn other_address(&self, node: &str, from: &str, now: Instant) -> Option<String> {
         let session = self.nodes.get(node)?;
         let goes_on = session.id.is_some() && session.deadline > now;
         (goes_on && session.from != from).then(|| session.from.clone())
     }
 
-    /// Handles a heartbeat from this address. Only the node's own host knows the session ID, so this is its current address. Returns false
-    /// if the session has ended, and the node has to register again.
+    /// Handles a heartbeat from this address. Only the node's own host knows the session ID, so
+    /// this is its current address. Returns false if the session has ended, and the node has to
+    /// register again.
     pub(crate) fn heartbeat(&mut self, node: &str, id: &str, from: &str, now: Instant) -> bool {
         let deadline = now + self.grace();
         match self.nodes.get_mut(node) {
@@ -211,7 +215,8 @@ impl Sessions {
         gone
     }
 
-    /// This manager could not be reached, so all nodes get the same time as after a change of the leader.
+    /// This manager could not be reached, so all nodes get the same time as after a change of the
+    /// leader.
     pub(crate) fn extend_all(&mut self, now: Instant) {
         let deadline = now + self.grace() + ELECTION_GRACE;
         for session in self.nodes.values_mut() {
@@ -234,12 +239,14 @@ impl Sessions {
             .or_insert(Session::awaited(deadline));
     }
 
-    /// A node that could not be marked as down. It expires again at once, unless it has registered in the meantime.
+    /// A node that could not be marked as down. It expires again at once, unless it has registered
+    /// in the meantime.
     pub(crate) fn suspect(&mut self, node: String, now: Instant) {
         self.nodes.entry(node).or_insert(Session::awaited(now));
     }
 
-    /// Requests a heartbeat from a node that others can't reach. Returns false if that was already done.
+    /// Requests a heartbeat from a node that others can't reach. Returns false if that was already
+    /// done.
     pub(crate) fn request_heartbeat(&mut self, node: &str) -> bool {
         let Some(session) = self.nodes.get_mut(node) else {
             return false;

@@ -17,17 +17,20 @@ use crate::listener::{Incoming, Listening};
 use crate::manager::{Manager, ManagerError, ManagerSetup};
 use crate::{leader, services};
 
-/// The maximum number of requests that another manager may cancel at once. It forwards those of many nodes. Clients that cancel more are
-/// disconnected, because it may be an attack.
+/// The maximum number of requests that another manager may cancel at once. It forwards those of
+/// many nodes. Clients that cancel more are disconnected, because it may be an attack.
 const MAX_RESETS: usize = 100_000;
 
-/// The maximum duration of a connection without a node's certificate. A host that joins sends two requests, and gives up after ten seconds.
+/// The maximum duration of a connection without a node's certificate. A host that joins sends two
+/// requests, and gives up after ten seconds.
 const UNAUTHENTICATED_TIMEOUT: Duration = Duration::from_secs(20);
 /// How many requests may be under way on it.
 const MAX_REQUESTS: u32 = 2;
-/// The maximum size of a request's headers on it, in bytes (RFC 9113, section 6.5.2). One byte on the wire can stand for a whole header.
+/// The maximum size of a request's headers on it, in bytes (RFC 9113, section 6.5.2). One byte on
+/// the wire can stand for a whole header.
 const MAX_HEADER_BYTES: u32 = 1536;
-/// The flow-control window of such a connection, in bytes. It can't be smaller (RFC 9113, section 6.9.2).
+/// The flow-control window of such a connection, in bytes. It can't be smaller (RFC 9113, section
+/// 6.9.2).
 const WINDOW_BYTES: u32 = 65_535;
 
 impl Manager {

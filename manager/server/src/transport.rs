@@ -1,4 +1,5 @@
-//! Connections between managers: the Raft service over TLS, where each peer has to present the certificate of the expected node.
+//! Connections between managers: the Raft service over TLS, where each peer has to present the
+//! certificate of the expected node.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -33,12 +34,12 @@ pub(crate) struct Peers {
     moves: Arc<Mutex<Moves>>,
 }
 
-/// Current addresses of members whose address in the Raft group is outdated, by node ID and old address. A leader keeps the addresses that
-/// it had when it was elected.
+/// Current addresses of members whose address in the Raft group is outdated, by node ID and old
+/// address. A leader keeps the addresses that it had when it was elected.
 type Moves = BTreeMap<(String, String), String>;
 
-/// Channels by node ID and address, and the certificate that they use. The certificate is presented once per connection, so a renewed one
-/// needs new connections.
+/// Channels by node ID and address, and the certificate that they use. The certificate is presented
+/// once per connection, so a renewed one needs new connections.
 #[derive(Default)]
 struct Channels {
     certificate: String,
@@ -131,7 +132,8 @@ fn address_of(moves: &Mutex<Moves>, member: &Member) -> String {
     moved.unwrap_or(&member.address).clone()
 }
 
-/// Checks whether another process already runs as this manager, for example on a cloned host. Otherwise, it could vote twice.
+/// Checks whether another process already runs as this manager, for example on a cloned host.
+/// Otherwise, it could vote twice.
 pub async fn runs_elsewhere(tls: &Tls, address: &str, raft_id: u64) -> bool {
     let member = Member {
         node_id: tls.peer().node_id,
@@ -205,7 +207,8 @@ impl Transport for Peers {
     }
 }
 
-/// Sends the records of a snapshot. If one can't be read, the trailer is missing, so the receiver notices it.
+/// Sends the records of a snapshot. If one can't be read, the trailer is missing, so the receiver
+/// notices it.
 async fn send_all(mut records: SnapshotStream, tx: mpsc::Sender<RaftMessage>) -> io::Result<()> {
     while let Some(body) = records.next().await.transpose()? {
         if tx.send(RaftMessage { body }).await.is_err() {

@@ -1,5 +1,5 @@
-//! Limits the connections without a node's certificate, and decides which one is closed if there are too many. Also limits the connections
-//! of each worker.
+//! Limits the connections without a node's certificate, and decides which one is closed if there
+//! are too many. Also limits the connections of each worker.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -12,23 +12,27 @@ use std::time::{Duration, Instant};
 use connections::{Client, Connections};
 use tokio::sync::Notify;
 
-/// The maximum size of a request without a certificate. It contains a certificate request and the description of the host.
+/// The maximum size of a request without a certificate. It contains a certificate request and the
+/// description of the host.
 pub(crate) const MAX_UNAUTHENTICATED_BYTES: usize = 64 << 10;
 /// The maximum number of connections without a certificate. An idle one takes about 35 KB.
 const MAX_CONNECTIONS: usize = 512;
 /// Most of these from one address.
 const MAX_PER_ADDRESS: usize = 128;
-/// The most bytes that all these connections together may have received and sent, any of which may still be in a buffer. A join takes
-/// less than an equal share, so it is never the one that is closed.
+/// The most bytes that all these connections together may have received and sent, any of which may
+/// still be in a buffer. A join takes less than an equal share, so it is never the one that is
+/// closed.
 const MAX_TRAFFIC: usize = MAX_CONNECTIONS * (16 << 10);
-/// The minimum time before a connection may be closed to make room. A handshake takes some milliseconds, and some round trips.
+/// The minimum time before a connection may be closed to make room. A handshake takes some
+/// milliseconds, and some round trips.
 const MIN_TIME: Duration = Duration::from_secs(1);
-/// An address that has opened more connections than this without showing a node's certificate gets no minimum time. Otherwise some
-/// hundred addresses could keep all others waiting.
+/// An address that has opened more connections than this without showing a node's certificate gets
+/// no minimum time. Otherwise some hundred addresses could keep all others waiting.
 const MAX_PROTECTED: usize = 4;
 /// For how many addresses these attempts are counted. Then all are forgotten.
 const MAX_ADDRESSES: usize = 16_384;
-/// The maximum number of connections of one worker. It needs at most two, but broken ones count until they are noticed.
+/// The maximum number of connections of one worker. It needs at most two, but broken ones count
+/// until they are noticed.
 const MAX_PER_WORKER: usize = 32;
 
 /// The connections without a certificate. Clones share them.
@@ -38,7 +42,8 @@ pub(crate) struct UnauthenticatedConnections(Arc<Inner>);
 #[derive(Default)]
 struct Inner {
     all: Mutex<Connections<Client, Connection>>,
-    /// How many connections each address has opened since one of them showed a node's certificate. Locked after `all`.
+    /// How many connections each address has opened since one of them showed a node's certificate.
+    /// Locked after `all`.
     attempts: Mutex<HashMap<Client, usize>>,
     /// One of them has gone.
     left: Notify,
@@ -67,8 +72,9 @@ pub(crate) struct Permit {
 }
 
 impl UnauthenticatedConnections {
-    /// Waits for a permit for a connection. If an address has too many, its oldest one is closed. If there are too many in total, one
-    /// of an address with many attempts is closed, or else the oldest of all after its minimum time.
+    /// Waits for a permit for a connection. If an address has too many, its oldest one is closed.
+    /// If there are too many in total, one of an address with many attempts is closed, or else the
+    /// oldest of all after its minimum time.
     pub(crate) async fn admit(&self, address: IpAddr, connection: OwnedFd) -> Permit {
         let client = Client::from(address);
         while let Err(due) = self.make_room(client, Instant::now()) {
@@ -143,7 +149,8 @@ impl Permit {
         self.connections.attempts().remove(&self.client);
     }
 
-    /// Counts bytes that were received or sent. If all connections together have too many, those with the most are closed.
+    /// Counts bytes that were received or sent. If all connections together have too many, those
+    /// with the most are closed.
     ///
     /// # Errors
     /// If this connection has been closed. What the kernel still has for it must not be read.

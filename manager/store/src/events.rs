@@ -1,4 +1,5 @@
-//! Events for watchers. Only the newest are kept. Watchers that need older ones have to list the objects again.
+//! Events for watchers. Only the newest are kept. Watchers that need older ones have to list the
+//! objects again.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -86,7 +87,8 @@ event_objects!(
     DataClaim
 );
 
-/// The requested events are not kept any more. List the objects, and watch from the version of the list.
+/// The requested events are not kept any more. List the objects, and watch from the version of the
+/// list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "events up to version {oldest} are no longer kept (asked for those after {asked}): list again, then watch from there"

@@ -18,8 +18,9 @@ const VALUES: [u8; 256] = {
     values
 };
 
-/// A compact key for an ID or a name. Only texts that are not random IDs are allocated. Random IDs sort before those with a number
-/// (`<random ID>.<number>`, as revisions have), and those before others. Within each group, keys sort like their texts.
+/// A compact key for an ID or a name. Only texts that are not random IDs are allocated. Random IDs
+/// sort before those with a number (`<random ID>.<number>`, as revisions have), and those before
+/// others. Within each group, keys sort like their texts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Key(Form);
 
@@ -113,7 +114,8 @@ fn halves(number: u128) -> (u64, u64) {
     ((number >> 64) as u64, number as u64)
 }
 
-/// The smallest and the largest random ID with this prefix, as numbers; `None` if there can't be any.
+/// The smallest and the largest random ID with this prefix, as numbers; `None` if there can't be
+/// any.
 fn limits(prefix: &str) -> Option<(u128, u128)> {
     if prefix.len() > LENGTH {
         return None;
@@ -146,7 +148,8 @@ fn number(text: &[u8]) -> Option<u128> {
     if text.len() != LENGTH {
         return None;
     }
-    // No branch depends on a digit: digits and letters alternate at random, so half of them would be mispredicted.
+    // No branch depends on a digit: digits and letters alternate at random, so half of them would
+    // be mispredicted.
     let mut seen = 0;
     let mut parse = |digits: &[u8]| {
         digits.iter().fold(0u64, |number, character| {

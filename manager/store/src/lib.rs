@@ -1,9 +1,10 @@
 #![forbid(unsafe_code)]
 //! The replicated state of the cluster: tables of objects, changed by transactions.
 //!
-//! The leader builds a transaction on a view and proposes it, and every manager *applies* it. Applying checks again that the versions of its
-//! objects and the leader's term have not changed. So all managers refuse the same transactions. This crate uses no clock, no randomness, no
-//! files and no async tasks: times and IDs are part of the transaction.
+//! The leader builds a transaction on a view and proposes it, and every manager *applies* it.
+//! Applying checks again that the versions of its objects and the leader's term have not changed.
+//! So all managers refuse the same transactions. This crate uses no clock, no randomness, no files
+//! and no async tasks: times and IDs are part of the transaction.
 
 pub mod change;
 mod events;

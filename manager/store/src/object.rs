@@ -5,7 +5,8 @@ use model::{
     Service, Stack, Task,
 };
 
-/// The index by owner: the service of tasks, revisions and claims, the stack of services and other objects.
+/// The index by owner: the service of tasks, revisions and claims, the stack of services and other
+/// objects.
 pub(crate) const BY_OWNER: usize = 0;
 /// The index of tasks and claims by node.
 pub(crate) const BY_NODE: usize = 1;

@@ -73,7 +73,8 @@ pub enum RestoreError {
 }
 
 impl State {
-    /// Converts the state to records: a header, the objects by table and ID, and the remembered requests by age.
+    /// Converts the state to records: a header, the objects by table and ID, and the remembered
+    /// requests by age.
     pub fn records(self) -> impl Iterator<Item = Bytes> + Send + Sync {
         let level = self.cluster().map_or(0, |cluster| cluster.feature_level);
         let head = Part::Head(Head {

@@ -177,14 +177,16 @@ impl State {
         self.requests.get(request_id)
     }
 
-    /// Advances to the log entry at `version`, which was written in `term`. Call this before applying its transactions.
+    /// Advances to the log entry at `version`, which was written in `term`. Call this before
+    /// applying its transactions.
     pub fn advance(&mut self, term: u64, version: u64) {
         debug_assert!(version >= self.version, "entries are applied in order");
         self.version = version;
         self.term = term;
     }
 
-    /// Applies a transaction of the current log entry (see [`State::advance`]) completely, or not at all.
+    /// Applies a transaction of the current log entry (see [`State::advance`]) completely, or not
+    /// at all.
     pub fn apply(&mut self, transaction: Transaction) -> Applied {
         if let Some(reply) = self.requests.get(transaction.request_id.as_str()) {
             return Applied {

@@ -110,7 +110,8 @@ impl<T: Stored> Table<T> {
         self.check_name(object)
     }
 
-    /// Checks that an object can be replaced by this one, which is based on the version in its `meta`.
+    /// Checks that an object can be replaced by this one, which is based on the version in its
+    /// `meta`.
     pub(crate) fn check_update(&self, object: &T) -> Result<(), Refusal> {
         self.check_version(object.id(), object.meta().version)?;
         self.check_name(object)

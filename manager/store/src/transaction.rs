@@ -5,8 +5,8 @@ use crate::change::Change;
 /// Changes that are applied together or not at all.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Transaction {
-    /// Chosen by the client. A second transaction with the same ID changes nothing and gets the same reply, unless the first was refused. May be
-    /// empty.
+    /// Chosen by the client. A second transaction with the same ID changes nothing and gets the
+    /// same reply, unless the first was refused. May be empty.
     #[prost(string, tag = "1")]
     pub request_id: String,
     /// The feature level that is needed to apply it.

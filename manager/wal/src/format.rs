@@ -4,8 +4,9 @@
 //! header   "MINIWAL1" | format u32 = 1 | first sequence u64 | length of the file u64 | crc32c u32 (of the 28 bytes before)
 //! record   length u32 | crc32c u32 | kind u8 | sequence u64 | payload        length counts kind, sequence and payload
 //! ```
-//! The checksum covers the length and what follows it. A length of 0 is the end of what was written. Records are numbered
-//! through all segments, so that neither a lost nor a stale one goes unseen.
+//! The checksum covers the length and what follows it. A length of 0 is the end of what was
+//! written. Records are numbered through all segments, so that neither a lost nor a stale one goes
+//! unseen.
 //!
 //! | kind | payload |
 //! |---|---|
@@ -192,8 +193,8 @@ pub fn parse(bytes: &[u8]) -> (Parsed<'_>, usize) {
     )
 }
 
-/// Whether `bytes` prove that the record `sequence` was durable: a commit says so, or there is a record after a later commit, since that was
-/// written only after syncing the commit.
+/// Whether `bytes` prove that the record `sequence` was durable: a commit says so, or there is a
+/// record after a later commit, since that was written only after syncing the commit.
 pub fn proves_durable(bytes: &[u8], sequence: u64) -> bool {
     let plausible = sequence..=sequence.saturating_add(bytes.len() as u64);
     let mut ended = false;

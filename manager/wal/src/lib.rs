@@ -1,27 +1,30 @@
 #![forbid(unsafe_code)]
 //! A durable write-ahead log.
 //!
-//! It holds entries at consecutive positions (from 1), one *vote* (the last one counts) and one *purge marker*; all of them are
-//! opaque bytes, encrypted by a [`Cipher`]. Changes that are submitted while the disk is busy are written together and synced once (group
-//! commit).
+//! It holds entries at consecutive positions (from 1), one *vote* (the last one counts) and one
+//! *purge marker*; all of them are opaque bytes, encrypted by a [`Cipher`]. Changes that are
+//! submitted while the disk is busy are written together and synced once (group commit).
 //!
 //! ## On disk
-//! Files `wal-<sequence, 20 digits>.seg` of 16 MiB, zeroed when they are made, so that a sync writes data and no metadata. Each is a header
-//! and records (see [`format`](mod@format)), numbered through all files. What is synced together ends with a *commit* record. Each
-//! file begins with the vote and the purge marker, so that older files can go when their entries are purged.
+//! Files `wal-<sequence, 20 digits>.seg` of 16 MiB, zeroed when they are made, so that a sync
+//! writes data and no metadata. Each is a header and records (see [`format`](mod@format)), numbered
+//! through all files. What is synced together ends with a *commit* record. Each file begins with
+//! the vote and the purge marker, so that older files can go when their entries are purged.
 //!
 //! ## After a crash
-//! At most one commit can be incomplete: the one that was being written. Data after the last whole commit is cut off
-//! ([`Log::repaired`]); it was never acknowledged. Damage before a whole commit can't come from a crash: the log refuses to open and changes
-//! nothing ([`WalError::Corrupt`]). A flipped bit in the last commit looks like a torn write and is removed too;
-//! so does one in the end of the commit before it, if the last one is torn. Everything that opening finds is synced before it is used, because a
-//! killed process may leave records only in the page cache.
+//! At most one commit can be incomplete: the one that was being written. Data after the last whole
+//! commit is cut off ([`Log::repaired`]); it was never acknowledged. Damage before a whole commit
+//! can't come from a crash: the log refuses to open and changes nothing ([`WalError::Corrupt`]). A
+//! flipped bit in the last commit looks like a torn write and is removed too; so does one in the
+//! end of the commit before it, if the last one is torn. Everything that opening finds is synced
+//! before it is used, because a killed process may leave records only in the page cache.
 //!
-//! A segment is removed when all its entries are purged on disk, the oldest first. So a missing segment is detected at the start and between two
-//! others, but not at the end.
+//! A segment is removed when all its entries are purged on disk, the oldest first. So a missing
+//! segment is detected at the start and between two others, but not at the end.
 //!
-//! After a failed write or sync, the content of the disk is unknown: after a failed fsync, the kernel may discard the data and report success the next
-//! time. So every later change fails until the log is opened again.
+//! After a failed write or sync, the content of the disk is unknown: after a failed fsync, the
+//! kernel may discard the data and report success the next time. So every later change fails until
+//! the log is opened again.
 
 mod disk;
 mod error;

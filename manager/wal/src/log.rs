@@ -52,7 +52,8 @@ pub enum Change {
 
 pub(crate) type Shared<F> = Arc<RwLock<Memory<F>>>;
 
-/// The log, synchronous: a change is shown by [`Log::show`], staged by [`Log::stage`] and durable after [`Log::sync`].
+/// The log, synchronous: a change is shown by [`Log::show`], staged by [`Log::stage`] and durable
+/// after [`Log::sync`].
 pub struct Log<D: Disk> {
     segments: Segments<D>,
     cipher: Arc<dyn Cipher>,
@@ -62,7 +63,8 @@ pub struct Log<D: Disk> {
     staged_bytes: usize,
     /// For each staged entry: its index in `staged`, its position, and its ticket.
     entries: Vec<(usize, u64, u32)>,
-    /// The vote and the purge marker on disk, which a new segment repeats. Readers may see newer ones.
+    /// The vote and the purge marker on disk, which a new segment repeats. Readers may see newer
+    /// ones.
     written: Start,
     /// The same after what is staged.
     next: Start,

@@ -23,7 +23,8 @@ struct Content {
 struct Shared {
     names: BTreeMap<String, Contents>,
     durable_names: BTreeMap<String, Contents>,
-    /// Changes of names since the directory was synced. A crash keeps the first ones, like a journal.
+    /// Changes of names since the directory was synced. A crash keeps the first ones, like a
+    /// journal.
     unsynced_names: Vec<NameChange>,
     faults: Faults,
     syncs: u64,
@@ -96,7 +97,8 @@ impl MemDisk {
         Self::default()
     }
 
-    /// The disk after a power cut. Each unsynced write is complete, torn or lost, depending on `seed`.
+    /// The disk after a power cut. Each unsynced write is complete, torn or lost, depending on
+    /// `seed`.
     pub fn crash(&self, seed: u64) -> MemDisk {
         let mut random = seed;
         let mut draw = move || {

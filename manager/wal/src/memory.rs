@@ -195,7 +195,8 @@ impl<F> Memory<F> {
         }
     }
 
-    /// Finds the entries of a range: at least one if there are any, and not many more than `max_bytes`.
+    /// Finds the entries of a range: at least one if there are any, and not many more than
+    /// `max_bytes`.
     pub(crate) fn find(&self, range: RangeInclusive<u64>, max_bytes: usize) -> Vec<Found<F>> {
         let (Some(first), Some(last)) = (self.first_index(), self.last_index()) else {
             return Vec::new();

@@ -36,8 +36,8 @@ pub trait Submit: Send + Sync + 'static {
     fn last_index(&self) -> Option<u64>;
 }
 
-/// A log that is written by its own thread ([`Writer::spawn`]), or by the caller ([`Writer::inline`]). Dropping it waits until all submitted
-/// changes are durable.
+/// A log that is written by its own thread ([`Writer::spawn`]), or by the caller
+/// ([`Writer::inline`]). Dropping it waits until all submitted changes are durable.
 pub struct Writer<D: Disk> {
     memory: Shared<D::File>,
     cipher: Arc<dyn Cipher>,
@@ -86,7 +86,8 @@ impl<D: Disk> Writer<D> {
         Ok(writer)
     }
 
-    /// Creates a writer without a thread: a change is durable when `submit` returns. For simulations, which must be repeatable.
+    /// Creates a writer without a thread: a change is durable when `submit` returns. For
+    /// simulations, which must be repeatable.
     pub fn inline(log: Log<D>) -> Self {
         Writer::new(log.memory(), log.cipher(), Output::Inline(Box::new(log)))
     }

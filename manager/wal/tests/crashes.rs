@@ -261,7 +261,8 @@ fn a_power_cut_while_a_crash_is_repaired_loses_nothing_either() {
     }
 }
 
-/// A member acts on what its log says when it starts: a vote that it finds must not be gone after the next power cut.
+/// A member acts on what its log says when it starts: a vote that it finds must not be gone after
+/// the next power cut.
 #[test]
 fn data_found_after_a_kill_is_durable() {
     let changes = life();
@@ -358,7 +359,8 @@ fn a_new_segment_repeats_only_what_was_written_before_it() {
             .expect("a thread");
     writer.submit(Change::Vote("old".into()), Box::new(|_| ()));
     synced.recv().expect("a sync");
-    // More than one sync covers, so that some changes are shown and not yet written when the new segment begins.
+    // More than one sync covers, so that some changes are shown and not yet written when the new
+    // segment begins.
     for at in 1..=3000 {
         writer.submit(append(at, at, "a"), Box::new(|_| ()));
     }

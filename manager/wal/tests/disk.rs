@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use wal::{Change, Disk, Log, MemDisk, Options, PlainText, RealDisk, Submit, WalError, Writer};
 
-/// A vote, then an entry, in a segment of 256 bytes. Computed by a program of its own from the format's description:
-/// header, start, vote "me", commit; entry 1 "one", commit.
+/// A vote, then an entry, in a segment of 256 bytes. Computed by a program of its own from the
+/// format's description: header, start, vote "me", commit; entry 1 "one", commit.
 const GOLDEN: &[&str] = &[
     "4d494e4957414c31010000000100000000000000000100000000000062362f4d",
     "150000000b848b590101000000000000000000000000000000000000000b0000",

@@ -142,7 +142,8 @@ proptest! {
 
 #[test]
 fn lost_syncs_lose_data_in_a_crash() {
-    // The counterpart of the property above: a disk that lies about syncs does lose what it acknowledged.
+    // The counterpart of the property above: a disk that lies about syncs does lose what it
+    // acknowledged.
     let lost = (0..50).filter(|seed| {
         let disk = MemDisk::new();
         let log = open(&disk);

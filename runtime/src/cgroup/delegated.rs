@@ -1,4 +1,5 @@
-//! The hierarchies that can be used from a user namespace: only those in which a subtree is delegated to its owner. There may be none.
+//! The hierarchies that can be used from a user namespace: only those in which a subtree is
+//! delegated to its owner. There may be none.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +15,8 @@ impl Layout {
             .retain(|v1| delegated_root(&v1.mount, relative).is_some());
         self.v2 = self.v2.and_then(|v2| {
             let root = delegated_root(&v2.mount, relative)?;
-            // To move a process, the kernel requires write access to the common ancestor of both cgroups (cgroups(7)).
+            // To move a process, the kernel requires write access to the common ancestor of both
+            // cgroups (cgroups(7)).
             let own = fs::read_to_string("/proc/self/cgroup").ok()?;
             let ancestor = v2.mount.join(common_ancestor(&own, relative)?);
             is_writable(&ancestor.join("cgroup.procs")).then(|| V2 {
@@ -36,7 +38,8 @@ fn delegated_root(mount: &Path, relative: &Path) -> Option<PathBuf> {
         .last()
 }
 
-/// The deepest v2 cgroup that contains both `relative` and the process with this `/proc/PID/cgroup`.
+/// The deepest v2 cgroup that contains both `relative` and the process with this
+/// `/proc/PID/cgroup`.
 fn common_ancestor<'a>(cgroups: &str, relative: &'a Path) -> Option<&'a Path> {
     let own = cgroups.lines().find_map(|line| line.strip_prefix("0::/"))?;
     relative

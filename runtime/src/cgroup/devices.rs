@@ -23,7 +23,8 @@ pub(super) enum Kind {
     Character,
 }
 
-/// A device rule. For each kind of access, the last matching rule decides. Without one, access is refused.
+/// A device rule. For each kind of access, the last matching rule decides. Without one, access is
+/// refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Rule {
     pub(super) allow: bool,
@@ -34,8 +35,8 @@ pub(super) struct Rule {
     pub(super) access: u8,
 }
 
-/// The rules of a specification, followed by the defaults: create any node, and use null, zero, full, random, urandom, tty, console, ptmx and
-/// the pseudo terminals.
+/// The rules of a specification, followed by the defaults: create any node, and use null, zero,
+/// full, random, urandom, tty, console, ptmx and the pseudo terminals.
 pub(super) fn rules(specified: &[LinuxDeviceCgroup]) -> Result<Vec<Rule>> {
     let mut rules = Vec::new();
     for rule in specified {
@@ -180,7 +181,8 @@ impl Rule {
     }
 }
 
-/// The lines for cgroup v1 in order, each with its file: first allow or deny all, then the exceptions.
+/// The lines for cgroup v1 in order, each with its file: first allow or deny all, then the
+/// exceptions.
 ///
 /// v1 has only one list of exceptions, so a rule can't remove a part of an earlier exception.
 pub(super) fn v1_lines(rules: &[Rule]) -> Result<Vec<(&'static str, String)>> {

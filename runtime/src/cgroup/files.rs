@@ -15,8 +15,8 @@ use super::v1;
 /// How long killed processes may take to end.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Writes all values. Some depend on each other, such as a quota and its period, so values that the kernel refuses are written again after the
-/// others.
+/// Writes all values. Some depend on each other, such as a quota and its period, so values that the
+/// kernel refuses are written again after the others.
 pub(super) fn write_all(
     writes: &[Write],
     directory: &dyn Fn(&Write) -> Option<PathBuf>,
@@ -93,7 +93,8 @@ fn replaced(writes: &[Write], directory: &dyn Fn(&Write) -> Option<PathBuf>) -> 
             continue;
         };
         if text.trim().is_empty() {
-            // A cgroup with processes can't get an empty list of processors again, so this uses the effective list.
+            // A cgroup with processes can't get an empty list of processors again, so this uses the
+            // effective list.
             text = read(&format!("{name}.effective")).unwrap_or_default();
         }
         found.extend(text.lines().map(|line| Write {
@@ -105,7 +106,8 @@ fn replaced(writes: &[Write], directory: &dyn Fn(&Write) -> Option<PathBuf>) -> 
     found
 }
 
-/// Like [`write_all`] for a cgroup that is in use: if the kernel refuses a value, all are restored. Only new limits of single devices stay.
+/// Like [`write_all`] for a cgroup that is in use: if the kernel refuses a value, all are restored.
+/// Only new limits of single devices stay.
 pub(super) fn change_all(
     writes: &[Write],
     directory: &dyn Fn(&Write) -> Option<PathBuf>,
@@ -139,8 +141,9 @@ pub(super) fn unreclaimable(stat: &str) -> u64 {
         .sum()
 }
 
-/// Refuses a memory limit below the unreclaimable memory of a v2 cgroup. On v1, the kernel does this itself. On v2, a write to `memory.max`
-/// succeeds, and the kernel kills processes until the rest fits.
+/// Refuses a memory limit below the unreclaimable memory of a v2 cgroup. On v1, the kernel does
+/// this itself. On v2, a write to `memory.max` succeeds, and the kernel kills processes until the
+/// rest fits.
 pub(super) fn check_memory_fits(group: &Path, limit: u64) -> Result<()> {
     let path = group.join("memory.stat");
     let stat = fs::read_to_string(&path).map_err(CgroupError::io("read", &path))?;
@@ -156,7 +159,8 @@ pub(super) fn check_memory_fits(group: &Path, limit: u64) -> Result<()> {
     })
 }
 
-/// Reads a file that the kernel generates. Its size is not known, and `fs::read_to_string` would ask for it and begin with 32 bytes.
+/// Reads a file that the kernel generates. Its size is not known, and `fs::read_to_string` would
+/// ask for it and begin with 32 bytes.
 pub(super) fn read(path: &Path) -> io::Result<String> {
     let mut text = String::with_capacity(4096);
     File::open(path)?.take(u64::MAX).read_to_string(&mut text)?;

@@ -159,7 +159,8 @@ impl Group {
     }
 }
 
-/// Copies processors and memory nodes from the parent, because no process can join a new v1 cpuset without them.
+/// Copies processors and memory nodes from the parent, because no process can join a new v1 cpuset
+/// without them.
 fn copy_cpuset_from(parent: &Path, directory: &Path) -> Result<()> {
     for name in ["cpuset.cpus", "cpuset.mems"] {
         let file = directory.join(name);
@@ -172,7 +173,8 @@ fn copy_cpuset_from(parent: &Path, directory: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Enables all controllers of a v2 directory for its subdirectories. If one can't be enabled, only limits that need it fail later.
+/// Enables all controllers of a v2 directory for its subdirectories. If one can't be enabled, only
+/// limits that need it fail later.
 fn enable_controllers(directory: &Path) -> Result<()> {
     let words = |name: &str| files::read(&directory.join(name)).unwrap_or_default();
     let (available, enabled) = (words("cgroup.controllers"), words("cgroup.subtree_control"));
@@ -188,7 +190,8 @@ fn enable_controllers(directory: &Path) -> Result<()> {
     let control = directory.join("cgroup.subtree_control");
     if files::write(&control, &missing.join(" ")).is_err() {
         for one in missing {
-            // For example, +cpu fails while there are realtime processes. The others are still enabled.
+            // For example, +cpu fails while there are realtime processes. The others are still
+            // enabled.
             let _ = files::write(&control, &one);
         }
     }

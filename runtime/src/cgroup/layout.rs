@@ -137,7 +137,8 @@ pub(super) enum Version {
 }
 
 impl Layout {
-    /// Parses /proc/self/mountinfo (proc(5)). `read` returns the text of `cgroup.controllers` in a directory.
+    /// Parses /proc/self/mountinfo (proc(5)). `read` returns the text of `cgroup.controllers` in a
+    /// directory.
     pub(super) fn parse(mountinfo: &str, read: impl Fn(&Path) -> String) -> Layout {
         let mut v1: BTreeMap<String, (bool, V1)> = BTreeMap::new();
         let mut v2: Option<(bool, PathBuf)> = None;

@@ -72,7 +72,8 @@ pub(super) struct LimitWrites {
 }
 
 impl LimitWrites {
-    /// Adds the limits of huge pages. The versions differ in the suffix of the files, and in the value that means "no limit".
+    /// Adds the limits of huge pages. The versions differ in the suffix of the files, and in the
+    /// value that means "no limit".
     pub(super) fn huge_pages(&mut self, resources: &LinuxResources, suffix: &str, unlimited: &str) {
         for page in resources.hugepage_limits().iter().flatten() {
             let size = page.page_size();

@@ -1,6 +1,8 @@
-//! Control groups: limits, statistics, and signals for all processes of a container, on cgroup v2, v1 and hybrids of both.
+//! Control groups: limits, statistics, and signals for all processes of a container, on cgroup v2,
+//! v1 and hybrids of both.
 //!
-//! [`limits`] decides what is written to which file. Parents of a container's directory are never removed. Only [`Scope`] uses systemd.
+//! [`limits`] decides what is written to which file. Parents of a container's directory are never
+//! removed. Only [`Scope`] uses systemd.
 
 mod delegated;
 mod devices;
@@ -45,7 +47,8 @@ pub fn is_usable(parent: &str) -> bool {
     layout.is_ok_and(|layout| layout != Layout::default())
 }
 
-/// Kills the processes of the cgroup at `path` and removes it, if it exists. For a container whose state was lost.
+/// Kills the processes of the cgroup at `path` and removes it, if it exists. For a container whose
+/// state was lost.
 ///
 /// # Errors
 /// If the path is invalid, or processes are left.
@@ -78,24 +81,27 @@ struct Plan {
 /// Open descriptors that a process needs to join the cgroups, so that it needs no paths.
 #[derive(Debug)]
 pub(crate) struct Entry {
-    /// The v1 `tasks` files. The process writes "0" to each, which is much faster than `cgroup.procs`.
+    /// The v1 `tasks` files. The process writes "0" to each, which is much faster than
+    /// `cgroup.procs`.
     pub(crate) tasks: Vec<OwnedFd>,
     /// The v2 directory, for clone3(2) with CLONE_INTO_CGROUP.
     pub(crate) unified: Option<OwnedFd>,
-    /// `cgroup.procs` of the v2 directory. The process writes "0" to it if CLONE_INTO_CGROUP is not supported.
+    /// `cgroup.procs` of the v2 directory. The process writes "0" to it if CLONE_INTO_CGROUP is not
+    /// supported.
     pub(crate) unified_procs: Option<OwnedFd>,
 }
 
 impl Cgroups {
     /// Plans the directories and the writes, without creating anything.
     ///
-    /// `cgroups_path` is relative to the mount point of each hierarchy. Systemd's form `slice:prefix:name` is read as
-    /// `slice/prefix-name.scope`. Without device rules, only the default devices are allowed. In a user namespace, only
-    /// delegated hierarchies are used, so the container may have no cgroup at all.
+    /// `cgroups_path` is relative to the mount point of each hierarchy. Systemd's form
+    /// `slice:prefix:name` is read as `slice/prefix-name.scope`. Without device rules, only the
+    /// default devices are allowed. In a user namespace, only delegated hierarchies are used, so
+    /// the container may have no cgroup at all.
     ///
     /// # Errors
-    /// [`crate::ErrorKind::InvalidSpec`] for a path that leaves the hierarchy, [`crate::ErrorKind::Limit`] for a limit that this
-    /// machine can't enforce.
+    /// [`crate::ErrorKind::InvalidSpec`] for a path that leaves the hierarchy,
+    /// [`crate::ErrorKind::Limit`] for a limit that this machine can't enforce.
     pub(crate) fn plan(cgroups_path: &str, resources: Option<&LinuxResources>) -> Result<Cgroups> {
         let relative = group::relative(cgroups_path)?;
         let layout = Layout::usable_for(&relative)?;
@@ -117,11 +123,12 @@ impl Cgroups {
         })
     }
 
-    /// Creates the directories, enables the controllers (v2), writes all limits and loads the device rules. If something fails, the directories
-    /// are removed again.
+    /// Creates the directories, enables the controllers (v2), writes all limits and loads the
+    /// device rules. If something fails, the directories are removed again.
     ///
     /// # Errors
-    /// [`crate::ErrorKind::Limit`] names the file, the value and what to do when the kernel refuses a limit.
+    /// [`crate::ErrorKind::Limit`] names the file, the value and what to do when the kernel refuses
+    /// a limit.
     pub(crate) fn create(&mut self) -> Result<()> {
         let Some(plan) = self.plan.take() else {
             return Ok(());
@@ -141,7 +148,8 @@ impl Cgroups {
         }
         files::write_all(&plan.writes, &|write| self.directory(write.controller))?;
         if is_rootless() {
-            // Device rules need the host's root. Here no device can be created, and those of the host keep their permissions.
+            // Device rules need the host's root. Here no device can be created, and those of the
+            // host keep their permissions.
             return Ok(());
         }
         match self.find(Controller::Devices) {
@@ -180,7 +188,8 @@ impl Cgroups {
         Ok(entry)
     }
 
-    /// The directories by controller (`memory`, `name=systemd`; `unified` for v2), as a state records them.
+    /// The directories by controller (`memory`, `name=systemd`; `unified` for v2), as a state
+    /// records them.
     pub(crate) fn paths(&self) -> BTreeMap<String, PathBuf> {
         let names = |group: &Group| group.names.clone();
         let all = self.groups.iter().flat_map(|group| {
@@ -218,8 +227,8 @@ impl Cgroups {
     /// Changes limits of a running container: either all or none. Device rules do not change.
     ///
     /// # Errors
-    /// [`crate::ErrorKind::Limit`], as [`Cgroups::create`], and for a memory limit below what the container uses if
-    /// `checkBeforeUpdate` is set.
+    /// [`crate::ErrorKind::Limit`], as [`Cgroups::create`], and for a memory limit below what the
+    /// container uses if `checkBeforeUpdate` is set.
     pub(crate) fn update(&self, resources: &LinuxResources) -> Result<()> {
         let writes = limits::writes(resources, &self.layout())?;
         if let Some(memory) = resources.memory()
@@ -235,7 +244,8 @@ impl Cgroups {
         })?)
     }
 
-    /// Removes the directories recursively, if they exist. Waits a few seconds for killed processes to end.
+    /// Removes the directories recursively, if they exist. Waits a few seconds for killed processes
+    /// to end.
     ///
     /// # Errors
     /// If a directory still has processes.
@@ -253,7 +263,8 @@ impl Cgroups {
     /// # Errors
     /// If processes are left.
     pub(crate) fn destroy(&self) -> Result<()> {
-        // Usually they are empty. The one that lists the processes goes first: if it is gone, there are none.
+        // Usually they are empty. The one that lists the processes goes first: if it is gone, there
+        // are none.
         if self
             .listing()
             .is_none_or(|group| fs::remove_dir(&group.path).is_err())

@@ -1,7 +1,8 @@
 //! The cgroups of monitors and other processes that run longer than their caller.
 //!
-//! On v1, this is the parent of the containers' cgroups. On v2, a cgroup with subdirectories can't have processes, so they have their own
-//! directory beside those of the containers. It is removed when the last of them ends.
+//! On v1, this is the parent of the containers' cgroups. On v2, a cgroup with subdirectories can't
+//! have processes, so they have their own directory beside those of the containers. It is removed
+//! when the last of them ends.
 
 use std::ffi::CString;
 use std::os::fd::{AsFd, AsRawFd};
@@ -21,13 +22,15 @@ use crate::sys::{pidfd, process};
 
 /// The directory's name, beside those of the containers.
 const NAME: &str = "monitors";
-/// How often to try again if another process has removed the directory before this one has joined it.
+/// How often to try again if another process has removed the directory before this one has joined
+/// it.
 const ATTEMPTS: u32 = 16;
 /// How long the last process may take to end.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Forks a process that is not in the caller's cgroups. On v1, this process moves itself, because that is fast. On v2, the child is created in
-/// its cgroup, because moving it would delay all forks on the machine.
+/// Forks a process that is not in the caller's cgroups. On v1, this process moves itself, because
+/// that is fast. On v2, the child is created in its cgroup, because moving it would delay all forks
+/// on the machine.
 pub(crate) fn fork(parent: &str) -> crate::Result<Cloned> {
     let relative = group::relative(parent)?;
     let groups = Group::all(&Layout::usable_for(&relative)?, &relative);
@@ -88,7 +91,8 @@ pub fn tidy(parent: &str) {
     }
 }
 
-/// Forks a child that removes the directory after the end of this process. The child is in another cgroup, and allocates nothing.
+/// Forks a child that removes the directory after the end of this process. The child is in another
+/// cgroup, and allocates nothing.
 pub(crate) fn remove_after_exit(parent: &str) -> crate::Result<()> {
     let Some((path, root)) = unified(parent)? else {
         return Ok(());
@@ -100,16 +104,19 @@ pub(crate) fn remove_after_exit(parent: &str) -> crate::Result<()> {
     let this = pidfd::open(std::process::id().cast_signed())
         .map_err(Error::sys("open", "this process"))?;
     let number = this.as_raw_fd().cast_unsigned();
-    // This fails if the root is that of a cgroup namespace. Then the directory stays until `tidy` removes it.
+    // This fails if the root is that of a cgroup namespace. Then the directory stays until `tidy`
+    // removes it.
     if let Ok(Cloned::Child) = clone::clone(0, Some(root.as_fd())) {
         // The child must not keep this process's descriptors, such as locks and sockets.
         for (first, last) in [(0, number.wrapping_sub(1)), (number + 1, libc::c_uint::MAX)] {
-            // SAFETY: no memory is involved, and none of the others is used or dropped any more: the child ends by _exit(2).
+            // SAFETY: no memory is involved, and none of the others is used or dropped any more:
+            // the child ends by _exit(2).
             unsafe { libc::syscall(libc::SYS_close_range, first, last, 0) };
         }
         let _ = pidfd::wait_end(this.as_fd(), TIMEOUT);
         for _ in 0..20 {
-            // SAFETY: the path is a terminated string. A directory with a process in it is not removed.
+            // SAFETY: the path is a terminated string. A directory with a process in it is not
+            // removed.
             if unsafe { libc::rmdir(path.as_ptr()) } == 0 || Errno::last() != Errno::EBUSY {
                 break;
             }

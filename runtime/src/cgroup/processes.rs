@@ -11,7 +11,8 @@ use super::files;
 use super::group::Group;
 use super::layout::{Controller, Version};
 
-/// How long processes may take to stop or to end. In uninterruptible sleep, this depends on a device.
+/// How long processes may take to stop or to end. In uninterruptible sleep, this depends on a
+/// device.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Cgroups {
@@ -40,7 +41,8 @@ impl Cgroups {
         self.listing().map_or(Ok(BTreeSet::new()), processes_in)
     }
 
-    /// Kills all processes and waits for their end, even if they fork quickly. A frozen container is thawed.
+    /// Kills all processes and waits for their end, even if they fork quickly. A frozen container
+    /// is thawed.
     ///
     /// # Errors
     /// If some are left after ten seconds.
@@ -234,7 +236,8 @@ fn write_if_exists(file: &Path, value: &str) -> Result<()> {
 
 fn send(pid: i32, signal: i32) {
     if pid > 0 {
-        // SAFETY: kill touches no memory of ours. The process was read from the container's own cgroup a moment ago.
+        // SAFETY: kill touches no memory of ours. The process was read from the container's own
+        // cgroup a moment ago.
         unsafe { libc::kill(pid, signal) };
     }
 }

@@ -1,4 +1,5 @@
-//! Device rules on cgroup v2: an eBPF program with a few instructions for each rule, generated and loaded without a library.
+//! Device rules on cgroup v2: an eBPF program with a few instructions for each rule, generated and
+//! loaded without a library.
 
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
@@ -25,7 +26,8 @@ const SET: u8 = 0xb7;
 const AND: u8 = 0x57;
 const SHIFT_RIGHT: u8 = 0x77;
 const SKIP_IF_NOT: u8 = 0x55;
-/// Like SKIP_IF_NOT for the lower 32 bits. Otherwise, device numbers above 2^31 would be compared as negative ones.
+/// Like SKIP_IF_NOT for the lower 32 bits. Otherwise, device numbers above 2^31 would be compared
+/// as negative ones.
 const SKIP_IF_NOT_32: u8 = 0x56;
 const JUMP: u8 = 0x05;
 const EXIT: u8 = 0x95;
@@ -48,11 +50,12 @@ fn instruction(code: u8, destination: u8, source: u8, offset: i16, value: i32) -
     }
 }
 
-/// Checks the rules from the last to the first. Each rule that allows some access removes it from the request; one that denies any ends with a
-/// refusal.
+/// Checks the rules from the last to the first. Each rule that allows some access removes it from
+/// the request; one that denies any ends with a refusal.
 fn build(rules: &[Rule]) -> Vec<Instruction> {
     let mut program = vec![
-        // struct bpf_cgroup_dev_ctx: access in the upper half of the first word and kind in the lower; then the numbers.
+        // struct bpf_cgroup_dev_ctx: access in the upper half of the first word and kind in the
+        // lower; then the numbers.
         instruction(LOAD_WORD, KIND, CONTEXT, 0, 0),
         instruction(MOVE, ACCESS, KIND, 0, 0),
         instruction(SHIFT_RIGHT, ACCESS, 0, 0, 16),
@@ -132,7 +135,8 @@ pub(super) fn attach(rules: &[Rule], directory: &Path) -> Result<()> {
         kind: CGROUP_DEVICE_HOOK,
         flags: ALLOW_MULTI,
     };
-    // SAFETY: BPF_PROG_ATTACH reads `attributes`, which lives through the call; both descriptors are open.
+    // SAFETY: BPF_PROG_ATTACH reads `attributes`, which lives through the call; both descriptors
+    // are open.
     let result = unsafe {
         libc::syscall(
             libc::SYS_bpf,
@@ -195,7 +199,8 @@ fn load(program: &[Instruction]) -> io::Result<OwnedFd> {
         interface: 0,
         expected_hook: CGROUP_DEVICE_HOOK,
     };
-    // SAFETY: BPF_PROG_LOAD reads `attributes` and the program and licence it points to; all live through the call.
+    // SAFETY: BPF_PROG_LOAD reads `attributes` and the program and licence it points to; all live
+    // through the call.
     let fd = unsafe {
         libc::syscall(
             libc::SYS_bpf,

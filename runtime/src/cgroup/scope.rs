@@ -1,7 +1,8 @@
 //! Systemd scopes: cgroups that systemd delegates to a container (the "systemd driver").
 //!
-//! Systemd creates a scope for a process, and removes it when the last process has ended. The container has its own directory in the scope,
-//! which systemd does not change (`Delegate=`, systemd.resource-control(5)). Limits are written there, as on other hosts.
+//! Systemd creates a scope for a process, and removes it when the last process has ended. The
+//! container has its own directory in the scope, which systemd does not change (`Delegate=`,
+//! systemd.resource-control(5)). Limits are written there, as on other hosts.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -51,7 +52,8 @@ impl Unit {
 #[derive(Debug)]
 pub(crate) struct Scope {
     holder: Child,
-    /// The holder's own directory, because a v2 cgroup can't have both processes and subdirectories with controllers.
+    /// The holder's own directory, because a v2 cgroup can't have both processes and subdirectories
+    /// with controllers.
     aside: Option<PathBuf>,
     container: String,
 }
@@ -60,8 +62,8 @@ impl Scope {
     /// Asks systemd for a scope.
     ///
     /// # Errors
-    /// [`crate::ErrorKind::InvalidSpec`] unless the path is `SLICE:PREFIX:NAME`; [`crate::ErrorKind::Unsupported`] with systemd's words
-    /// when it makes none.
+    /// [`crate::ErrorKind::InvalidSpec`] unless the path is `SLICE:PREFIX:NAME`;
+    /// [`crate::ErrorKind::Unsupported`] with systemd's words when it makes none.
     pub(crate) fn start(cgroups_path: &str) -> crate::Result<Scope> {
         let unit = Unit::parse(cgroups_path).ok_or_else(|| CgroupError::Path {
             path: cgroups_path.to_owned(),
@@ -80,7 +82,8 @@ impl Scope {
             .args(["--scope", "--quiet", "--collect"])
             .arg(format!("--unit={}", unit.name))
             .arg(format!("--slice={}", unit.slice))
-            // Engines stop their containers themselves at shutdown, and only the container's own limits should apply.
+            // Engines stop their containers themselves at shutdown, and only the container's own
+            // limits should apply.
             .args([
                 "--property=DefaultDependencies=no",
                 "--property=Delegate=yes",
@@ -162,7 +165,8 @@ impl Drop for Scope {
     }
 }
 
-/// The scope of a process, from the text of `/proc/PID/cgroup` (cgroups(7)). Systemd uses the hierarchy with its name, or else v2.
+/// The scope of a process, from the text of `/proc/PID/cgroup` (cgroups(7)). Systemd uses the
+/// hierarchy with its name, or else v2.
 fn scope_of(text: &str) -> Option<String> {
     let within = |name: &str| {
         text.lines().find_map(|line| {

@@ -280,7 +280,8 @@ fn shares_become_weights() {
     }
 }
 
-/// A cgroup of this test's own below every hierarchy of this machine, or nothing when that isn't allowed.
+/// A cgroup of this test's own below every hierarchy of this machine, or nothing when that isn't
+/// allowed.
 fn own(name: &str, resources: serde_json::Value) -> Option<Cgroups> {
     let resources: LinuxResources = serde_json::from_value(resources).unwrap();
     let path = format!("/mini-test-limits-{}/{name}", std::process::id());
@@ -294,7 +295,8 @@ fn own(name: &str, resources: serde_json::Value) -> Option<Cgroups> {
 /// Runs in a child that has entered the groups; every step a raw system call.
 fn enter(entry: &Entry, then: impl Fn()) -> i32 {
     use std::os::fd::AsRawFd;
-    // SAFETY: the child makes raw system calls only and ends with _exit, apart from `then`, which each test keeps to that.
+    // SAFETY: the child makes raw system calls only and ends with _exit, apart from `then`, which
+    // each test keeps to that.
     let child = unsafe { libc::fork() };
     if child == 0 {
         // SAFETY: touches no memory; a failed test leaves no process.
@@ -351,7 +353,8 @@ fn a_container_is_created_limited_and_removed() {
         (1, Some(7), Some(64 << 20))
     );
     assert!(!groups.oom_killed());
-    // Limits change while it lives, upwards and downwards: the kernel wants them in a certain order each time.
+    // Limits change while it lives, upwards and downwards: the kernel wants them in a certain order
+    // each time.
     for limit in [128 << 20, 32 << 20] {
         let more = serde_json::json!({"memory": {"limit": limit, "swap": limit}, "cpu": {"quota": 500000, "period": 1000000}});
         groups

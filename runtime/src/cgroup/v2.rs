@@ -171,7 +171,8 @@ fn cpu(cpu: &LinuxCpu, limits: &mut LimitWrites) {
     }
 }
 
-/// Converts v1 shares to a v2 weight: 2 becomes 1, 1024 becomes 100, 262144 becomes 10000, with a curve through these points.
+/// Converts v1 shares to a v2 weight: 2 becomes 1, 1024 becomes 100, 262144 becomes 10000, with a
+/// curve through these points.
 pub(super) fn weight(shares: u64) -> u64 {
     match shares {
         0..=2 => 1,
@@ -200,7 +201,8 @@ fn io(io: &LinuxBlockIo, limits: &mut LimitWrites) {
             io_weight(weight),
             "block I/O weight",
         );
-        // Kernels with only bfq have no io.weight, and those with only iocost have no io.bfq.weight.
+        // Kernels with only bfq have no io.weight, and those with only iocost have no
+        // io.bfq.weight.
         limits.writes.push(
             write
                 .or_file("io.bfq.weight")
@@ -228,7 +230,8 @@ fn io(io: &LinuxBlockIo, limits: &mut LimitWrites) {
     }
 }
 
-/// bfq has its own file and scale, so it gets the original weight. Otherwise, the converted weight is written.
+/// bfq has its own file and scale, so it gets the original weight. Otherwise, the converted weight
+/// is written.
 fn merge_weights(writes: &mut Vec<Write>) {
     let Some(converted) = writes.pop() else {
         return;

@@ -1,4 +1,5 @@
-//! Requests to CRIU: a child process `criu swrk`, and Protocol Buffers on a socket (`images/rpc.proto` of CRIU; criu.org/RPC).
+//! Requests to CRIU: a child process `criu swrk`, and Protocol Buffers on a socket
+//! (`images/rpc.proto` of CRIU; criu.org/RPC).
 
 use std::fs::{self, DirBuilder, File};
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -139,8 +140,9 @@ pub(super) struct Notification {
     pub(super) pid: i32,
 }
 
-/// Lets CRIU carry out an action. `options` describe the container; those of the caller are added from `asked`. `notified` gets each
-/// notification, with the descriptor that came with it. If it fails, so does the action.
+/// Lets CRIU carry out an action. `options` describe the container; those of the caller are added
+/// from `asked`. `notified` gets each notification, with the descriptor that came with it. If it
+/// fails, so does the action.
 pub(super) fn run(
     action: Action,
     asked: &CheckpointOptions,
@@ -189,7 +191,8 @@ pub(super) fn run(
     // SAFETY: each branch makes one system call, and allocates nothing.
     unsafe {
         criu.pre_exec(move || match action {
-            // It must not create anything after the container has been deleted. A dump has to clean up inside the processes.
+            // It must not create anything after the container has been deleted. A dump has to clean
+            // up inside the processes.
             Action::Restore => Ok(process::die_with_parent(true)?),
             // The files have the container's memory.
             Action::Dump | Action::PreDump => {
@@ -234,7 +237,8 @@ fn converse(
     }
 }
 
-/// Opens a directory. A missing one is created with mode 0700, because a checkpoint contains the container's memory.
+/// Opens a directory. A missing one is created with mode 0700, because a checkpoint contains the
+/// container's memory.
 pub(super) fn directory(path: &Path) -> Result<File> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
     created

@@ -1,7 +1,9 @@
-//! Saves the processes of a container to files, and restores them in a new container. CRIU does the work.
+//! Saves the processes of a container to files, and restores them in a new container. CRIU does the
+//! work.
 //!
-//! CRIU can't save what belongs to the host: bind mounts, the container's streams, and namespaces that it has joined. These are
-//! "external": they get names at the checkpoint, and those of the new container take their places.
+//! CRIU can't save what belongs to the host: bind mounts, the container's streams, and namespaces
+//! that it has joined. These are "external": they get names at the checkpoint, and those of the new
+//! container take their places.
 
 mod criu;
 
@@ -26,7 +28,8 @@ use criu::{Action, CgroupRoot, InheritedFd, Options, Pair};
 /// The file of a checkpoint with the names of standard input, output and error, as a JSON list.
 const STREAMS: &str = "descriptors.json";
 
-/// Saves the container whose init is process `pid`. Its processes end, unless `asked` says otherwise.
+/// Saves the container whose init is process `pid`. Its processes end, unless `asked` says
+/// otherwise.
 pub(crate) fn save(
     plan: &Plan,
     record: &Record,
@@ -43,7 +46,8 @@ pub(crate) fn save(
 
     let root = Root::new(mounts::open_path(format!("/proc/{pid}/root").as_ref())?);
     for (destination, source) in external_mounts(plan, record) {
-        // CRIU knows a mount by its path without links. A masked directory is a tmpfs, which it saves.
+        // CRIU knows a mount by its path without links. A masked directory is a tmpfs, which it
+        // saves.
         if let Ok(found) = root.find(&destination)
             && (source != Path::new("/dev/null") || safefs::is_directory(&found) == Ok(false))
             && let Ok(resolved) = fs::read_link(safefs::path_of(&found))
@@ -79,7 +83,8 @@ pub(crate) fn save(
     criu::run(action, asked, options, &mut |_, _| Ok(()))
 }
 
-/// What happens while a container is restored. Its processes don't run before the last one has been handled.
+/// What happens while a container is restored. Its processes don't run before the last one has been
+/// handled.
 pub(crate) enum Restoring {
     /// Init, a child of this process, has this ID and its namespaces.
     Created(i32),
@@ -87,7 +92,8 @@ pub(crate) enum Restoring {
     Terminal(OwnedFd),
 }
 
-/// Restores a container into the cgroups of `record`, which exist at `cgroup`. Its root is mounted at `mount_point` meanwhile.
+/// Restores a container into the cgroups of `record`, which exist at `cgroup`. Its root is mounted
+/// at `mount_point` meanwhile.
 pub(crate) fn restore(
     plan: &Plan,
     record: &Record,
@@ -197,7 +203,8 @@ fn external_mounts(plan: &Plan, record: &Record) -> Vec<(PathBuf, PathBuf)> {
     found
 }
 
-/// A fresh copy of the image lacks the mount points that `create` made. Those in other mounts are restored with these.
+/// A fresh copy of the image lacks the mount points that `create` made. Those in other mounts are
+/// restored with these.
 fn create_mount_points(plan: &Plan) -> Result<()> {
     let root = Root::new(mounts::open_path(&plan.root.path)?);
     for (index, planned) in plan.root.mounts.iter().enumerate() {
@@ -213,7 +220,8 @@ fn create_mount_points(plan: &Plan) -> Result<()> {
     Ok(())
 }
 
-/// The name of a joined namespace in a checkpoint, which is that of runc. CRIU joins the other kinds without one.
+/// The name of a joined namespace in a checkpoint, which is that of runc. CRIU joins the other
+/// kinds without one.
 fn external_name(kind: Kind) -> Option<&'static str> {
     match kind {
         Kind::Network => Some("extRootNetNS"),

@@ -16,7 +16,8 @@ pub(super) fn usage(error: lexopt::Error) -> Error {
     )
 }
 
-/// Whether the arguments after the verb contain `-h` or `--help`, before the arguments of another program.
+/// Whether the arguments after the verb contain `-h` or `--help`, before the arguments of another
+/// program.
 pub(super) fn asks_for_help(verb: &str) -> bool {
     let mut after = std::env::args_os()
         .skip_while(|argument| argument != verb)

@@ -81,7 +81,8 @@ impl Arguments {
         Ok(())
     }
 
-    /// Completes the options from the environment, and resets what the container must not inherit from this process.
+    /// Completes the options from the environment, and resets what the container must not inherit
+    /// from this process.
     pub(super) fn finish(self, global: &Global) -> Result<(ContainerId, PathBuf, CreateOptions)> {
         let mut options = CreateOptions {
             cgroup_driver: global.cgroup_driver,
@@ -94,7 +95,8 @@ impl Arguments {
     }
 }
 
-/// Passes on the sockets that systemd has opened for this process (sd_listen_fds(3)). Preserved descriptors follow them.
+/// Passes on the sockets that systemd has opened for this process (sd_listen_fds(3)). Preserved
+/// descriptors follow them.
 fn pass_activated_sockets(options: &mut CreateOptions) {
     let number = |name: &str| std::env::var(name).ok()?.parse::<u32>().ok();
     let is_for_us = number("LISTEN_PID").is_none_or(|pid| pid == std::process::id());

@@ -1,4 +1,5 @@
-//! Waits for a process in the foreground: forwards its streams and signals, and returns its exit code.
+//! Waits for a process in the foreground: forwards its streams and signals, and returns its exit
+//! code.
 
 use std::io::IsTerminal;
 use std::os::fd::{AsFd, OwnedFd};
@@ -14,7 +15,8 @@ use crate::error::{Error, Result};
 use crate::options::Terminal;
 use crate::sys::pidfd;
 
-/// Collects signals for [`Foreground::wait`]. Create it before the process, so that no signal is missed.
+/// Collects signals for [`Foreground::wait`]. Create it before the process, so that no signal is
+/// missed.
 #[derive(Debug)]
 pub(super) struct Foreground {
     signals: SignalFd,
@@ -58,8 +60,8 @@ impl Foreground {
         }
     }
 
-    /// Waits for the child to end, reaps it, and returns its exit code. `forwarder` are its streams, if they are not our own; those of a
-    /// terminal are made here.
+    /// Waits for the child to end, reaps it, and returns its exit code. `forwarder` are its
+    /// streams, if they are not our own; those of a terminal are made here.
     pub(super) fn wait(
         &self,
         process: &OwnedFd,
@@ -91,8 +93,8 @@ impl Foreground {
         }
     }
 
-    /// Forwards streams and signals until the process has ended and its output is complete. Returns the signal that has interrupted the output, if
-    /// one did.
+    /// Forwards streams and signals until the process has ended and its output is complete. Returns
+    /// the signal that has interrupted the output, if one did.
     fn relay(
         &self,
         process: &OwnedFd,
@@ -137,7 +139,8 @@ impl Foreground {
         Ok(None)
     }
 
-    /// Forwards all received signals. After the end of the process, returns the first one that would end this process.
+    /// Forwards all received signals. After the end of the process, returns the first one that
+    /// would end this process.
     fn forward_signals(
         &self,
         process: &OwnedFd,

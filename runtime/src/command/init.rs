@@ -1,6 +1,7 @@
-//! `minirun init`: the init process for programs that can't run as PID 1. It starts the program, forwards signals, reaps orphans, and exits
-//! with the program's code. The kernel discards signals that PID 1 has no handler for, unless they are blocked. So it starts with all signals
-//! blocked, and misses none.
+//! `minirun init`: the init process for programs that can't run as PID 1. It starts the program,
+//! forwards signals, reaps orphans, and exits with the program's code. The kernel discards signals
+//! that PID 1 has no handler for, unless they are blocked. So it starts with all signals blocked,
+//! and misses none.
 
 use std::ffi::OsString;
 use std::io;
@@ -44,8 +45,10 @@ pub(super) fn run(_: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
                 return Ok(code);
             }
         } else if !from_kernel {
-            // The program has received signals of the terminal itself, because it is in the same process group.
-            // SAFETY: kill touches no memory. The child is not reaped yet, so the number is still its own.
+            // The program has received signals of the terminal itself, because it is in the same
+            // process group.
+            // SAFETY: kill touches no memory. The child is not reaped yet, so the number is still
+            // its own.
             unsafe { libc::kill(child.as_raw(), signal) };
         }
     }

@@ -1,6 +1,7 @@
-//! Forwards bytes between the standard streams of this process and those of a process in a container, which are pipes or a terminal. The
-//! container does not get our descriptors, because it could open them again as `/dev/stdout` and truncate a file, read from a pipe that it
-//! should only write to, or change the owner of a device.
+//! Forwards bytes between the standard streams of this process and those of a process in a
+//! container, which are pipes or a terminal. The container does not get our descriptors, because it
+//! could open them again as `/dev/stdout` and truncate a file, read from a pipe that it should only
+//! write to, or change the owner of a device.
 
 use std::fs::File;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
@@ -21,7 +22,8 @@ use crate::safefs;
 const CHUNK: usize = 64 << 10;
 /// The end of input in a terminal: Ctrl-D.
 const END: u8 = 4;
-/// How long to wait for more output after the end of the process, because its descendants may keep the streams open forever.
+/// How long to wait for more output after the end of the process, because its descendants may keep
+/// the streams open forever.
 pub(super) const QUIET: Duration = Duration::from_millis(100);
 /// How long output is forwarded after the end of the process, if its descendants continue to write.
 const MAX_TRAILING_OUTPUT: Duration = Duration::from_secs(2);
@@ -57,7 +59,8 @@ enum Kind {
     /// To a terminal. Its end is a character.
     TerminalInput,
     Output,
-    /// From a terminal. It is read even if nobody reads the output, because the process would block otherwise.
+    /// From a terminal. It is read even if nobody reads the output, because the process would block
+    /// otherwise.
     TerminalOutput,
 }
 
@@ -131,8 +134,8 @@ impl StdioForwarder {
     pub(super) fn interests(&self) -> Vec<(Side, PollFd<'_>)> {
         let mut poll_fds = Vec::with_capacity(2 * self.streams.len());
         for (index, stream) in self.streams.iter().enumerate() {
-            // Poll reports a hang-up even without flags. So the source is polled only if the buffer is empty. A target pipe is always polled,
-            // to notice that its reader is gone.
+            // Poll reports a hang-up even without flags. So the source is polled only if the buffer
+            // is empty. A target pipe is always polled, to notice that its reader is gone.
             let room = stream.pending.is_empty();
             if room {
                 let from = PollFd::new(stream.from.as_fd(), PollFlags::POLLIN);
@@ -160,12 +163,14 @@ impl StdioForwarder {
         self.streams.retain(|stream| !stream.ended);
     }
 
-    /// The error if output was lost. A closed pipe is not an error, because the process notices it too.
+    /// The error if output was lost. A closed pipe is not an error, because the process notices it
+    /// too.
     pub(super) fn failure(&self) -> Option<Errno> {
         self.failure
     }
 
-    /// Call this when the process has ended. Its input is closed, and the rest of its output is still forwarded.
+    /// Call this when the process has ended. Its input is closed, and the rest of its output is
+    /// still forwarded.
     pub(super) fn process_ended(&mut self) {
         self.streams
             .retain(|stream| matches!(stream.kind, Kind::Output | Kind::TerminalOutput));
@@ -180,7 +185,8 @@ impl StdioForwarder {
         self.streams.iter().any(|stream| !stream.pending.is_empty())
     }
 
-    /// Whether the process has ended and all its output was forwarded. Output of its descendants is forwarded only for a while.
+    /// Whether the process has ended and all its output was forwarded. Output of its descendants is
+    /// forwarded only for a while.
     pub(super) fn is_finished(&self) -> bool {
         let Some(exited_at) = self.exited_at else {
             return false;
@@ -239,7 +245,8 @@ impl StreamForwarder {
         self.ended |= self.kind == Kind::TerminalInput && self.buffer.len() == 1;
     }
 
-    /// Closes the stream, because nobody reads it. So the next write of the process fails, as it would with our own stream.
+    /// Closes the stream, because nobody reads it. So the next write of the process fails, as it
+    /// would with our own stream.
     fn stop(&mut self) {
         self.pending = 0..0;
         self.ended = self.kind != Kind::TerminalOutput;
@@ -254,8 +261,8 @@ enum Sink {
 }
 
 impl Sink {
-    /// Uses one of our own streams. A pipe or a terminal is opened again to make it non-blocking, because other processes may share ours. If that
-    /// is not allowed, writes block.
+    /// Uses one of our own streams. A pipe or a terminal is opened again to make it non-blocking,
+    /// because other processes may share ours. If that is not allowed, writes block.
     fn new(stream: &impl AsFd) -> Result<Sink> {
         let status = fstat(stream).map_err(Error::sys("stat", "a standard stream"))?;
         let kind = SFlag::from_bits_truncate(status.st_mode & SFlag::S_IFMT.bits());

@@ -1,5 +1,6 @@
-//! Log files with the output of a container, in the CRI format: `2026-01-02T03:04:05.000000000Z stdout F text`. P instead of F means that
-//! the line continues in a later entry.
+//! Log files with the output of a container, in the CRI format:
+//! `2026-01-02T03:04:05.000000000Z stdout F text`. P instead of F means that the line continues in
+//! a later entry.
 
 mod entry;
 mod reader;

@@ -41,7 +41,8 @@ impl LogReader {
         Ok(reader)
     }
 
-    /// Starts with the last `lines` lines, including an incomplete one. Reads only the end of the files.
+    /// Starts with the last `lines` lines, including an incomplete one. Reads only the end of the
+    /// files.
     pub fn tail(path: impl Into<PathBuf>, lines: usize) -> io::Result<LogReader> {
         let path = path.into();
         let mut reader = LogReader::new(path.clone());
@@ -118,7 +119,8 @@ impl LogReader {
         }
     }
 
-    /// At the end of a file: opens the next one, or reads what was written before the rotation. Returns false at the end of the newest file.
+    /// At the end of a file: opens the next one, or reads what was written before the rotation.
+    /// Returns false at the end of the newest file.
     fn next_file(&mut self) -> io::Result<bool> {
         let Some((_, inode)) = self.file else {
             let path = self.path.clone();
@@ -146,7 +148,8 @@ impl LogReader {
                     let Ok(metadata) = fs::metadata(file) else {
                         return false;
                     };
-                    // A new file may have the inode of a deleted one, and two files may have the same time.
+                    // A new file may have the inode of a deleted one, and two files may have the
+                    // same time.
                     match metadata.modified() {
                         Ok(modified) if modified == last => !self.older.contains(&metadata.ino()),
                         Ok(modified) => modified > last,
@@ -165,7 +168,8 @@ impl LogReader {
         Ok(true)
     }
 
-    /// Starts again if the file was truncated, for example by logrotate's `copytruncate`. Returns whether it was.
+    /// Starts again if the file was truncated, for example by logrotate's `copytruncate`. Returns
+    /// whether it was.
     fn rewind_if_truncated(&mut self) -> io::Result<bool> {
         let Some((file, _)) = &mut self.file else {
             return Ok(false);
@@ -254,7 +258,8 @@ fn last_lines(path: &Path, ends: usize) -> io::Result<(PathBuf, u64)> {
     Ok(oldest)
 }
 
-/// Counts lines from the end of a file. Returns the offset where the last one starts, if there are enough.
+/// Counts lines from the end of a file. Returns the offset where the last one starts, if there are
+/// enough.
 fn scan_back(file: &mut File, remaining: &mut usize) -> io::Result<Option<u64>> {
     const BLOCK: u64 = 64 * 1024;
     let mut start = file.seek(SeekFrom::End(0))?;

@@ -60,7 +60,8 @@ fn put(field: &mut [u8], mut value: u64) {
     }
 }
 
-/// Year, month and day of a number of days since 1970, by the calendar's cycle of 400 years (146097 days) counted from 1 March 0000.
+/// Year, month and day of a number of days since 1970, by the calendar's cycle of 400 years (146097
+/// days) counted from 1 March 0000.
 fn date(days: i64) -> (i64, u64, u64) {
     let from_march = days + 719_468;
     let cycle = from_march.div_euclid(146_097);

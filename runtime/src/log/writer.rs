@@ -1,5 +1,6 @@
-//! Writes a container's output to its log, and rotates the files. Errors never stop the container: if the disk is full, entries are dropped,
-//! and their number is logged as soon as there is space again.
+//! Writes a container's output to its log, and rotates the files. Errors never stop the container:
+//! if the disk is full, entries are dropped, and their number is logged as soon as there is space
+//! again.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -115,7 +116,8 @@ impl LogWriter {
         self.buffer.clear();
     }
 
-    /// Notices if the file was truncated, deleted or renamed since the last write, for example by logrotate.
+    /// Notices if the file was truncated, deleted or renamed since the last write, for example by
+    /// logrotate.
     fn reopen_if_replaced(&mut self) {
         match fs::symlink_metadata(&self.path) {
             Ok(found) if found.ino() == self.inode => self.size = found.len(),
@@ -171,7 +173,8 @@ pub(super) fn numbered(path: &Path, suffix: impl std::fmt::Display) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// Opens a file for appending, and creates it if it is missing. Returns it with its inode and its size.
+/// Opens a file for appending, and creates it if it is missing. Returns it with its inode and its
+/// size.
 fn append(path: &Path) -> io::Result<(File, u64, u64)> {
     let file = OpenOptions::new()
         .append(true)

@@ -1,6 +1,7 @@
 //! The protocol between a monitor and attached clients.
 //!
-//! They use a SOCK_SEQPACKET socket. The first byte of each packet is its type, and unknown types are ignored.
+//! They use a SOCK_SEQPACKET socket. The first byte of each packet is its type, and unknown types
+//! are ignored.
 
 /// To the container: standard input. Without a payload, its end.
 pub const STDIN: u8 = 0;

@@ -13,7 +13,8 @@ use crate::sys::descriptors;
 
 /// The maximum number of clients.
 const MAX_CLIENTS: usize = 16;
-/// How long the monitor waits for slow clients at the end. After that, a child process sends them the rest.
+/// How long the monitor waits for slow clients at the end. After that, a child process sends them
+/// the rest.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An attached client.
@@ -88,7 +89,8 @@ impl Client {
             // It has only closed its side for sending.
             Ok(0) => self.input_ended = true,
             Ok(length) => return Received::Packet(length),
-            // The client has disconnected without reading everything. This is reported once, before the data that it sent.
+            // The client has disconnected without reading everything. This is reported once, before
+            // the data that it sent.
             Err(Errno::EAGAIN | Errno::EINTR | Errno::ECONNRESET) => {}
             Err(_) => self.disconnected = true,
         }
@@ -140,7 +142,8 @@ impl Clients {
         }
     }
 
-    /// Whether the last chunk is pending for a client. No more output is read until then, so the container waits.
+    /// Whether the last chunk is pending for a client. No more output is read until then, so the
+    /// container waits.
     pub(super) fn has_pending(&self) -> bool {
         self.all.iter().any(|client| client.pending)
     }
@@ -179,7 +182,8 @@ impl Clients {
         }
     }
 
-    /// Sends the queued packets, and returns the socket of the first client. After a second, a child process takes over the slow clients.
+    /// Sends the queued packets, and returns the socket of the first client. After a second, a
+    /// child process takes over the slow clients.
     pub(super) fn finish(mut self) -> Option<OwnedFd> {
         let deadline = Instant::now() + FLUSH_TIMEOUT;
         while self.flush_backlogs() {
@@ -235,8 +239,8 @@ impl Clients {
             .map(|client| client.socket.as_raw_fd())
             .collect();
         // The child must not hold the monitor's lock.
-        // SAFETY: this process is about to do nothing but send on those that are kept; nothing else that owns a
-        // descriptor is used or dropped in it any more.
+        // SAFETY: this process is about to do nothing but send on those that are kept; nothing else
+        // that owns a descriptor is used or dropped in it any more.
         unsafe { descriptors::close_all_but(open_sockets) };
         while self.flush_backlogs() {
             self.wait_until_writable(PollTimeout::NONE);

@@ -12,8 +12,8 @@ use super::health::{Prober, Wait};
 use super::relay::{Relay, Source};
 use super::signals;
 
-/// Handles streams, forwarded ports, health checks and changes of the host until the container's init has ended. Returns its status from waitpid(2), or `None`
-/// if there is no such child.
+/// Handles streams, forwarded ports, health checks and changes of the host until the container's
+/// init has ended. Returns its status from waitpid(2), or `None` if there is no such child.
 pub(super) fn run_until_exit(
     relay: &mut Relay,
     mut prober: Option<&mut Prober>,

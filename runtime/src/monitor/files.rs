@@ -16,7 +16,8 @@ use nix::sys::socket::{
 use super::exit::Exit;
 use crate::{Error, Result};
 
-/// The file for the record of the exit. Its space is allocated at the start, so that a full disk can't prevent the record.
+/// The file for the record of the exit. Its space is allocated at the start, so that a full disk
+/// can't prevent the record.
 #[derive(Debug)]
 pub(super) struct ExitFile {
     path: PathBuf,
@@ -33,7 +34,8 @@ impl ExitFile {
         draft.push(".new");
         let draft = PathBuf::from(draft);
         let file = File::create(&draft).map_err(Error::sys("make", draft.display()))?;
-        // Not all file systems support this. Then the space is allocated when the record is written.
+        // Not all file systems support this. Then the space is allocated when the record is
+        // written.
         let _ = fallocate(&file, FallocateFlags::empty(), 0, RESERVED);
         Ok(ExitFile {
             path: path.to_owned(),
@@ -115,7 +117,8 @@ impl Drop for Listener {
     }
 }
 
-/// The address of a socket, by the descriptor of its directory, since addresses are shorter than paths (unix(7)).
+/// The address of a socket, by the descriptor of its directory, since addresses are shorter than
+/// paths (unix(7)).
 fn address(directory: &File, path: &Path) -> nix::Result<UnixAddr> {
     let name = path.file_name().unwrap_or_default();
     UnixAddr::new(&Path::new(&format!("/proc/self/fd/{}", directory.as_raw_fd())).join(name))

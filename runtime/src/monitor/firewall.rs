@@ -1,5 +1,6 @@
-//! Watches the host's nftables and the DNS resolver. When somebody flushes the tables or reloads a firewall, or when the resolver ends, the
-//! kernel notifies all monitors, and one of them runs the repair command.
+//! Watches the host's nftables and the DNS resolver. When somebody flushes the tables or reloads a
+//! firewall, or when the resolver ends, the kernel notifies all monitors, and one of them runs the
+//! repair command.
 
 use std::ffi::OsString;
 use std::fs::{self, File, TryLockError};
@@ -32,7 +33,8 @@ pub(super) struct HostWatcher {
     /// `None` if the kernel has no nftables, or this process may not watch them.
     netlink: Option<OwnedFd>,
     command: Vec<OsString>,
-    /// Locked while the command runs. Contains the boot ID and the time of the last repair since that boot.
+    /// Locked while the command runs. Contains the boot ID and the time of the last repair since
+    /// that boot.
     lock_file: PathBuf,
     resolver: Resolver,
     pending: Option<Pending>,
@@ -70,7 +72,8 @@ impl Resolver {
     }
 }
 
-/// A change that needs a repair, or whose repair is running. Times count from the boot, so that all monitors can compare them.
+/// A change that needs a repair, or whose repair is running. Times count from the boot, so that all
+/// monitors can compare them.
 #[derive(Debug, Clone, Copy)]
 struct Pending {
     changed: Duration,
@@ -173,7 +176,8 @@ impl HostWatcher {
         }
     }
 
-    /// Runs the command, unless another monitor does or did. Returns the change if it has to be checked again.
+    /// Runs the command, unless another monitor does or did. Returns the change if it has to be
+    /// checked again.
     fn repair_once(&self, pending: Pending, now: Duration) -> io::Result<Option<Pending>> {
         let retry_at = |due| Ok(Some(Pending { due, ..pending }));
         let mut lock_file = File::options()
@@ -225,10 +229,11 @@ fn open_netlink() -> nix::Result<OwnedFd> {
     Ok(netlink)
 }
 
-/// Filters out changes that the start or the end of any container causes: elements of sets, and generations. Otherwise each start would wake
-/// all monitors.
+/// Filters out changes that the start or the end of any container causes: elements of sets, and
+/// generations. Otherwise each start would wake all monitors.
 fn ignore_frequent_messages(netlink: &OwnedFd) -> nix::Result<()> {
-    // `NFT_MSG_NEWSETELEM`, `NFT_MSG_DELSETELEM` and `NFT_MSG_NEWGEN` of linux/netfilter/nf_tables.h, the low byte of `nlmsg_type`.
+    // `NFT_MSG_NEWSETELEM`, `NFT_MSG_DELSETELEM` and `NFT_MSG_NEWGEN` of
+    // linux/netfilter/nf_tables.h, the low byte of `nlmsg_type`.
     const FREQUENT: [u32; 3] = [12, 14, 15];
     const LOW_BYTE_OF_TYPE: u32 = if cfg!(target_endian = "little") { 4 } else { 5 };
     let step = |code: u32, jt: u8, k: u32| libc::sock_filter {

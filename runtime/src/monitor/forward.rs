@@ -1,4 +1,5 @@
-//! Forwards the IPv6 clients of published ports to their IPv4 side, with a [`Proxy`] in the monitor's event loop.
+//! Forwards the IPv6 clients of published ports to their IPv4 side, with a [`Proxy`] in the
+//! monitor's event loop.
 
 use std::net::SocketAddrV4;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
@@ -23,8 +24,9 @@ pub(super) fn start(sockets: Vec<(OwnedFd, SocketAddrV4)>) -> Result<Option<Prox
     Ok(Some(proxy))
 }
 
-/// Closes the ports after the container's end. If connections are open, forks a process that serves them until they end: they may have
-/// data to deliver. It holds `lock` until it has closed all other descriptors of the monitor.
+/// Closes the ports after the container's end. If connections are open, forks a process that serves
+/// them until they end: they may have data to deliver. It holds `lock` until it has closed all
+/// other descriptors of the monitor.
 pub(super) fn finish(mut proxy: Proxy, lock: &OwnedFd, cgroup_parent: &str) {
     // Clients that wait to be accepted are still served, by whoever has the port now.
     proxy.serve(true, Instant::now());

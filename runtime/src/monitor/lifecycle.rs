@@ -10,8 +10,8 @@ use super::{clients, event_loop, forward, memory, report};
 use crate::sys::clone::Cloned;
 use crate::{Result, detach};
 
-/// Starts a monitor, which starts the container. Returns at once; `report_fd` gets the result. The calling process must have one thread,
-/// because this forks.
+/// Starts a monitor, which starts the container. Returns at once; `report_fd` gets the result. The
+/// calling process must have one thread, because this forks.
 ///
 /// # Errors
 /// Only if the monitor can't be forked. This is reported to `report_fd` too.
@@ -72,7 +72,8 @@ fn run_monitor(options: Options) -> ! {
     if let Some(proxy) = proxy {
         forward::finish(proxy, &lock, &options.cgroup_parent);
     }
-    // Before the exit is recorded, because a reader of the record may release the network if it does not seem to be in use.
+    // Before the exit is recorded, because a reader of the record may release the network if it
+    // does not seem to be in use.
     let lingering = network.and_then(|network| network.linger(&lock));
     // If this fails, the next command finds a container without a recorded exit.
     let _ = exit_file.write(&exit);

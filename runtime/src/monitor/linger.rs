@@ -1,5 +1,6 @@
-//! Keeps the network after the container's end. The kernel still sends what the program has written to its connections, as long as the
-//! network exists. So a small process keeps the network namespace until everything is delivered, or until a timeout.
+//! Keeps the network after the container's end. The kernel still sends what the program has written
+//! to its connections, as long as the network exists. So a small process keeps the network
+//! namespace until everything is delivered, or until a timeout.
 
 use std::fs::{self, File};
 use std::io::{Read, Seek};
@@ -20,7 +21,8 @@ use super::exit::exec_command;
 use super::options::Linger;
 use crate::sys::descriptors;
 
-/// The first interval between two checks of the connections. Each is twice as long as the one before.
+/// The first interval between two checks of the connections. Each is twice as long as the one
+/// before.
 const FIRST_INTERVAL: Duration = Duration::from_millis(2);
 const MAX_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -45,8 +47,9 @@ impl Network {
         })
     }
 
-    /// Forks a process that keeps the network, if there are connections. It holds `lock` until it has closed all other descriptors of the
-    /// monitor. It checks the connections only after the returned descriptor is closed.
+    /// Forks a process that keeps the network, if there are connections. It holds `lock` until it
+    /// has closed all other descriptors of the monitor. It checks the connections only after the
+    /// returned descriptor is closed.
     pub(super) fn linger(mut self, lock: &OwnedFd) -> Option<OwnedFd> {
         if self.linger.timeout.is_zero() || !self.has_connections() {
             return None;
@@ -67,7 +70,8 @@ impl Network {
                 // The published ports are closed now, so the next owner of the lock can use them.
                 // SAFETY: it is open, and its owner is never returned to either.
                 unsafe { libc::close(lock.as_raw_fd()) };
-                // Nothing is ever written. The read ends when the monitor has executed another program or has died.
+                // Nothing is ever written. The read ends when the monitor has executed another
+                // program or has died.
                 let _ = File::from(reader).read(&mut [0]);
                 self.keep_until_delivered(linger_lock)
             }
@@ -80,7 +84,8 @@ impl Network {
         }
     }
 
-    /// Keeps the network until all data is delivered, the timeout is over, or the lock file was removed because the address is needed.
+    /// Keeps the network until all data is delivered, the timeout is over, or the lock file was
+    /// removed because the address is needed.
     fn keep_until_delivered(mut self, linger_lock: Flock<File>) -> ! {
         let deadline = Instant::now() + self.linger.timeout;
         let sock_diag = open_sock_diag_in(&self.namespace);
@@ -148,7 +153,8 @@ fn is_linked(file: &File) -> bool {
 
 /// Opens a sock_diag(7) socket in a network namespace; `None` if the kernel does not support it.
 fn open_sock_diag_in(namespace: &OwnedFd) -> Option<OwnedFd> {
-    // In a thread, because a process in a user namespace could not return to the host's network namespace.
+    // In a thread, because a process in a user namespace could not return to the host's network
+    // namespace.
     let open = || setns(namespace, CloneFlags::CLONE_NEWNET).and_then(|()| open_sock_diag());
     thread::scope(|scope| {
         let thread = thread::Builder::new().spawn_scoped(scope, open).ok()?;

@@ -1,12 +1,13 @@
-//! Releases memory after the start and after probes, since the monitor runs as long as the container and mostly sleeps.
+//! Releases memory after the start and after probes, since the monitor runs as long as the
+//! container and mostly sleeps.
 
 /// How deep the stack may have been used below the current frame, in bytes.
 const STACK: usize = 1 << 20;
 /// Bytes to keep for the frames of this function and those that it calls.
 const FRAMES: usize = 16 << 10;
 
-/// Returns free heap pages, the unused part of the stack, and all code pages to the kernel. Code is loaded again from the page cache when it
-/// is needed.
+/// Returns free heap pages, the unused part of the stack, and all code pages to the kernel. Code is
+/// loaded again from the page cache when it is needed.
 pub(super) fn release() {
     #[cfg(target_env = "gnu")]
     // SAFETY: gives back only memory that the allocator itself holds free.
@@ -23,8 +24,8 @@ fn release_stack() {
     let here = 0u8;
     let top = ((&raw const here) as usize).saturating_sub(FRAMES) & !4095;
     let bottom = top.saturating_sub(STACK);
-    // SAFETY: what lies this far below the frame of the running function is used by nobody: stacks grow downwards, and
-    // neither signal handlers nor threads are at work.
+    // SAFETY: what lies this far below the frame of the running function is used by nobody: stacks
+    // grow downwards, and neither signal handlers nor threads are at work.
     unsafe {
         libc::madvise(
             bottom as *mut libc::c_void,
@@ -43,7 +44,8 @@ unsafe extern "C" fn release_code(
     _: usize,
     _: *mut libc::c_void,
 ) -> libc::c_int {
-    // SAFETY: dl_iterate_phdr passes a valid pointer, and the program headers of a loaded object are mapped.
+    // SAFETY: dl_iterate_phdr passes a valid pointer, and the program headers of a loaded object
+    // are mapped.
     let (base, headers) = unsafe {
         let info = &*info;
         if info.dlpi_phdr.is_null() {
@@ -60,7 +62,8 @@ unsafe extern "C" fn release_code(
     {
         let start = (base + header.p_vaddr as usize) & !4095;
         let end = base + (header.p_vaddr + header.p_memsz) as usize;
-        // SAFETY: a private mapping of a file that was never written to reads the same again after it was dropped.
+        // SAFETY: a private mapping of a file that was never written to reads the same again after
+        // it was dropped.
         unsafe { libc::madvise(start as *mut libc::c_void, end - start, libc::MADV_DONTNEED) };
     }
     0

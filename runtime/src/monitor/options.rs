@@ -15,11 +15,13 @@ pub struct Options {
     pub runtime: Runtime,
     /// The program of another OCI runtime, which creates the container's processes.
     pub external_runtime: Option<PathBuf>,
-    /// IPv6 sockets, listening or bound for UDP, each with the address that its clients are forwarded to.
+    /// IPv6 sockets, listening or bound for UDP, each with the address that its clients are
+    /// forwarded to.
     pub forwards: Vec<(RawFd, SocketAddrV4)>,
     /// The OCI bundle.
     pub bundle: PathBuf,
-    /// The parent of the containers' cgroups. The monitor leaves its caller's cgroup and moves there.
+    /// The parent of the containers' cgroups. The monitor leaves its caller's cgroup and moves
+    /// there.
     pub cgroup_parent: String,
     /// A file that the caller has locked (flock(2)). It stays locked while the monitor runs.
     pub lock_fd: RawFd,
@@ -45,7 +47,8 @@ pub struct Options {
     pub health_file: Option<PathBuf>,
     /// Runs when the health status has changed, with `healthy` or `unhealthy` as its last argument.
     pub health_command: Vec<OsString>,
-    /// Runs after the host's nftables have changed, or the resolver has ended. Only one of the monitors with the same lock file runs it.
+    /// Runs after the host's nftables have changed, or the resolver has ended. Only one of the
+    /// monitors with the same lock file runs it.
     pub firewall_command: Vec<OsString>,
     /// Locked while that command runs.
     pub firewall_lock: Option<PathBuf>,

@@ -1,7 +1,8 @@
 //! Relays the streams between a container, its log and the attached clients.
 //!
-//! Output is read only after all clients have received the previous chunk, so a slow client slows down the container, like a slow terminal
-//! does. Input is read only after the container has read the previous input.
+//! Output is read only after all clients have received the previous chunk, so a slow client slows
+//! down the container, like a slow terminal does. Input is read only after the container has read
+//! the previous input.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -21,7 +22,8 @@ use crate::sys::terminal;
 const TERMINAL_PAUSE: Duration = Duration::from_millis(250);
 /// How long the last output of a terminal may take, since a kernel thread delivers it.
 const TERMINAL_LAG: Duration = Duration::from_millis(100);
-/// How many bytes are read after the container's end, because descendants outside its PID namespace may write forever.
+/// How many bytes are read after the container's end, because descendants outside its PID namespace
+/// may write forever.
 const MAX_FINAL_OUTPUT: usize = 8 << 20;
 /// Size of the buffers for packets. Longer packets of clients are cut.
 const PACKET_BUFFER: usize = 256 << 10;
@@ -172,7 +174,8 @@ impl Relay {
         (interests, timeout)
     }
 
-    /// Handles the sources that are ready. Indexes of clients are those of the last [`Relay::poll_fds`].
+    /// Handles the sources that are ready. Indexes of clients are those of the last
+    /// [`Relay::poll_fds`].
     pub(super) fn serve(&mut self, ready: &[(Source, PollFlags)]) {
         for (source, flags) in ready {
             match *source {
@@ -184,7 +187,8 @@ impl Relay {
         }
         self.outputs.retain(|output| !output.ended);
         if self.clients.remove_disconnected() {
-            // The container was started for the first client. Without it, there is no more input, unless it has a terminal to attach to again.
+            // The container was started for the first client. Without it, there is no more input,
+            // unless it has a terminal to attach to again.
             if let Some(input) = self.input.as_mut().filter(|input| !input.terminal) {
                 input.close_when_written = true;
             }
@@ -267,7 +271,8 @@ impl Relay {
         match self.packet[..length].split_first() {
             Some((&STDIN, bytes)) => {
                 if let Some(input) = &mut self.input {
-                    // The end of one client's input does not end a terminal, because others may still use it.
+                    // The end of one client's input does not end a terminal, because others may
+                    // still use it.
                     input.close_when_written |= bytes.is_empty() && !input.terminal;
                     input.pending.clear();
                     input.pending.extend_from_slice(bytes);
@@ -334,7 +339,8 @@ impl Relay {
         matches!(poll(&mut fds, timeout), Ok(1..))
     }
 
-    /// Sends the exit code to all clients, and closes the log and the listener. Returns the socket of the first client.
+    /// Sends the exit code to all clients, and closes the log and the listener. Returns the socket
+    /// of the first client.
     pub(super) fn finish(mut self, exit_code: i32) -> Option<OwnedFd> {
         let [a, b, c, d] = exit_code.to_le_bytes();
         self.clients.send_or_queue(&[EXIT, a, b, c, d]);

@@ -1,4 +1,5 @@
-//! Signal handlers of the monitor. It ignores signals from terminals, and the container starts with default handlers.
+//! Signal handlers of the monitor. It ignores signals from terminals, and the container starts with
+//! default handlers.
 
 use nix::sys::signal::{
     SaFlags, SigAction, SigHandler, SigSet, SigmaskHow, Signal, sigaction, sigprocmask,
@@ -19,7 +20,8 @@ const IGNORED: [Signal; 9] = [
 
 extern "C" fn empty_handler(_: libc::c_int) {}
 
-/// Installs empty handlers, because ignored signals would stay ignored in the container and the exit command.
+/// Installs empty handlers, because ignored signals would stay ignored in the container and the
+/// exit command.
 pub(super) fn ignore_terminal_signals() {
     for signal in IGNORED {
         handle(signal, SigHandler::Handler(empty_handler));

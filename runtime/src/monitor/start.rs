@@ -97,7 +97,8 @@ fn inherited(fd: RawFd, option: &str) -> Result<OwnedFd> {
         .ok_or_else(|| Error::invalid(format!("{option} {fd} is not an open descriptor")))
 }
 
-/// Whether the OOM killer has killed a process of the container. Call this before its cgroups are removed.
+/// Whether the OOM killer has killed a process of the container. Call this before its cgroups are
+/// removed.
 pub(super) fn oom_killed(runtime: &Runtime, id: &ContainerId) -> bool {
     runtime
         .state(id)

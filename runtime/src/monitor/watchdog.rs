@@ -1,4 +1,5 @@
-//! A fork of the monitor that runs a command if the monitor is killed. It only sleeps on the monitor's lock.
+//! A fork of the monitor that runs a command if the monitor is killed. It only sleeps on the
+//! monitor's lock.
 
 use std::fs::File;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};

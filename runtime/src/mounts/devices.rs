@@ -29,7 +29,8 @@ pub(crate) struct Device {
     pub(crate) gid: u32,
 }
 
-/// The default devices and those of the specification, which can replace a default with the same path.
+/// The default devices and those of the specification, which can replace a default with the same
+/// path.
 pub(crate) fn plan(spec: &[LinuxDevice]) -> Result<Vec<Device>> {
     let character = |(name, major, minor): (&str, u64, u64)| Device {
         path: Path::new("/dev").join(name),
@@ -108,7 +109,8 @@ fn from_spec(device: &LinuxDevice) -> Result<Device> {
     })
 }
 
-/// Creates the devices in `root`. With `bind`, binds the host's files, because a user namespace can't create devices.
+/// Creates the devices in `root`. With `bind`, binds the host's files, because a user namespace
+/// can't create devices.
 pub(crate) fn make(root: &Root, devices: &[Device], bind: bool) -> Result<()> {
     for device in devices {
         let failed = |error: Error| error.within(format!("make device {}", device.path.display()));
@@ -149,7 +151,8 @@ fn make_one(root: &Root, device: &Device, bind: bool) -> Result<()> {
         .map_err(Error::sys("set owner and mode of", device.path.display()))
 }
 
-/// Opens the directory of a device, and creates it if it is missing. No symlinks are followed within `/dev`.
+/// Opens the directory of a device, and creates it if it is missing. No symlinks are followed
+/// within `/dev`.
 fn directory(root: &Root, path: &Path) -> Result<OwnedFd> {
     if !path.starts_with("/dev") {
         return root.find_or_create(path, Create::Directory);
@@ -215,7 +218,8 @@ pub(crate) fn link(root: &Root) -> Result<()> {
     Ok(())
 }
 
-/// Binds `terminal` to `/dev/console`, by descriptor, because paths in the container can't be trusted (CVE-2025-52565).
+/// Binds `terminal` to `/dev/console`, by descriptor, because paths in the container can't be
+/// trusted (CVE-2025-52565).
 pub(crate) fn console(root: &Root, terminal: &OwnedFd) -> Result<()> {
     let failed = |error: Error| error.within("make /dev/console");
     directory(root, Path::new("/dev")).map_err(failed)?;

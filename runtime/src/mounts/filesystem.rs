@@ -23,7 +23,8 @@ const VIRTUAL: [&str; 8] = [
     "proc", "sysfs", "tmpfs", "mqueue", "devpts", "cgroup", "cgroup2", "overlay",
 ];
 
-/// Creates a file system and a detached mount of it, which will hide the directory `covered` if that exists already.
+/// Creates a file system and a detached mount of it, which will hide the directory `covered` if
+/// that exists already.
 pub(crate) fn make(planned: &MountPlan, covered: Option<&OwnedFd>) -> Result<OwnedFd> {
     let kind = terminated(&planned.kind)?;
     let context = Context::open(&kind).map_err(|errno| match errno {
@@ -92,7 +93,8 @@ fn in_directory<T>(directory: &str, work: impl FnOnce() -> Result<T>) -> Result<
     done
 }
 
-/// Options of the file system. A tmpfs without a mode gets that of the directory that it covers, or else the kernel's 1777.
+/// Options of the file system. A tmpfs without a mode gets that of the directory that it covers, or
+/// else the kernel's 1777.
 fn data(planned: &MountPlan, covered: Option<&OwnedFd>) -> Result<Vec<(String, Option<String>)>> {
     let mut data = planned.options.data.clone();
     if let Some(covered) = covered
@@ -117,8 +119,8 @@ fn set_source(context: &Context, source: &Path) -> Result<(), Errno> {
     }
 }
 
-/// Copies a directory into a new tmpfs. Each file is opened once, without following links, because another container may replace it
-/// meanwhile with a link to a file of the host.
+/// Copies a directory into a new tmpfs. Each file is opened once, without following links, because
+/// another container may replace it meanwhile with a link to a file of the host.
 fn copy_directory(from: &OwnedFd, to: &OwnedFd) -> std::io::Result<()> {
     let open = |directory: &OwnedFd, name: &OsStr| {
         let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;

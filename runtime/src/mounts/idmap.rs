@@ -1,5 +1,6 @@
-//! Idmapped mounts (mount_setattr(2), Linux 5.12): they show files with other owners than those on the disk, so that a user namespace can
-//! use them without a chown. Only a process outside of that namespace may create them, so the parent of init does it.
+//! Idmapped mounts (mount_setattr(2), Linux 5.12): they show files with other owners than those on
+//! the disk, so that a user namespace can use them without a chown. Only a process outside of that
+//! namespace may create them, so the parent of init does it.
 
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
@@ -44,7 +45,8 @@ impl MappedMounts {
     }
 }
 
-/// The kernel takes the mappings of a mount from a user namespace. Mounts with the same mappings share one.
+/// The kernel takes the mappings of a mount from a user namespace. Mounts with the same mappings
+/// share one.
 #[derive(Default)]
 struct Namespaces(Vec<(Mappings, OwnedFd)>);
 
@@ -60,7 +62,8 @@ impl Namespaces {
     }
 }
 
-/// Whether the file system at `path` can be mapped to a user namespace. With `recursive`, whether all mounts below it can, too.
+/// Whether the file system at `path` can be mapped to a user namespace. With `recursive`, whether
+/// all mounts below it can, too.
 pub fn can_map_ids(path: &Path, recursive: bool, user_namespace: &OwnedFd) -> bool {
     let tree = open_path(path)
         .ok()
@@ -84,8 +87,9 @@ fn mapped_bind(
     Ok(tree)
 }
 
-/// An overlay can't be mapped itself, but its layers can (Linux 5.19). Before Linux 6.15, they must be attached. So a thread with its own
-/// mount namespace covers each layer with a mapped mount of itself.
+/// An overlay can't be mapped itself, but its layers can (Linux 5.19). Before Linux 6.15, they must
+/// be attached. So a thread with its own mount namespace covers each layer with a mapped mount of
+/// itself.
 fn mapped_overlay(
     planned: &MountPlan,
     mappings: &Mappings,
@@ -117,8 +121,9 @@ fn mapped_overlay(
     clone::in_thread(create).map_err(|error| error.within("mount overlay as the root file system"))
 }
 
-/// Makes the calling thread create files as this user and group of the host, with its capabilities unchanged. An idmapped mount refuses
-/// users that it can't map, and so does a file system of a user namespace.
+/// Makes the calling thread create files as this user and group of the host, with its capabilities
+/// unchanged. An idmapped mount refuses users that it can't map, and so does a file system of a
+/// user namespace.
 ///
 /// # Errors
 /// If the kernel refuses to change the thread's capabilities.
@@ -132,7 +137,8 @@ pub fn create_files_as(uid: u32, gid: u32) -> Result<()> {
         .map_err(Error::sys("set", "the capabilities"))
 }
 
-/// The lower layers, and the directory that contains `upperdir` and `workdir`: these two must be on one mount.
+/// The lower layers, and the directory that contains `upperdir` and `workdir`: these two must be on
+/// one mount.
 fn layer_directories(planned: &MountPlan) -> Result<Vec<PathBuf>> {
     let option = |name: &str| {
         let found = planned.options.data.iter().find(|(key, _)| key == name);

@@ -1,5 +1,5 @@
-//! The mounts of a specification. [`MountPlan`] has the decisions. The mounts are created in the container's mount namespace, only by
-//! descriptor.
+//! The mounts of a specification. [`MountPlan`] has the decisions. The mounts are created in the
+//! container's mount namespace, only by descriptor.
 
 pub(crate) mod cgroup;
 pub(crate) mod devices;
@@ -48,7 +48,8 @@ pub(crate) struct IdMap {
 }
 
 impl IdMap {
-    /// Uses the mount's own mappings. With the option `idmap` or `ridmap`, those of the container are the default.
+    /// Uses the mount's own mappings. With the option `idmap` or `ridmap`, those of the container
+    /// are the default.
     fn new(
         spec: &oci_spec::runtime::Mount,
         options: &Options,
@@ -75,7 +76,8 @@ impl IdMap {
 }
 
 impl MountPlan {
-    /// Plans a mount of the specification. Relative sources start from `bundle`. `container` has the ID mappings of the container.
+    /// Plans a mount of the specification. Relative sources start from `bundle`. `container` has
+    /// the ID mappings of the container.
     pub(crate) fn new(
         spec: &oci_spec::runtime::Mount,
         bundle: &Path,
@@ -141,8 +143,8 @@ pub(crate) enum Source {
     InRoot(PathBuf),
 }
 
-/// Creates a mount in `root`. A read-only tmpfs stays writable, so that mount points and devices can be created in it. It is returned, and
-/// the caller has to make it read-only.
+/// Creates a mount in `root`. A read-only tmpfs stays writable, so that mount points and devices
+/// can be created in it. It is returned, and the caller has to make it read-only.
 pub(crate) fn make(
     root: &Root,
     planned: &MountPlan,
@@ -170,11 +172,12 @@ pub(crate) fn make(
     made.map_err(failed)
 }
 
-/// Creates a detached mount. It exists while the descriptor is open, or while a container uses it: as the source `/proc/self/fd/N` of a bind
-/// mount, with the descriptor inherited.
+/// Creates a detached mount. It exists while the descriptor is open, or while a container uses it:
+/// as the source `/proc/self/fd/N` of a bind mount, with the descriptor inherited.
 ///
-/// `kind`, `source` and `options` are those of a mount in a specification. Network file systems use the caller's network, not that of the
-/// container. This may change the working directory, so call it in a thread that does not share it (`CLONE_FS`).
+/// `kind`, `source` and `options` are those of a mount in a specification. Network file systems use
+/// the caller's network, not that of the container. This may change the working directory, so call
+/// it in a thread that does not share it (`CLONE_FS`).
 pub fn mount_detached(kind: &str, source: &Path, options: &[String]) -> Result<OwnedFd> {
     let mut spec = oci_spec::runtime::Mount::default();
     spec.set_typ(Some(kind.to_owned()));
@@ -251,7 +254,8 @@ fn bind(root: &Root, planned: &MountPlan, source: Source) -> Result<()> {
     place(&tree, &target, planned)
 }
 
-/// Finds or creates the destination of a mount. It must not be a link to the root: `exec` would enter that mount instead of the root.
+/// Finds or creates the destination of a mount. It must not be a link to the root: `exec` would
+/// enter that mount instead of the root.
 fn mount_point(root: &Root, planned: &MountPlan, kind: Create) -> Result<OwnedFd> {
     let target = root.find_or_create(&planned.destination, kind)?;
     let identity = |fd| fstat(fd).map(|status| (status.st_dev, status.st_ino));
@@ -268,7 +272,8 @@ fn mount_point(root: &Root, planned: &MountPlan, kind: Create) -> Result<OwnedFd
 pub(crate) fn clone_source(planned: &MountPlan, source: OwnedFd) -> Result<OwnedFd> {
     let path = planned.source.display();
     match mount::clone_tree(source.as_fd(), planned.options.bind == Some(Bind::Tree)) {
-        // From `mount_detached`. In another mount namespace than its own, it can be attached but not cloned.
+        // From `mount_detached`. In another mount namespace than its own, it can be attached but
+        // not cloned.
         Err(Errno::EINVAL) if planned.source.starts_with("/proc/self/fd") => Ok(source),
         Err(errno @ Errno::EINVAL) => Err(Error::caused(
             ErrorKind::Unsupported,
@@ -286,7 +291,8 @@ fn new(root: &Root, planned: &MountPlan) -> Result<OwnedFd> {
     let kernel = matches!(planned.kind.as_str(), "proc" | "sysfs");
     let existed = planned.kind == "tmpfs" && root.find(&planned.destination).is_ok();
     let target = if kernel {
-        // Writes to these must reach the kernel, so no symlinks are allowed (CVE-2019-16884, CVE-2023-27561).
+        // Writes to these must reach the kernel, so no symlinks are allowed (CVE-2019-16884,
+        // CVE-2023-27561).
         match root.find_no_symlinks(&planned.destination) {
             Err(Errno::ELOOP) => {
                 return Err(Error::invalid(format!(
@@ -304,7 +310,8 @@ fn new(root: &Root, planned: &MountPlan) -> Result<OwnedFd> {
         mount_point(root, planned, Create::Directory)?
     };
     let (tree, lacking) = match filesystem::make(planned, existed.then_some(&target)) {
-        // Another user namespace can't mount a file system of the host's network namespace, but can bind it.
+        // Another user namespace can't mount a file system of the host's network namespace, but can
+        // bind it.
         Err(error) if planned.kind == "sysfs" && error.kind() == ErrorKind::Permission => {
             let host = open_path(Path::new("/sys"))?;
             let tree = mount::clone_tree(host.as_fd(), true).map_err(|_| error)?;

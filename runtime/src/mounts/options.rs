@@ -116,7 +116,8 @@ const PROPAGATION: [(&str, MsFlags); 8] = [
     ("runbindable", MsFlags::MS_UNBINDABLE.union(MsFlags::MS_REC)),
 ];
 
-/// Name, attributes to set, attributes to clear. With the prefix `r`, they also apply to all mounts below.
+/// Name, attributes to set, attributes to clear. With the prefix `r`, they also apply to all mounts
+/// below.
 const ATTRIBUTES: [(&str, u64, u64); 16] = [
     ("ro", attr::RDONLY, 0),
     ("rw", 0, attr::RDONLY),

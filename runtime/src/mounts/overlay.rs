@@ -12,10 +12,12 @@ use crate::sys::mount::Context;
 
 /// fsconfig(2) takes values up to this length, without the terminating zero.
 const MAX_VALUE: usize = 255;
-/// The first kernel with `lowerdir+`. Kernels before 6.5 do not report unknown options when they are set.
+/// The first kernel with `lowerdir+`. Kernels before 6.5 do not report unknown options when they
+/// are set.
 const LOWERDIR_PLUS: (u32, u32) = (6, 7);
 
-/// Layers that are named by their descriptors. The file system has to be created in the working directory [`DESCRIPTORS`].
+/// Layers that are named by their descriptors. The file system has to be created in the working
+/// directory [`DESCRIPTORS`].
 #[derive(Debug)]
 pub(super) struct NumberedLayers(
     #[expect(dead_code, reason = "held open, never used")] Vec<OwnedFd>,
@@ -24,8 +26,9 @@ pub(super) struct NumberedLayers(
 /// The directory whose entries are this process's descriptors.
 pub(super) const DESCRIPTORS: &str = "/proc/self/fd";
 
-/// Sets `lowerdir`. With many layers, it is too long for one value, so each layer is added separately. Older kernels get a list of
-/// descriptors, `7:8:9`, which is short enough for at least 60 layers.
+/// Sets `lowerdir`. With many layers, it is too long for one value, so each layer is added
+/// separately. Older kernels get a list of descriptors, `7:8:9`, which is short enough for at least
+/// 60 layers.
 pub(super) fn set_layers(context: &Context, lowerdir: &str) -> Result<Option<NumberedLayers>> {
     let layers = split(lowerdir);
     if release().is_none_or(|release| release >= LOWERDIR_PLUS) {

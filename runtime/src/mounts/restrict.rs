@@ -10,7 +10,8 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::safefs::{self, Root};
 use crate::sys::mount::{self, Change, attr};
 
-/// Covers files with the host's `/dev/null`, and directories with an empty one. Missing paths are ignored.
+/// Covers files with the host's `/dev/null`, and directories with an empty one. Missing paths are
+/// ignored.
 pub(crate) fn mask(root: &Root, paths: &[PathBuf]) -> Result<()> {
     let mut sources = MaskSources::default();
     for path in paths {
@@ -21,7 +22,8 @@ pub(crate) fn mask(root: &Root, paths: &[PathBuf]) -> Result<()> {
         let is_directory =
             safefs::is_directory(&target).map_err(Error::sys("stat", path.display()))?;
         let cover = sources.next(is_directory).map_err(failed)?;
-        // Otherwise, root of the container could change the mode of the host's null device. Writes to a device still work.
+        // Otherwise, root of the container could change the mode of the host's null device. Writes
+        // to a device still work.
         let change = Change {
             set: attr::RDONLY | attr::NOSUID | attr::NOEXEC,
             ..Change::default()
@@ -60,7 +62,8 @@ fn find(root: &Root, path: &Path) -> Result<Option<OwnedFd>> {
     }
 }
 
-/// The mounts that cover masked paths. Kernels before 6.15 can only clone attached mounts, so the first one is attached itself.
+/// The mounts that cover masked paths. Kernels before 6.15 can only clone attached mounts, so the
+/// first one is attached itself.
 #[derive(Default)]
 struct MaskSources {
     file: Option<OwnedFd>,

@@ -11,8 +11,8 @@ use crate::spec::namespaces::Kind;
 use crate::sys::clone::{self, Cloned};
 use crate::sys::{pidfd, process};
 
-/// Forks a child in new namespaces `flags` and in the unified cgroup. The returned flag is true if the kernel can't do that, and the child
-/// has to join the cgroup itself.
+/// Forks a child in new namespaces `flags` and in the unified cgroup. The returned flag is true if
+/// the kernel can't do that, and the child has to join the cgroup itself.
 ///
 /// With `pid_namespace`, the child is in that namespace.
 pub(crate) fn clone_into(
@@ -41,8 +41,8 @@ pub(crate) fn clone_into(
     cloned
 }
 
-/// Like [`clone_into`], but joins the existing namespaces first. A process can't return from a user namespace, so a helper joins them, and
-/// forks the child for the caller.
+/// Like [`clone_into`], but joins the existing namespaces first. A process can't return from a user
+/// namespace, so a helper joins them, and forks the child for the caller.
 pub(crate) fn join_and_clone_into(
     flags: i32,
     entry: &Entry,
@@ -81,7 +81,8 @@ pub(crate) fn join_and_clone_into(
     }
 }
 
-/// Joins namespaces, of which some may need the privileges that this process has now, and some those that the user namespace gives it.
+/// Joins namespaces, of which some may need the privileges that this process has now, and some
+/// those that the user namespace gives it.
 fn join_all(joined: &[(Kind, OwnedFd)]) -> Result<()> {
     let enter = |(kind, namespace): &(Kind, OwnedFd)| clone::enter(namespace.as_fd(), kind.flag());
     let remaining: Vec<_> = joined
@@ -107,7 +108,8 @@ fn clone_here(flags: i32, entry: &Entry) -> Result<(Cloned, bool)> {
     if let Some(directory) = &entry.unified {
         match clone::clone(flags, Some(directory.as_fd())) {
             Ok(cloned) => return Ok((cloned, false)),
-            // The cgroup can't have processes, or the kernel does not support this. Without it, joining later gives a better error.
+            // The cgroup can't have processes, or the kernel does not support this. Without it,
+            // joining later gives a better error.
             Err(Errno::EBUSY | Errno::EINVAL | Errno::EOPNOTSUPP | Errno::EACCES) => {}
             Err(errno) => return Err(failed(errno)),
         }

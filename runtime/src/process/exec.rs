@@ -1,4 +1,5 @@
-//! Executes another process in a running container: it joins the container's cgroups and namespaces first.
+//! Executes another process in a running container: it joins the container's cgroups and namespaces
+//! first.
 
 use std::ffi::CString;
 use std::os::fd::{AsFd, OwnedFd};
@@ -76,8 +77,8 @@ pub(crate) fn init_process_with(container: &Spec, args: Vec<String>) -> Process 
     process
 }
 
-/// A process that has not executed its program yet. It reports its progress over the channel. After [`Report::Created`], it waits for
-/// [`Channel::resume`].
+/// A process that has not executed its program yet. It reports its progress over the channel. After
+/// [`Report::Created`], it waits for [`Channel::resume`].
 pub(crate) struct StartedProcess {
     /// A child of the caller.
     pub(crate) pid: i32,
@@ -139,7 +140,8 @@ fn run(
     })
 }
 
-/// Forks the process, which enters the container with the specification `container`. Does not wait for it.
+/// Forks the process, which enters the container with the specification `container`. Does not wait
+/// for it.
 pub(crate) fn spawn(
     runtime: &Runtime,
     id: &ContainerId,
@@ -230,7 +232,8 @@ pub(crate) fn spawn(
     }
 }
 
-/// Completes a process with the settings of the container's init that it does not have itself, as runc does.
+/// Completes a process with the settings of the container's init that it does not have itself, as
+/// runc does.
 fn with_defaults_of(container: &Spec, spec: &Process) -> Process {
     let mut spec = spec.clone();
     let Some(init) = container.process() else {
@@ -256,8 +259,9 @@ fn with_defaults_of(container: &Spec, spec: &Process) -> Process {
     spec
 }
 
-/// Forks a child in the PID namespace of `init`. An ordinary user may only enter that from the container's user namespace, which is then
-/// removed from the `namespaces` that the child has to join.
+/// Forks a child in the PID namespace of `init`. An ordinary user may only enter that from the
+/// container's user namespace, which is then removed from the `namespaces` that the child has to
+/// join.
 fn fork(entry: &Entry, init: &OwnedFd, namespaces: &mut Vec<Kind>) -> Result<(Cloned, bool)> {
     if geteuid().is_root() {
         let pid_namespace = namespaces.contains(&Kind::Pid).then(|| init.as_fd());

@@ -1,7 +1,8 @@
 //! The start gate: a created container waits here until it is started.
 //!
-//! The container's init listens on a socket in the state directory. To start the container, a process connects and sends a message. The
-//! connection is closed when the program is executed; otherwise it returns the error. When the socket's file is removed, nobody can start the
+//! The container's init listens on a socket in the state directory. To start the container, a
+//! process connects and sends a message. The connection is closed when the program is executed;
+//! otherwise it returns the error. When the socket's file is removed, nobody can start the
 //! container any more, and init exits.
 
 use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};

@@ -1,4 +1,5 @@
-//! The container's init: sets up the container from inside its new namespaces, and executes the program.
+//! The container's init: sets up the container from inside its new namespaces, and executes the
+//! program.
 
 use std::ffi::{CStr, CString};
 use std::os::fd::{AsFd, OwnedFd};
@@ -73,7 +74,8 @@ fn carry_out(mut setup: Setup, mapped: MappedMounts) -> Result<std::convert::Inf
         .map_err(Error::sys("ask for", "a signal at the parent's end"))?;
     process::reset_signals().map_err(Error::sys("reset", "signals"))?;
     if !plan.namespaces.has(Kind::User) {
-        // Protects this process from others in joined namespaces. In a user namespace, it could not write its own settings then.
+        // Protects this process from others in joined namespaces. In a user namespace, it could not
+        // write its own settings then.
         process::undumpable().map_err(Error::sys("protect", "the first process"))?;
     }
     if let Some(streams) = &setup.streams {
@@ -125,7 +127,8 @@ fn carry_out(mut setup: Setup, mapped: MappedMounts) -> Result<std::convert::Inf
         process::exit_on_signals();
     }
     channel.report(&Report::Created)?;
-    // The gate is closed here, so the container does not count as created any more when `start` returns.
+    // The gate is closed here, so the container does not count as created any more when `start`
+    // returns.
     let starter = match gate {
         None if channel.wait()? => None,
         None => exit_unstarted(),
@@ -177,7 +180,8 @@ fn enter_namespaces(setup: &Setup) -> Result<()> {
     Ok(())
 }
 
-/// Moves a container without a mount namespace to a temporary one, in which its root is built. Returns the one to go back to.
+/// Moves a container without a mount namespace to a temporary one, in which its root is built.
+/// Returns the one to go back to.
 fn leave_shared_mounts(setup: &Setup) -> Result<Option<OwnedFd>> {
     if setup.plan.namespaces.has(Kind::Mount) {
         return Ok(None);
@@ -187,7 +191,8 @@ fn leave_shared_mounts(setup: &Setup) -> Result<Option<OwnedFd>> {
     Ok(Some(shared))
 }
 
-/// The clocks of a time namespace can only be set before its first process enters, so it is not created together with init.
+/// The clocks of a time namespace can only be set before its first process enters, so it is not
+/// created together with init.
 fn enter_new_time_namespace(offsets: &str, proc: &Proc) -> Result<()> {
     clone::unshare(libc::CLONE_NEWTIME).map_err(Error::sys("make the namespace", "time"))?;
     if !offsets.is_empty() {
@@ -238,13 +243,15 @@ pub(crate) fn keyring_name(id: &ContainerId) -> CString {
 /// Joins a new session keyring, because the container must not use the caller's keys.
 pub(crate) fn join_keyring(name: &CStr) -> Result<()> {
     match process::new_session_keyring(name) {
-        // Keyrings may be missing, filtered or limited by a quota. The container can run without one.
+        // Keyrings may be missing, filtered or limited by a quota. The container can run without
+        // one.
         Ok(()) | Err(Errno::ENOSYS | Errno::EPERM | Errno::EDQUOT) => Ok(()),
         Err(errno) => Err(Error::sys("join", "a session keyring")(errno)),
     }
 }
 
-/// Builds the root file system and runs the hooks that may change it. Also returns the terminal, if the container has one.
+/// Builds the root file system and runs the hooks that may change it. Also returns the terminal, if
+/// the container has one.
 fn set_up_root(setup: &Setup, sources: Sources) -> Result<(Root, Option<OwnedFd>)> {
     let plan = &setup.plan;
     let built = rootfs::build(&plan.root, sources, &setup.context)?;

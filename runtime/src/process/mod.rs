@@ -1,4 +1,5 @@
-//! Processes of a container: how they are created, and what they do before they execute the program.
+//! Processes of a container: how they are created, and what they do before they execute the
+//! program.
 
 pub(crate) mod enter;
 pub(crate) mod exec;

@@ -59,7 +59,8 @@ pub(crate) fn set_oom_score(proc: &Proc, process: &str, value: i32) -> Result<()
         })
 }
 
-/// Raises the hard limits of process `pid` (0 for this one) as far as the plan needs it. In a user namespace, it could not do that itself.
+/// Raises the hard limits of process `pid` (0 for this one) as far as the plan needs it. In a user
+/// namespace, it could not do that itself.
 pub(crate) fn raise_hard_limits(plan: &ProcessPlan, pid: i32) {
     for limit in &plan.rlimits {
         // If this fails, setting the limit fails later, with an explanation.
@@ -67,7 +68,8 @@ pub(crate) fn raise_hard_limits(plan: &ProcessPlan, pid: i32) {
     }
 }
 
-/// Sets scheduling and I/O priority, which needs privileges, and the memory policy and the execution domain.
+/// Sets scheduling and I/O priority, which needs privileges, and the memory policy and the
+/// execution domain.
 pub(crate) fn set_attributes(plan: &ProcessPlan) -> Result<()> {
     if let Some(policy) = &plan.memory_policy {
         process::set_memory_policy(policy.mode, &policy.nodes)
@@ -95,11 +97,12 @@ pub(crate) fn place_streams(streams: &[OwnedFd; 3]) -> Result<()> {
     Ok(())
 }
 
-/// Enters the working directory. It must be inside the root, because a link to a descriptor of the host could lead out of it
-/// (CVE-2024-21626).
+/// Enters the working directory. It must be inside the root, because a link to a descriptor of the
+/// host could lead out of it (CVE-2024-21626).
 ///
 /// # Errors
-/// [`ErrorKind::Permission`] if this user has no access, otherwise [`ErrorKind::CommandNotExecutable`].
+/// [`ErrorKind::Permission`] if this user has no access, otherwise
+/// [`ErrorKind::CommandNotExecutable`].
 pub(crate) fn enter_directory(path: &Path) -> Result<(), Error> {
     let failed = || {
         let fail = Error::sys("enter working directory", path.display());
@@ -203,7 +206,8 @@ impl PreparedExec {
     }
 
     fn execute(&self) -> Errno {
-        // SAFETY: path, arguments and environment are terminated strings, the lists end in null, and `self` owns them all.
+        // SAFETY: path, arguments and environment are terminated strings, the lists end in null,
+        // and `self` owns them all.
         unsafe { libc::execve(self.path.as_ptr(), self.args.as_ptr(), self.env.as_ptr()) };
         Errno::last()
     }
@@ -211,7 +215,8 @@ impl PreparedExec {
 
 fn home_of(uid: u32) -> Option<OsString> {
     const LONGEST: u64 = 16 << 20;
-    // The image may have a FIFO there, or a link to a device without an end or to a descriptor of ours.
+    // The image may have a FIFO there, or a link to a device without an end or to a descriptor of
+    // ours.
     let how = OpenHow::new()
         .flags(OFlag::O_RDONLY | OFlag::O_NONBLOCK | OFlag::O_NOCTTY | OFlag::O_CLOEXEC)
         .resolve(ResolveFlag::RESOLVE_NO_MAGICLINKS);
@@ -243,8 +248,9 @@ pub(crate) struct ExecContext<'a> {
     pub(crate) signals_wait: bool,
 }
 
-/// Drops all privileges that the plan does not grant, and executes the program. Returns only on failure. `before` runs as the container's
-/// user, and can't pass on more capabilities than the program gets.
+/// Drops all privileges that the plan does not grant, and executes the program. Returns only on
+/// failure. `before` runs as the container's user, and can't pass on more capabilities than the
+/// program gets.
 pub(crate) fn exec_program(
     plan: &ProcessPlan,
     program: &PreparedExec,
@@ -266,7 +272,8 @@ fn drop_privileges(plan: &ProcessPlan, context: &ExecContext<'_>) -> Result<()> 
         process::block_signals().map_err(Error::sys("block", "signals"))?;
     }
     umask(Mode::from_bits_truncate(plan.umask));
-    // If one of the preserved numbers was not open, a descriptor of ours may have it. All of these are closed on exec anyway.
+    // If one of the preserved numbers was not open, a descriptor of ours may have it. All of these
+    // are closed on exec anyway.
     let first = context.preserve_fds.saturating_add(3);
     descriptors::close_on_exec_from(first)
         .map_err(Error::sys("mark", "descriptors to be closed"))?;
@@ -342,8 +349,9 @@ fn set_filter(plan: &ProcessPlan, channel: &Channel) -> Result<()> {
     Ok(())
 }
 
-/// Gives standard streams that are pipes or terminals to the container's user, so that it can open `/dev/stdout`. The null device is opened
-/// again inside the container, because the host's file must not be changed.
+/// Gives standard streams that are pipes or terminals to the container's user, so that it can open
+/// `/dev/stdout`. The null device is opened again inside the container, because the host's file
+/// must not be changed.
 fn chown_streams(uid: u32) {
     let (input, output, errors) = (std::io::stdin(), std::io::stdout(), std::io::stderr());
     for stream in [input.as_fd(), output.as_fd(), errors.as_fd()] {
@@ -355,7 +363,8 @@ fn chown_streams(uid: u32) {
         } else if status.st_uid != uid
             && [SFlag::S_IFIFO, SFlag::S_IFCHR, SFlag::S_IFSOCK].contains(&kind)
         {
-            // If this fails (a read-only file system, another user namespace), the stream itself still works.
+            // If this fails (a read-only file system, another user namespace), the stream itself
+            // still works.
             let _ = fchown(stream, Some(Uid::from_raw(uid)), None);
         }
     }
@@ -366,7 +375,8 @@ fn reopen_null(stream: BorrowedFd<'_>) -> Result<(), Errno> {
     let how = OpenHow::new()
         .flags(access | OFlag::O_CLOEXEC | OFlag::O_NOCTTY | OFlag::O_NONBLOCK)
         .resolve(ResolveFlag::RESOLVE_NO_SYMLINKS);
-    // Non-blocking, because the container may have a FIFO there, which would block until its other end is opened.
+    // Non-blocking, because the container may have a FIFO there, which would block until its other
+    // end is opened.
     let null = openat2(nix::fcntl::AT_FDCWD, "/dev/null", how)?;
     if !is_character_device(&null, 1, 3)? {
         return Err(Errno::ENODEV);

@@ -82,7 +82,8 @@ struct PartialContainer {
 }
 
 impl PartialContainer {
-    /// Removes everything. Errors are ignored, because the original error is reported, and `delete --force` can remove the rest.
+    /// Removes everything. Errors are ignored, because the original error is reported, and
+    /// `delete --force` can remove the rest.
     fn remove(self) {
         if let Some(init) = &self.init {
             let _ = pidfd::signal(init.as_fd(), libc::SIGKILL);
@@ -127,7 +128,8 @@ fn choose_cgroup(
 }
 
 /// Fails if another container has the same cgroup, even a stopped one: deleting either would kill
-/// both. `record` is saved already, so of two that are created at once, at least one sees the other.
+/// both. `record` is saved already, so of two that are created at once, at least one sees the
+/// other.
 fn refuse_shared_cgroup(runtime: &Runtime, record: &Record) -> Result<()> {
     let Some(path) = record.cgroups.values().next() else {
         return Ok(());
@@ -313,13 +315,15 @@ fn make(
     })
 }
 
-/// Opens a path in the mount namespace of init, which has lost the permissions of the host's root in its user namespace.
+/// Opens a path in the mount namespace of init, which has lost the permissions of the host's root
+/// in its user namespace.
 fn open_for(init: i32, path: &Path) -> Result<OwnedFd> {
     let root = Root::new(mounts::open_path(Path::new(&format!("/proc/{init}/root")))?);
     root.find(path).map_err(Error::sys("open", path.display()))
 }
 
-/// Forks init in its new namespaces, and in a PID namespace that it joins. Returns what [`enter::clone_into`] does.
+/// Forks init in its new namespaces, and in a PID namespace that it joins. Returns what
+/// [`enter::clone_into`] does.
 fn fork_init(plan: &Plan, entry: &Entry) -> Result<(Cloned, bool)> {
     // Init creates these two itself.
     let flags = plan.namespaces.new_flags() & !(libc::CLONE_NEWCGROUP | libc::CLONE_NEWTIME);
@@ -351,8 +355,8 @@ fn make_external(
     })
 }
 
-/// Restores the processes of a container whose record is saved and whose cgroups exist. Hooks run as they do for `create` and `start`,
-/// except for those inside the container.
+/// Restores the processes of a container whose record is saved and whose cgroups exist. Hooks run
+/// as they do for `create` and `start`, except for those inside the container.
 fn restore(
     mut record: Record,
     plan: &Plan,

@@ -51,7 +51,8 @@ impl Created {
     /// Starts the program and runs the poststart hooks. Returns after both have succeeded.
     ///
     /// # Errors
-    /// If the program can't be executed or a hook fails, the container has ended. Also fails if it was started before.
+    /// If the program can't be executed or a hook fails, the container has ended. Also fails if it
+    /// was started before.
     pub fn start(&mut self) -> Result<()> {
         match self.starter.take() {
             Some(Starter::Init(init)) => init.start(self.pidfd.as_fd()),
@@ -119,7 +120,8 @@ pub(crate) fn start(root: &Path, id: &ContainerId) -> Result<()> {
         .map_err(|error| error.within(format!("start container {id}")))
 }
 
-/// Lets a waiting process continue, and waits until it has executed its program. `hand_over` gets the descriptor for the seccomp agent.
+/// Lets a waiting process continue, and waits until it has executed its program. `hand_over` gets
+/// the descriptor for the seccomp agent.
 pub(super) fn run_program(
     channel: &Channel,
     pidfd: BorrowedFd<'_>,

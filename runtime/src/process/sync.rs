@@ -24,7 +24,8 @@ pub(crate) struct Channel(OwnedFd);
 pub(crate) enum Report {
     /// It has forked this process as a child of its own parent, and exits.
     Forked(i32),
-    /// It is in a user namespace, and waits for the ID mappings and for what only its parent may set.
+    /// It is in a user namespace, and waits for the ID mappings and for what only its parent may
+    /// set.
     Unmapped,
     /// It lacks permission for this path of the host, and waits for a descriptor.
     Denied(PathBuf),
@@ -192,7 +193,8 @@ impl Channel {
             for control in message.cmsgs().into_iter().flatten() {
                 if let ControlMessageOwned::ScmRights(descriptors) = control {
                     for fd in descriptors {
-                        // SAFETY: the kernel has just created this descriptor, and nobody else owns it.
+                        // SAFETY: the kernel has just created this descriptor, and nobody else owns
+                        // it.
                         descriptor = Some(unsafe { OwnedFd::from_raw_fd(fd) });
                     }
                 }

@@ -1,4 +1,5 @@
-//! The seccomp agent: a program of the caller that answers system calls with the action `SCMP_ACT_NOTIFY` (seccomp_unotify(2)).
+//! The seccomp agent: a program of the caller that answers system calls with the action
+//! `SCMP_ACT_NOTIFY` (seccomp_unotify(2)).
 
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
@@ -41,7 +42,8 @@ impl Agent {
         }))
     }
 
-    /// Sends the agent the descriptor with the notifications of process `pid`, and the `state` of its container.
+    /// Sends the agent the descriptor with the notifications of process `pid`, and the `state` of
+    /// its container.
     pub(crate) fn hand_over(&self, listener: &OwnedFd, pid: i32, state: &Value) -> Result<()> {
         let mut message = json!({"ociVersion": state["ociVersion"], "fds": ["seccompFd"], "pid": pid, "state": state});
         if let Some(metadata) = &self.metadata {

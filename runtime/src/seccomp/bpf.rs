@@ -1,6 +1,7 @@
 //! Classic BPF instructions for seccomp filters.
 //!
-//! Blocks are position-independent, and each path ends with a `ret` or after the last instruction. So blocks can be concatenated.
+//! Blocks are position-independent, and each path ends with a `ret` or after the last instruction.
+//! So blocks can be concatenated.
 
 use libc::sock_filter;
 
@@ -60,7 +61,8 @@ pub(super) fn mask(bits: u32) -> sock_filter {
     }
 }
 
-/// Compares the loaded value, and skips `skip_if` instructions if the comparison is true, else `skip_else`.
+/// Compares the loaded value, and skips `skip_if` instructions if the comparison is true, else
+/// `skip_else`.
 pub(super) fn test(code: u16, value: u32, skip_if: u8, skip_else: u8) -> sock_filter {
     sock_filter {
         code,
@@ -70,7 +72,8 @@ pub(super) fn test(code: u16, value: u32, skip_if: u8, skip_else: u8) -> sock_fi
     }
 }
 
-/// Runs `then` if the comparison is true, else `otherwise`. Each must end with an action, because the blocks follow each other.
+/// Runs `then` if the comparison is true, else `otherwise`. Each must end with an action, because
+/// the blocks follow each other.
 pub(super) fn branch(
     code: u16,
     value: u32,

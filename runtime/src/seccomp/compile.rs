@@ -18,7 +18,8 @@ pub(super) const AUDIT_ARM: u32 = 0x4000_0028;
 
 /// Numbers of x32 calls have this bit and the architecture of 64-bit x86.
 const X32_BIT: u32 = 0x4000_0000;
-/// The action for calls of an architecture that the profile does not name. Their numbers have no meaning, so the process is killed.
+/// The action for calls of an architecture that the profile does not name. Their numbers have no
+/// meaning, so the process is killed.
 const UNKNOWN_ARCHITECTURE: u32 = libc::SECCOMP_RET_KILL_PROCESS;
 
 /// Compiles the program for a machine of this architecture.
@@ -246,7 +247,8 @@ fn calls(rules: &[Rule], column: Column, default: u32) -> BTreeMap<u32, CallActi
     calls
 }
 
-/// The conditions of a rule. All must be true, but those for the same argument are alternatives, as in other runtimes.
+/// The conditions of a rule. All must be true, but those for the same argument are alternatives, as
+/// in other runtimes.
 fn cases(rule: &LinuxSyscall, call: &str) -> Result<Vec<Vec<Condition>>, SeccompError> {
     let args = rule.args().as_deref().unwrap_or_default();
     if let Some(arg) = args.iter().find(|arg| arg.index() > 5) {

@@ -19,9 +19,9 @@ use oci_spec::runtime::{LinuxSeccomp, LinuxSeccompFilterFlag};
 
 /// Compiles a profile into a classic BPF program for seccomp(2).
 ///
-/// The filter covers this machine's architecture, and those of the profile that this machine can execute. Names that an architecture does
-/// not have are ignored. Calls that are newer than all calls in the profile get ENOSYS instead of the default error, so that programs use a
-/// fallback.
+/// The filter covers this machine's architecture, and those of the profile that this machine can
+/// execute. Names that an architecture does not have are ignored. Calls that are newer than all
+/// calls in the profile get ENOSYS instead of the default error, so that programs use a fallback.
 ///
 /// # Errors
 /// An argument index above 5, an error number above 4095, a program longer than 4096 instructions.
@@ -29,8 +29,9 @@ pub(crate) fn compile(profile: &LinuxSeccomp) -> crate::Result<Vec<sock_filter>>
     Ok(compile::compile_for(compile::native(), profile)?)
 }
 
-/// The flags for seccomp(2). The default is SECCOMP_FILTER_FLAG_SPEC_ALLOW, which disables a slow mitigation that modern processors don't
-/// need. TSYNC is ignored, because there is only one thread before the program is executed.
+/// The flags for seccomp(2). The default is SECCOMP_FILTER_FLAG_SPEC_ALLOW, which disables a slow
+/// mitigation that modern processors don't need. TSYNC is ignored, because there is only one thread
+/// before the program is executed.
 pub(crate) fn flags(profile: &LinuxSeccomp, notifies: bool) -> u32 {
     let default = [LinuxSeccompFilterFlag::SeccompFilterFlagSpecAllow];
     let bit = |flag: &LinuxSeccompFilterFlag| match flag {

@@ -7,10 +7,12 @@ use oci_spec::runtime::{
     LinuxSeccompOperator, LinuxSyscall,
 };
 
-/// The equivalent of Docker's profile for a container with these effective capabilities. Other calls fail with EPERM, and clone3 with ENOSYS.
+/// The equivalent of Docker's profile for a container with these effective capabilities. Other
+/// calls fail with EPERM, and clone3 with ENOSYS.
 ///
-/// It covers this machine's architecture and the older ones that it executes. Kernels before 4.8 are not supported. It is stricter in one
-/// point: address families are compared after truncation like in the kernel, so that a large number can't bypass a refused family.
+/// It covers this machine's architecture and the older ones that it executes. Kernels before 4.8
+/// are not supported. It is stricter in one point: address families are compared after truncation
+/// like in the kernel, so that a large number can't bypass a refused family.
 pub fn docker_default(capabilities: &HashSet<Capability>) -> LinuxSeccomp {
     let (architectures, own) = if cfg!(target_arch = "aarch64") {
         (vec![Arch::ScmpArchAarch64, Arch::ScmpArchArm], ARM)

@@ -61,8 +61,8 @@ impl CallAction {
     }
 }
 
-/// Returns the action if all conditions are true, else continues after the last instruction. Six conditions need at most 31 instructions, so
-/// every jump is short enough.
+/// Returns the action if all conditions are true, else continues after the last instruction. Six
+/// conditions need at most 31 instructions, so every jump is short enough.
 fn case(conditions: &[Condition], action: u32) -> Vec<sock_filter> {
     let mut block = vec![bpf::action(action)];
     for condition in conditions.iter().rev() {

@@ -368,7 +368,8 @@ fn errors_under(program: &[libc::sock_filter], calls: &[(i64, [u64; 2])]) -> Vec
         len: program.len() as u16,
         filter: program.as_ptr().cast_mut(),
     };
-    // SAFETY: the child makes raw system calls only, on memory made before the fork, and ends with _exit.
+    // SAFETY: the child makes raw system calls only, on memory made before the fork, and ends with
+    // _exit.
     let child = unsafe { libc::fork() };
     if child == 0 {
         // SAFETY: as above; the filter outlives the call, and the answers are written from a local.

@@ -1,5 +1,5 @@
-//! Reads JSON that callers may send, but that the types of the `oci-spec` crate refuse: names that are newer than the crate, and fields
-//! that other runtimes don't require.
+//! Reads JSON that callers may send, but that the types of the `oci-spec` crate refuse: names that
+//! are newer than the crate, and fields that other runtimes don't require.
 
 use oci_spec::runtime::{Arch, Capability, Process, Spec};
 use serde::Deserialize;
@@ -14,7 +14,8 @@ pub(super) fn config(text: &[u8]) -> serde_json::Result<Spec> {
         if let Some(process) = config.get_mut("process") {
             repair_process(process);
         }
-        // A filter only has to cover the architectures that this machine executes, and those are known.
+        // A filter only has to cover the architectures that this machine executes, and those are
+        // known.
         if let Some(Value::Array(names)) = config.pointer_mut("/linux/seccomp/architectures") {
             names.retain(|name| {
                 let is_name = name
@@ -40,7 +41,8 @@ fn parse<T: DeserializeOwned>(text: &[u8], repair: fn(&mut Value)) -> serde_json
         if repaired == original {
             return Err(error);
         }
-        // `from_value` would compile a second parser for all these types, which is a tenth of the program.
+        // `from_value` would compile a second parser for all these types, which is a tenth of the
+        // program.
         serde_json::from_slice(&serde_json::to_vec(&repaired)?).map_err(without_position)
     })
 }

@@ -57,8 +57,9 @@ pub(crate) fn parse(text: &[u8]) -> Result<Spec> {
     })
 }
 
-/// Makes a `pids.limit` of 0 in the JSON of `resources` allow no further process, as it does since version 1.3 of the specification. Older
-/// callers send 0 for "not set". The limit becomes 1, which has the same effect and lets the first process into the cgroup.
+/// Makes a `pids.limit` of 0 in the JSON of `resources` allow no further process, as it does since
+/// version 1.3 of the specification. Older callers send 0 for "not set". The limit becomes 1, which
+/// has the same effect and lets the first process into the cgroup.
 pub(crate) fn honour_zero_pids(version: &str, json: &Value, resources: &mut LinuxResources) {
     let minor = version
         .split('.')

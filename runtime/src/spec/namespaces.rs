@@ -15,7 +15,8 @@ use crate::sys::nsfs;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Namespaces(BTreeMap<Kind, Option<PathBuf>>);
 
-/// Types of namespaces, in the order in which they are joined. The user namespace is first, because it allows joining the others.
+/// Types of namespaces, in the order in which they are joined. The user namespace is first, because
+/// it allows joining the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     User,

@@ -39,7 +39,8 @@ impl MemoryPolicy {
     }
 }
 
-/// Converts a list such as `0-3,7` to a bit mask, which is empty if there is no list. `field` is its name, for errors.
+/// Converts a list such as `0-3,7` to a bit mask, which is empty if there is no list. `field` is
+/// its name, for errors.
 pub(crate) fn mask(field: &str, list: Option<&str>) -> Result<Vec<u64>> {
     let list = list.unwrap_or_default();
     let number = |text: &str| {

@@ -118,8 +118,8 @@ impl Plan {
         })
     }
 
-    /// Whether the existing namespaces are joined before init is forked. A user namespace owns only namespaces that are created in it, and
-    /// a process in it can't join those of the host.
+    /// Whether the existing namespaces are joined before init is forked. A user namespace owns only
+    /// namespaces that are created in it, and a process in it can't join those of the host.
     pub(crate) fn joins_before_fork(&self) -> bool {
         self.namespaces.has(Kind::User) && !self.joined.is_empty()
     }
@@ -243,7 +243,8 @@ fn root(
     })
 }
 
-/// The ID mappings of the container. Those of a joined user namespace are optional, and only used for idmapped mounts.
+/// The ID mappings of the container. Those of a joined user namespace are optional, and only used
+/// for idmapped mounts.
 fn mappings(linux: &Linux, namespaces: &Namespaces) -> Result<Option<Mappings>> {
     let mappings = Mappings::new(
         linux.uid_mappings().as_deref().unwrap_or_default(),

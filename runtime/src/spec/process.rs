@@ -147,7 +147,8 @@ impl ProcessPlan {
         Ok(plan)
     }
 
-    /// Adds `NAME=VALUE` to the environment. It replaces an earlier value, because programs disagree on which of two counts.
+    /// Adds `NAME=VALUE` to the environment. It replaces an earlier value, because programs
+    /// disagree on which of two counts.
     pub(crate) fn set_variable(&mut self, variable: &str) -> Result<()> {
         let Some(equals) = variable.find('=').filter(|equals| *equals > 0) else {
             return Err(Error::invalid(format!(
@@ -184,7 +185,8 @@ impl ProcessPlan {
         })
     }
 
-    /// The possible paths of the program: its name if that contains a slash, else in each directory of PATH.
+    /// The possible paths of the program: its name if that contains a slash, else in each directory
+    /// of PATH.
     pub(crate) fn candidates(&self) -> Vec<PathBuf> {
         use std::os::unix::ffi::OsStrExt;
         let path = |bytes: &[u8]| PathBuf::from(std::ffi::OsStr::from_bytes(bytes));

@@ -42,7 +42,8 @@ pub(crate) fn template() -> Value {
     })
 }
 
-/// The template for an ordinary user, who becomes root of a user namespace and keeps the host's network.
+/// The template for an ordinary user, who becomes root of a user namespace and keeps the host's
+/// network.
 pub(crate) fn rootless(uid: u32, gid: u32) -> Value {
     let mut config = template();
     let linux = &mut config["linux"];

@@ -20,8 +20,8 @@ pub(crate) enum Cloned {
     Parent(Pid, OwnedFd),
 }
 
-/// Makes a child with its own copy of memory and descriptors, in new namespaces `flags` (CLONE_NEW*), and in the cgroup
-/// (v2) whose directory is `cgroup`.
+/// Makes a child with its own copy of memory and descriptors, in new namespaces `flags`
+/// (CLONE_NEW*), and in the cgroup (v2) whose directory is `cgroup`.
 ///
 /// The caller must have one thread. Otherwise, the child could wait forever for a lock.
 pub(crate) fn clone(flags: u64, cgroup: Option<BorrowedFd<'_>>) -> Result<Cloned, Errno> {
@@ -30,7 +30,8 @@ pub(crate) fn clone(flags: u64, cgroup: Option<BorrowedFd<'_>>) -> Result<Cloned
     let mut args: libc::clone_args = unsafe { std::mem::zeroed() };
     args.flags = flags | libc::CLONE_PIDFD as u64;
     args.pidfd = (&raw mut pidfd) as u64;
-    // With CLONE_PARENT, the child gets the exit signal of the caller, and the kernel refuses another.
+    // With CLONE_PARENT, the child gets the exit signal of the caller, and the kernel refuses
+    // another.
     if flags & libc::CLONE_PARENT as u64 == 0 {
         args.exit_signal = libc::SIGCHLD as u64;
     }
@@ -38,8 +39,9 @@ pub(crate) fn clone(flags: u64, cgroup: Option<BorrowedFd<'_>>) -> Result<Cloned
         args.flags |= CLONE_INTO_CGROUP;
         args.cgroup = u64::try_from(cgroup.as_raw_fd()).map_err(|_| Errno::EBADF)?;
     }
-    // SAFETY: without CLONE_VM the child has its own memory and goes on from here like after fork(2); `args` and `pidfd`
-    // outlive the call. One thread only, as the caller warrants, so no lock is held in the child's copy.
+    // SAFETY: without CLONE_VM the child has its own memory and goes on from here like after
+    // fork(2); `args` and `pidfd` outlive the call. One thread only, as the caller warrants, so no
+    // lock is held in the child's copy.
     let result = unsafe {
         libc::syscall(
             libc::SYS_clone3,
@@ -57,18 +59,21 @@ pub(crate) fn clone(flags: u64, cgroup: Option<BorrowedFd<'_>>) -> Result<Cloned
     }
 }
 
-/// A child that does nothing but keep new namespaces alive until their files in `/proc` are opened. It is killed when this is dropped.
+/// A child that does nothing but keep new namespaces alive until their files in `/proc` are opened.
+/// It is killed when this is dropped.
 #[derive(Debug)]
 pub(crate) struct IdleChild(Pid, OwnedFd);
 
 impl IdleChild {
-    /// Forks it in new namespaces `flags`. The caller may have several threads, because the child only makes system calls.
+    /// Forks it in new namespaces `flags`. The caller may have several threads, because the child
+    /// only makes system calls.
     pub(crate) fn fork(flags: i32) -> Result<IdleChild, Errno> {
         let parent = nix::unistd::getpid();
         // It shares our table of descriptors, so that it keeps no file open that we close.
         match clone(u64::from((flags | libc::CLONE_FILES).cast_unsigned()), None)? {
             Cloned::Parent(pid, pidfd) => Ok(IdleChild(pid, pidfd)),
-            // SAFETY: these calls touch no memory and take no lock. With all signals blocked, no handler of the parent runs here.
+            // SAFETY: these calls touch no memory and take no lock. With all signals blocked, no
+            // handler of the parent runs here.
             Cloned::Child => unsafe {
                 let _ = nix::sys::signal::SigSet::all().thread_block();
                 libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL, 0, 0, 0);
@@ -105,7 +110,8 @@ pub(crate) fn unshare(flags: i32) -> Result<(), Errno> {
     Errno::result(unsafe { libc::unshare(flags) }).map(drop)
 }
 
-/// Runs `work` in a thread of its own, which may change its namespaces and credentials without affecting the caller.
+/// Runs `work` in a thread of its own, which may change its namespaces and credentials without
+/// affecting the caller.
 pub(crate) fn in_thread<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().spawn_scoped(scope, work);

@@ -5,7 +5,8 @@ use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 
-/// Marks all descriptors from `first` on to be closed when a program is executed: it has none of them that isn't given to it.
+/// Marks all descriptors from `first` on to be closed when a program is executed: it has none of
+/// them that isn't given to it.
 ///
 /// # Errors
 /// When the kernel refuses it.
@@ -44,11 +45,13 @@ pub(crate) fn place(fd: BorrowedFd<'_>, number: i32) -> Result<(), Errno> {
     if fd.as_raw_fd() == number {
         return fcntl(fd, FcntlArg::F_SETFD(FdFlag::empty())).map(drop);
     }
-    // SAFETY: dup2 replaces a number of this process' table; callers place 0, 1 and 2, which nothing in Rust owns.
+    // SAFETY: dup2 replaces a number of this process' table; callers place 0, 1 and 2, which
+    // nothing in Rust owns.
     Errno::result(unsafe { libc::dup2(fd.as_raw_fd(), number) }).map(drop)
 }
 
-/// The descriptor `number` that was inherited, if it is open. The caller must be the only one to ask for it.
+/// The descriptor `number` that was inherited, if it is open. The caller must be the only one to
+/// ask for it.
 pub(crate) fn inherited(number: i32) -> Option<OwnedFd> {
     // SAFETY: F_GETFD of any number only tells whether it is open.
     let open = unsafe { libc::fcntl(number, libc::F_GETFD) } >= 0;
@@ -65,7 +68,8 @@ pub(crate) unsafe fn close_all_but(mut kept: Vec<i32>) {
     let mut from = 3;
     for fd in kept.into_iter().chain([i32::MAX]) {
         if fd > from {
-            // SAFETY: no memory is involved, and by the caller's warrant nobody misses what is closed.
+            // SAFETY: no memory is involved, and by the caller's warrant nobody misses what is
+            // closed.
             unsafe { libc::syscall(libc::SYS_close_range, from, fd - 1, 0) };
         }
         from = fd.saturating_add(1);

@@ -24,6 +24,7 @@ pub(crate) fn is_rootless() -> bool {
 /// The result of a system call that returns a descriptor.
 fn owned(result: libc::c_long) -> Result<OwnedFd, Errno> {
     let fd = i32::try_from(Errno::result(result)?).map_err(|_| Errno::EBADF)?;
-    // SAFETY: callers pass what a system call returned that makes a descriptor, so it is open and nobody else's.
+    // SAFETY: callers pass what a system call returned that makes a descriptor, so it is open and
+    // nobody else's.
     Ok(unsafe { OwnedFd::from_raw_fd(fd) })
 }

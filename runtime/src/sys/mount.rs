@@ -1,4 +1,5 @@
-//! Mounts by descriptor: open_tree(2), move_mount(2), fsopen(2), fsconfig(2), fsmount(2), mount_setattr(2).
+//! Mounts by descriptor: open_tree(2), move_mount(2), fsopen(2), fsconfig(2), fsmount(2),
+//! mount_setattr(2).
 
 use std::ffi::CStr;
 use std::io::Read;
@@ -36,7 +37,8 @@ const FSCONFIG_SET_FLAG: libc::c_uint = 0;
 const FSCONFIG_SET_STRING: libc::c_uint = 1;
 const FSCONFIG_CMD_CREATE: libc::c_uint = 6;
 
-/// A detached copy of the mount at `fd` (of what lies below `fd` alone), with those beneath it if `recursive`.
+/// A detached copy of the mount at `fd` (of what lies below `fd` alone), with those beneath it if
+/// `recursive`.
 pub(crate) fn clone_tree(fd: BorrowedFd<'_>, recursive: bool) -> Result<OwnedFd, Errno> {
     let recursive = if recursive { AT_RECURSIVE } else { 0 };
     let flags =
@@ -121,7 +123,8 @@ impl Context {
         key: *const libc::c_char,
         value: *const libc::c_char,
     ) -> Result<(), Errno> {
-        // SAFETY: key and value are null or terminated strings that outlive the call, as the methods above see to.
+        // SAFETY: key and value are null or terminated strings that outlive the call, as the
+        // methods above see to.
         let result = unsafe {
             libc::syscall(
                 libc::SYS_fsconfig,
@@ -155,7 +158,8 @@ struct MountAttr {
     userns_fd: u64,
 }
 
-/// Changes attributes of the attached mount at `fd`. Kernels before 5.12 can't change those of a tree.
+/// Changes attributes of the attached mount at `fd`. Kernels before 5.12 can't change those of a
+/// tree.
 pub(crate) fn change(fd: BorrowedFd<'_>, change: Change) -> Result<(), Errno> {
     match set(fd, change) {
         Err(Errno::ENOSYS) if !change.recursive => remount(fd, change),
@@ -163,8 +167,8 @@ pub(crate) fn change(fd: BorrowedFd<'_>, change: Change) -> Result<(), Errno> {
     }
 }
 
-/// Attaches the detached mount `mount` with changed attributes. Kernels before 5.12 change only what is attached, so that there
-/// it is seen as it was for a moment.
+/// Attaches the detached mount `mount` with changed attributes. Kernels before 5.12 change only
+/// what is attached, so that there it is seen as it was for a moment.
 pub(crate) fn attach_changed(
     mount: BorrowedFd<'_>,
     target: BorrowedFd<'_>,
@@ -200,7 +204,8 @@ fn set(fd: BorrowedFd<'_>, change: Change) -> Result<(), Errno> {
     set_attributes(fd, change.recursive, &attributes)
 }
 
-/// Makes a detached mount show the owners of files as the mappings of a user namespace translate them.
+/// Makes a detached mount show the owners of files as the mappings of a user namespace translate
+/// them.
 pub(crate) fn map_ids(
     mount: BorrowedFd<'_>,
     user_namespace: BorrowedFd<'_>,

@@ -32,7 +32,8 @@ impl Netlink {
         self.change(libc::RTM_SETLINK, 0, &link)
     }
 
-    /// Moves an interface to another network namespace, and renames it. The kernel takes it down and removes its addresses.
+    /// Moves an interface to another network namespace, and renames it. The kernel takes it down
+    /// and removes its addresses.
     pub(crate) fn move_to(
         &self,
         index: u32,

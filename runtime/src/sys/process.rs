@@ -130,8 +130,8 @@ pub(crate) fn set_capabilities(
         .map(drop)
 }
 
-/// Real, effective and saved user and group ids, and the further groups. The system calls, not the C library's functions,
-/// which would ask other threads to follow.
+/// Real, effective and saved user and group ids, and the further groups. The system calls, not the
+/// C library's functions, which would ask other threads to follow.
 pub(crate) fn set_user(uid: u32, gid: u32, groups: &[u32]) -> Result<(), Errno> {
     // SAFETY: pointer and length are those of one slice, read only.
     let result = unsafe { libc::syscall(libc::SYS_setgroups, groups.len(), groups.as_ptr()) };
@@ -187,7 +187,8 @@ pub(crate) fn raise_hard_limit(pid: i32, resource: u32, hard: u64) -> Result<(),
     .map(drop)
 }
 
-/// Installs a filter program with SECCOMP_FILTER_FLAG_*. Returns the descriptor for notifications, if the flags ask for one.
+/// Installs a filter program with SECCOMP_FILTER_FLAG_*. Returns the descriptor for notifications,
+/// if the flags ask for one.
 pub(crate) fn set_seccomp(
     program: &[libc::sock_filter],
     flags: u32,
@@ -220,7 +221,8 @@ pub(crate) fn new_session_keyring(name: &CStr) -> Result<(), Errno> {
 
 fn join_session_keyring(name: *const libc::c_char) -> Result<(), Errno> {
     const KEYCTL_JOIN_SESSION_KEYRING: libc::c_long = 1;
-    // SAFETY: callers pass a terminated string for the length of the call, or null for a keyring without a name.
+    // SAFETY: callers pass a terminated string for the length of the call, or null for a keyring
+    // without a name.
     Errno::result(unsafe { libc::syscall(libc::SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, name) })
         .map(drop)
 }
@@ -347,7 +349,8 @@ pub(crate) fn reset_signals() -> Result<(), Errno> {
         // SAFETY: SIG_DFL installs no code. Numbers whose action can't be set are refused.
         unsafe { libc::signal(signal, libc::SIG_DFL) };
     }
-    // The C library refuses the signals that it reserves, and its posix_spawn(3) leaves them ignored.
+    // The C library refuses the signals that it reserves, and its posix_spawn(3) leaves them
+    // ignored.
     for signal in 32..libc::SIGRTMIN() {
         // The kernel's `struct sigaction`, which starts with the handler. Zeros mean SIG_DFL.
         let (mut action, default) = ([0usize; 4], [0usize; 4]);
@@ -363,8 +366,8 @@ pub(crate) fn reset_signals() -> Result<(), Errno> {
     nix::sys::signal::SigSet::empty().thread_set_mask()
 }
 
-/// Exits on the signals that ask a process to end, until a program is executed. The first process of a PID namespace does not get signals
-/// that have no handler.
+/// Exits on the signals that ask a process to end, until a program is executed. The first process
+/// of a PID namespace does not get signals that have no handler.
 pub(crate) fn exit_on_signals() {
     extern "C" fn exit(signal: libc::c_int) {
         exit_now(128 + signal)
@@ -400,7 +403,8 @@ pub(crate) fn working_directory() -> Result<Vec<u8>, Errno> {
     Ok(buffer)
 }
 
-/// Ends this process without the C library's clean-up, which is for the process that it was copied from.
+/// Ends this process without the C library's clean-up, which is for the process that it was copied
+/// from.
 pub(crate) fn exit_now(code: i32) -> ! {
     // SAFETY: it doesn't return, and runs no code of ours.
     unsafe { libc::_exit(code) }

@@ -1,8 +1,9 @@
 //! Protects the runtime's own program from containers (CVE-2019-5736).
 //!
-//! A process that enters a container still runs the runtime's program. The container could open it as `/proc/PID/exe` and write to it later. So
-//! it runs from a read-only clone: a detached mount of the program's file, which costs only another execve(2). Before Linux 5.12, it is a sealed
-//! copy in memory.
+//! A process that enters a container still runs the runtime's program. The container could open it
+//! as `/proc/PID/exe` and write to it later. So it runs from a read-only clone: a detached mount of
+//! the program's file, which costs only another execve(2). Before Linux 5.12, it is a sealed copy
+//! in memory.
 
 use std::ffi::{CString, OsStr, OsString};
 use std::fs::File;
@@ -24,8 +25,8 @@ const EXE: &str = "/proc/self/exe";
 pub(crate) const MARK: &str = "_MINIRUN_PROTECTED";
 const NAME: &std::ffi::CStr = c"minirun";
 
-/// Executes this program again from a clone of itself that can't be written, unless it already runs from one. For the start
-/// of `main`, in a process that will enter a container.
+/// Executes this program again from a clone of itself that can't be written, unless it already runs
+/// from one. For the start of `main`, in a process that will enter a container.
 ///
 /// # Errors
 /// Neither a clone nor a copy in memory can be made.
@@ -50,8 +51,9 @@ pub fn protect() -> Result<()> {
     }
 }
 
-/// Creates a read-only clone of a runtime's program. If it is executed as `/proc/self/fd/N`, [`protect`] has nothing to do. A caller that starts many
-/// containers can create it once, and save the second execve(2) for each of them.
+/// Creates a read-only clone of a runtime's program. If it is executed as `/proc/self/fd/N`,
+/// [`protect`] has nothing to do. A caller that starts many containers can create it once, and save
+/// the second execve(2) for each of them.
 ///
 /// # Errors
 /// The program is missing, or the kernel is older than 5.12: then it is to be executed by its path.
@@ -60,7 +62,8 @@ pub fn protected(program: &Path) -> Result<OwnedFd> {
     read_only_clone(&opened).map_err(Error::sys("protect", program.display()))
 }
 
-/// A clone in no mount namespace, or a sealed copy: both have names that no file of a mounted file system has.
+/// A clone in no mount namespace, or a sealed copy: both have names that no file of a mounted file
+/// system has.
 fn is_protected(program: &OwnedFd) -> bool {
     let name = std::fs::read_link(EXE)
         .map(|path| path.into_os_string().into_vec())
@@ -134,7 +137,8 @@ fn execute(program: BorrowedFd<'_>) -> Result<(), Errno> {
             .collect::<Vec<_>>()
     };
     let (arg_pointers, env_pointers) = (pointers(&args), pointers(&env));
-    // SAFETY: both lists end in null and point to terminated strings that live until the call has replaced this program.
+    // SAFETY: both lists end in null and point to terminated strings that live until the call has
+    // replaced this program.
     let result = unsafe {
         libc::syscall(
             libc::SYS_execveat,

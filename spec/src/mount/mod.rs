@@ -87,7 +87,8 @@ pub enum MountSource {
     Bind {
         /// Absolute.
         source: PathBuf,
-        /// Whether a missing path is created as an empty directory: yes with `-v`, no with `--mount`.
+        /// Whether a missing path is created as an empty directory: yes with `-v`, no with
+        /// `--mount`.
         create: bool,
         /// Whether mounts below it are included.
         recursive: bool,
@@ -121,8 +122,9 @@ const PROPAGATIONS: [&str; 6] = [
 ];
 
 impl MountSpec {
-    /// Parses `-v`: `[SOURCE:]TARGET[:OPTIONS]`. A source that begins with a slash is a path, and so is one that begins with `./` or `../`,
-    /// relative to `current_dir`. Other sources are names of volumes. `.` and `~` are refused, as in Docker.
+    /// Parses `-v`: `[SOURCE:]TARGET[:OPTIONS]`. A source that begins with a slash is a path, and
+    /// so is one that begins with `./` or `../`, relative to `current_dir`. Other sources are names
+    /// of volumes. `.` and `~` are refused, as in Docker.
     pub fn parse_volume(text: &str, current_dir: &Path) -> Result<MountSpec, ParseError> {
         let fail = |why: String| ParseError::new("volume", text, why, VOLUME_EXAMPLE);
         let parts: Vec<&str> = text.split(':').collect();
@@ -177,8 +179,9 @@ impl MountSpec {
         Ok(spec)
     }
 
-    /// Parses `--mount`: comma-separated `KEY=VALUE`. An option that contains a comma is enclosed in double quotes. A relative source is
-    /// resolved against `current_dir`, which services don't have.
+    /// Parses `--mount`: comma-separated `KEY=VALUE`. An option that contains a comma is enclosed
+    /// in double quotes. A relative source is resolved against `current_dir`, which services don't
+    /// have.
     pub fn parse_mount(text: &str, current_dir: Option<&Path>) -> Result<MountSpec, ParseError> {
         read(text, current_dir)
             .and_then(MountKeys::check)
@@ -212,7 +215,8 @@ impl MountSpec {
     }
 }
 
-/// The options of a mount, before it is checked whether they fit its type: see [`MountKeys::check`].
+/// The options of a mount, before it is checked whether they fit its type: see
+/// [`MountKeys::check`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MountKeys {
     /// What is mounted.
@@ -256,8 +260,8 @@ pub enum MountKind {
 }
 
 impl MountKeys {
-    /// Converts the options to a mount, or says which ones conflict. The name of a volume may contain placeholders, such as
-    /// `{{.Task.Slot}}`.
+    /// Converts the options to a mount, or says which ones conflict. The name of a volume may
+    /// contain placeholders, such as `{{.Task.Slot}}`.
     pub fn check(self) -> Result<MountSpec, MountError> {
         let target = absolute(&self.target)?;
         if let Some(wrong) = &self.propagation

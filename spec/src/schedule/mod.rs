@@ -22,7 +22,8 @@ mod tests;
 
 const MINUTE_MS: i64 = 60_000;
 const DAY_MINUTES: i64 = 24 * 60;
-/// How far to search for the next run. The longest gap is 40 years, for 29 February on a given day of the week.
+/// How far to search for the next run. The longest gap is 40 years, for 29 February on a given day
+/// of the week.
 const MAX_SEARCH_DAYS: i64 = 50 * 366;
 
 const MONTHS: &[&str] = &[
@@ -30,7 +31,8 @@ const MONTHS: &[&str] = &[
 ];
 const DAYS: &[&str] = &["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 
-/// A schedule: `minute hour day-of-month month day-of-week`, or `@hourly`, `@daily`, `@weekly`, `@monthly`, `@yearly`.
+/// A schedule: `minute hour day-of-month month day-of-week`, or `@hourly`, `@daily`, `@weekly`,
+/// `@monthly`, `@yearly`.
 ///
 /// If both days are restricted, either is enough, as in cron(5).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,7 +92,8 @@ impl Schedule {
         })
     }
 
-    /// The next run after a time, in milliseconds since 1970 (UTC); `None` if there is none in the next 50 years.
+    /// The next run after a time, in milliseconds since 1970 (UTC); `None` if there is none in the
+    /// next 50 years.
     pub fn next_after(&self, ms: i64) -> Option<i64> {
         let from = ms.div_euclid(MINUTE_MS) + 1;
         let (first_day, mut minute) = (from.div_euclid(DAY_MINUTES), from.rem_euclid(DAY_MINUTES));
@@ -208,7 +211,8 @@ struct Date {
 impl Date {
     /// Converts a number of days since 1 January 1970.
     ///
-    /// Years begin in March and are counted in eras of 400, so that the leap day is the last day of a year and all eras are the same.
+    /// Years begin in March and are counted in eras of 400, so that the leap day is the last day of
+    /// a year and all eras are the same.
     fn of(day: i64) -> Date {
         const ERA_DAYS: i64 = 146_097;
         let from_march_of_0 = day + 719_468;

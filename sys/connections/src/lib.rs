@@ -1,5 +1,5 @@
-//! The open connections of a port, counted by client: each client has a share, so that none crowds out the others. Pure: the caller accepts
-//! the connections and closes them.
+//! The open connections of a port, counted by client: each client has a share, so that none crowds
+//! out the others. Pure: the caller accepts the connections and closes them.
 
 #![forbid(unsafe_code)]
 
@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 use std::net::{IpAddr, Ipv6Addr};
 
-/// The unit for counting connections: an IPv4 address, or a /64 of IPv6, which a single host can own (RFC 4291, section 2.5.4).
+/// The unit for counting connections: an IPv4 address, or a /64 of IPv6, which a single host can
+/// own (RFC 4291, section 2.5.4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Client(IpAddr);
 
@@ -110,8 +111,8 @@ impl<C: Clone + Eq + Hash, T> Connections<C, T> {
         self.remove(surplus?)
     }
 
-    /// The connection to close before this client opens another one: its own oldest if it has `share` connections, the oldest of all if there
-    /// are `most`.
+    /// The connection to close before this client opens another one: its own oldest if it has
+    /// `share` connections, the oldest of all if there are `most`.
     pub fn surplus(&self, client: &C, share: usize, most: usize) -> Option<u64> {
         if self.count(client) >= share {
             let own = self.open.iter().find(|(_, (other, _))| other == client);

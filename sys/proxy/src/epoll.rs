@@ -11,7 +11,8 @@ use rustix::io::Errno;
 /// How many events are taken at once.
 const MAX_EVENTS: usize = 64;
 
-/// A set of watched descriptors. It polls readable when one of them has an event. A descriptor leaves the set when it is closed.
+/// A set of watched descriptors. It polls readable when one of them has an event. A descriptor
+/// leaves the set when it is closed.
 #[derive(Debug)]
 pub(crate) struct Epoll(OwnedFd);
 
@@ -20,8 +21,8 @@ impl Epoll {
         Ok(Epoll(epoll::create(CreateFlags::CLOEXEC)?))
     }
 
-    /// Reports `token` whenever `fd` becomes readable or writable, and once now if it is. For a descriptor that is watched already, this
-    /// repeats the report.
+    /// Reports `token` whenever `fd` becomes readable or writable, and once now if it is. For a
+    /// descriptor that is watched already, this repeats the report.
     pub(crate) fn watch(&self, fd: impl AsFd, token: u64) -> io::Result<()> {
         let data = EventData::new_u64(token);
         let flags = EventFlags::IN | EventFlags::OUT | EventFlags::ET;

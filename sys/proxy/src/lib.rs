@@ -1,9 +1,10 @@
 #![forbid(unsafe_code)]
-//! Forwards TCP connections and UDP datagrams to IPv4 addresses, where the kernel can't translate them: from IPv6 clients to containers that
-//! have only IPv4, and from the host's ports into the networks of an ordinary user.
+//! Forwards TCP connections and UDP datagrams to IPv4 addresses, where the kernel can't translate
+//! them: from IPv6 clients to containers that have only IPv4, and from the host's ports into the
+//! networks of an ordinary user.
 //!
-//! A [`Proxy`] runs in its owner's event loop, which polls one descriptor for all its sockets. It never blocks, starts no thread, and keeps
-//! no data of its own.
+//! A [`Proxy`] runs in its owner's event loop, which polls one descriptor for all its sockets. It
+//! never blocks, starts no thread, and keeps no data of its own.
 
 mod epoll;
 mod tcp;
@@ -22,11 +23,13 @@ use epoll::Epoll;
 use tcp::{Connection, Progress};
 use udp::{Flow, Sender};
 
-/// Further TCP connections are closed at once, so that the process keeps descriptors for its other work.
+/// Further TCP connections are closed at once, so that the process keeps descriptors for its other
+/// work.
 const MAX_CONNECTIONS: usize = 16_384;
 /// A further UDP client replaces the one that has been silent longest.
 const MAX_FLOWS: usize = 4096;
-/// How many connections, datagrams or chunks are taken from one socket before the others get their turn.
+/// How many connections, datagrams or chunks are taken from one socket before the others get their
+/// turn.
 const BATCH: usize = 16;
 /// How long a UDP client is remembered after its last datagram.
 const FLOW_TIMEOUT: Duration = Duration::from_secs(90);
@@ -80,7 +83,8 @@ impl Proxy {
         })
     }
 
-    /// Adds a listening TCP socket or a bound UDP socket. Its clients are forwarded to the `targets` in turn.
+    /// Adds a listening TCP socket or a bound UDP socket. Its clients are forwarded to the
+    /// `targets` in turn.
     pub fn add(&mut self, socket: OwnedFd, targets: Vec<SocketAddrV4>) -> io::Result<PortId> {
         let token = self.new_token();
         self.epoll.watch(&socket, token)?;
@@ -97,7 +101,8 @@ impl Proxy {
         Ok(PortId(token))
     }
 
-    /// Replaces the targets of a port. TCP connections stay where they are; UDP clients of a target that is gone move.
+    /// Replaces the targets of a port. TCP connections stay where they are; UDP clients of a target
+    /// that is gone move.
     pub fn redirect(&mut self, PortId(token): PortId, targets: Vec<SocketAddrV4>) {
         self.forget_flows(|flow| flow.port == token && !targets.contains(&flow.target));
         if let Some(port) = self.ports.get_mut(&token) {
@@ -128,8 +133,8 @@ impl Proxy {
             .map(|due| due.saturating_duration_since(now))
     }
 
-    /// Does what is due. `ready` says whether the proxy's descriptor is readable. Targets are reached through the network namespace of the
-    /// calling thread.
+    /// Does what is due. `ready` says whether the proxy's descriptor is readable. Targets are
+    /// reached through the network namespace of the calling thread.
     pub fn serve(&mut self, ready: bool, now: Instant) {
         if ready {
             self.serve_events(now);
@@ -140,7 +145,8 @@ impl Proxy {
         }
     }
 
-    /// Serves the open connections until their answers are delivered. Those that take more than 30 s are reset.
+    /// Serves the open connections until their answers are delivered. Those that take more than 30
+    /// s are reset.
     pub fn drain(&mut self) {
         let deadline = Instant::now() + DRAIN_TIMEOUT;
         while let Some(left) = deadline.checked_duration_since(Instant::now()) {
@@ -284,7 +290,8 @@ impl AsFd for Proxy {
     }
 }
 
-/// Waits until the descriptor of a proxy is readable, for an owner without an event loop. It may return earlier.
+/// Waits until the descriptor of a proxy is readable, for an owner without an event loop. It may
+/// return earlier.
 pub fn wait(proxy: BorrowedFd<'_>, timeout: Option<Duration>) {
     let timeout = timeout.map_or(PollTimeout::NONE, |left| {
         PollTimeout::try_from(left).unwrap_or(PollTimeout::MAX)

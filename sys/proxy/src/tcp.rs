@@ -69,7 +69,8 @@ impl Connection {
         sockets.try_for_each(|socket| epoll.watch(socket, token))
     }
 
-    /// Forwards at most `chunks` buffers in each direction. If one side has failed, the other one is reset.
+    /// Forwards at most `chunks` buffers in each direction. If one side has failed, the other one
+    /// is reset.
     pub(crate) fn forward(&mut self, buffer: &mut [u8], chunks: usize) -> Progress {
         self.try_forward(buffer, chunks).unwrap_or_else(|_| {
             self.reset();
@@ -79,7 +80,8 @@ impl Connection {
 
     fn try_forward(&mut self, buffer: &mut [u8], chunks: usize) -> io::Result<Progress> {
         if !self.established {
-            // A connection that has ended already has no peer, but may have data. One that was refused has an error.
+            // A connection that has ended already has no peer, but may have data. One that was
+            // refused has an error.
             self.established =
                 self.server.peer_addr().is_ok() || would_block(self.server.peek(buffer))?.is_some();
             if !self.established {
@@ -100,7 +102,8 @@ impl Connection {
         self.answer == Progress::Ended
     }
 
-    /// Makes both peers see a reset when the connection is dropped, so that neither takes a part for the whole.
+    /// Makes both peers see a reset when the connection is dropped, so that neither takes a part
+    /// for the whole.
     pub(crate) fn reset(&self) {
         let at_once = libc::linger {
             l_onoff: 1,
@@ -112,7 +115,8 @@ impl Connection {
     }
 }
 
-/// Copies from one socket to the other. Only what was written is taken from the source, so its receive buffer holds the rest.
+/// Copies from one socket to the other. Only what was written is taken from the source, so its
+/// receive buffer holds the rest.
 fn copy(
     mut from: &TcpStream,
     mut to: &TcpStream,

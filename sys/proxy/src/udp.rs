@@ -11,7 +11,8 @@ use nix::sys::socket::{
     sockopt,
 };
 
-/// The sender of a datagram, and the address of the host that it was sent to. Answers must come from that address.
+/// The sender of a datagram, and the address of the host that it was sent to. Answers must come
+/// from that address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Sender {
     from: SocketAddr,
@@ -123,7 +124,8 @@ impl Flow {
         let _ = self.server.send(datagram);
     }
 
-    /// Sends one datagram of the server to the client, or drops it. Returns whether there may be more.
+    /// Sends one datagram of the server to the client, or drops it. Returns whether there may be
+    /// more.
     pub(crate) fn answer(&mut self, port: &UdpSocket, buffer: &mut [u8], now: Instant) -> bool {
         let length = match self.server.recv(buffer) {
             Ok(length) => length,

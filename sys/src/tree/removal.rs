@@ -15,7 +15,8 @@ use crate::attributes::clear_flags;
 /// How many directories are open at once. Deeper ones are moved up first.
 const DEPTH: usize = 48;
 
-/// Removes `name` in `directory` recursively. It may be missing or disappear, since another process may remove it too.
+/// Removes `name` in `directory` recursively. It may be missing or disappear, since another process
+/// may remove it too.
 ///
 /// # Errors
 /// `EBUSY` at a mount point below it, whose content stays; other I/O errors.

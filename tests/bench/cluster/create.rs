@@ -1,4 +1,5 @@
-//! From the creation of a service to its running task, on a lab of five nodes, three of them managers.
+//! From the creation of a service to its running task, on a lab of five nodes, three of them
+//! managers.
 
 use std::time::Instant;
 

@@ -112,7 +112,8 @@ pub(crate) struct Etcd {
     members: Vec<Member>,
 }
 
-/// Puts a certificate like one of ours where etcd looks for it. Its own (`--auto-tls`) would be of another kind.
+/// Puts a certificate like one of ours where etcd looks for it. Its own (`--auto-tls`) would be of
+/// another kind.
 fn certify(root: &RootCa, home: &Path) {
     let key = NodeKey::generate().expect("a key");
     let request = key.request_pem().expect("a request");

@@ -12,7 +12,8 @@ use crate::row::{Bar, Row};
 const OURS: Count = Count(20);
 /// etcd is slower: fewer say as much.
 const THEIRS: Count = Count(7);
-/// A client asks again after so long: what it asked of a member that knew no leader may never be answered.
+/// A client asks again after so long: what it asked of a member that knew no leader may never be
+/// answered.
 const ATTEMPT: Duration = Duration::from_millis(250);
 /// A member that came back has so long to catch up.
 const SETTLE: Duration = Duration::from_millis(1500);

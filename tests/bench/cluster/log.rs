@@ -1,4 +1,5 @@
-//! Entries in a manager's log, written without the manager, for those who want a million of them soon.
+//! Entries in a manager's log, written without the manager, for those who want a million of them
+//! soon.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -72,7 +73,8 @@ impl Transport for Nobody {
     }
 }
 
-/// Appends one entry for each list of changes to the log of a cluster's only manager, which does not run.
+/// Appends one entry for each list of changes to the log of a cluster's only manager, which does
+/// not run.
 pub(crate) async fn append(home: &Path, raft_id: u64, entries: impl Iterator<Item = Vec<Change>>) {
     let vault = Vault::at(home.join("data/cluster/node.json"));
     let held = vault.load().expect("a vault").expect("an identity");

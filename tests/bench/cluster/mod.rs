@@ -1,10 +1,11 @@
-//! Times and memory of a cluster: of the managers' group beside etcd's, of services beside Docker Swarm's, each measured in the same
-//! run, on the same disk, in turns.
+//! Times and memory of a cluster: of the managers' group beside etcd's, of services beside Docker
+//! Swarm's, each measured in the same run, on the same disk, in turns.
 //!
-//! Groups are of three on loopback, with TLS between clients and members and between members, and put what they acknowledge on the
-//! disk first. Services run in a lab: daemons and containers as anywhere, each node a host of its own. Hollow agents
-//! (`MINI_HOLLOW_AGENTS`, 1,000) are nodes without containers, each with its own certificate and connections. A row says `ok` when it
-//! is within its bar. What daemons keep until reboot is in memory, as `/run` is on any host.
+//! Groups are of three on loopback, with TLS between clients and members and between members, and
+//! put what they acknowledge on the disk first. Services run in a lab: daemons and containers as
+//! anywhere, each node a host of its own. Hollow agents (`MINI_HOLLOW_AGENTS`, 1,000) are nodes
+//! without containers, each with its own certificate and connections. A row says `ok` when it is
+//! within its bar. What daemons keep until reboot is in memory, as `/run` is on any host.
 
 mod create;
 mod etcd;

@@ -21,8 +21,8 @@ const TOGETHER: usize = 100;
 pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     let home = ours::home(directory, 0);
     prepare(&home).await;
-    // A snapshot of all tasks, and then the entries behind it: one comes, the oldest goes. Entries that are on their way together
-    // may change places, so the two are never the same.
+    // A snapshot of all tasks, and then the entries behind it: one comes, the oldest goes. Entries
+    // that are on their way together may change places, so the two are never the same.
     let raft_id = raft_id(&home);
     let entries = (0..ENTRIES.get()).map(|number| {
         vec![match number % 2 {

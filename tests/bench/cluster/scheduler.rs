@@ -1,5 +1,6 @@
-//! How many tasks a second the scheduler places: 1,000 nodes, 100,000 tasks of 100 services, without and with constraints and spread.
-//! Only the scheduler's own time counts: placing tasks and applying commits.
+//! How many tasks a second the scheduler places: 1,000 nodes, 100,000 tasks of 100 services,
+//! without and with constraints and spread. Only the scheduler's own time counts: placing tasks and
+//! applying commits.
 
 use std::time::{Duration, Instant};
 

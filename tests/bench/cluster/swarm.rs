@@ -1,5 +1,6 @@
-//! One node that is given fifty tasks, and told to end them, beside Docker Swarm (of Debian 13) with the same image and command.
-//! Neither publishes a port or has a network of the cluster: each task is on its engine's own bridge.
+//! One node that is given fifty tasks, and told to end them, beside Docker Swarm (of Debian 13)
+//! with the same image and command. Neither publishes a port or has a network of the cluster: each
+//! task is on its engine's own bridge.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};

@@ -141,7 +141,8 @@ fn list(servers: &[Server<'_>; 2]) -> Row {
     row
 }
 
-/// `logs -f` at 100,000 lines a second. The processor time includes that of the container's monitor or shim.
+/// `logs -f` at 100,000 lines a second. The processor time includes that of the container's monitor
+/// or shim.
 fn logs(servers: &[Server<'_>; 2]) -> Vec<Row> {
     let tenths = scaled(50);
     let lines = tenths * 10_000;

@@ -171,7 +171,8 @@ pub(crate) fn idle(bench: &Bench<'_>) -> Vec<Row> {
 pub(crate) fn logs(bench: &Bench<'_>) -> Vec<Row> {
     let tenths = scaled(50);
     let (lines, seconds) = (tenths * 10_000, tenths as f64 / 10.0);
-    // The pause lets `logs` begin. The first line is the time at which the container began to write.
+    // The pause lets `logs` begin. The first line is the time at which the container began to
+    // write.
     let script = format!(
         "sleep 2; cat /proc/uptime; for i in $(seq {tenths}); do seq 10000 & sleep 0.1; wait; done"
     );
@@ -195,8 +196,8 @@ pub(crate) fn logs(bench: &Bench<'_>) -> Vec<Row> {
     ]
 }
 
-/// One row for each phase of a round and each peer, which has a name and the largest ratio that is good. `round` returns the seconds of
-/// the phases; the clients take turns.
+/// One row for each phase of a round and each peer, which has a name and the largest ratio that is
+/// good. `round` returns the seconds of the phases; the clients take turns.
 fn phases<const N: usize>(
     works: [String; N],
     rounds: usize,

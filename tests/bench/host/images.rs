@@ -22,7 +22,8 @@ const MIRROR: &str = "127.0.0.1:8000";
 /// The most that a command may take, in MB, without the processes of `RUN`.
 const MEMORY: Bar = Bar::Below(64.0);
 
-/// A build from nothing, the same again, and one after a source file has changed. Every builder has the base image already.
+/// A build from nothing, the same again, and one after a source file has changed. Every builder has
+/// the base image already.
 pub(crate) fn build(bench: &Bench<'_>) -> Vec<Row> {
     let _mirror = serve_packages(bench);
     let base = base_image(bench);
@@ -87,7 +88,8 @@ fn remove_builds(bench: &Bench<'_>, context: &str) {
     host.sh(&format!("rm -r {context}")).ok();
 }
 
-/// A push to an empty registry, and then one of an image with one other layer. skopeo sends the same compressed layers, from a directory.
+/// A push to an empty registry, and then one of an image with one other layer. skopeo sends the
+/// same compressed layers, from a directory.
 pub(crate) fn push(bench: &Bench<'_>) -> Vec<Row> {
     let (host, disk) = (bench.host, bench.disk.display());
     let names = [1, 2].map(|version| {
@@ -192,7 +194,8 @@ fn base_image(bench: &Bench<'_>) -> String {
     name
 }
 
-/// Writes the demo's application, with [`FILES`] more files of about 1 kB, and returns its directory.
+/// Writes the demo's application, with [`FILES`] more files of about 1 kB, and returns its
+/// directory.
 fn write_context(bench: &Bench<'_>, base: &str) -> PathBuf {
     let context = bench.host.path("context");
     let original = repository().join("tests/images/blog-app");

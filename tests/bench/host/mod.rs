@@ -1,10 +1,12 @@
-//! Times and memory of ours beside those of Docker, podman, containerd, buildah, skopeo, runc and crun, measured in the same run.
+//! Times and memory of ours beside those of Docker, podman, containerd, buildah, skopeo, runc and
+//! crun, measured in the same run.
 //!
-//! `MINI_DOCKER` is the directory that `tests/setup/docker` prints, `MINI_CRUN` and `MINI_PODMAN` are what
-//! `tests/setup/newest` prints.
+//! `MINI_DOCKER` is the directory that `tests/setup/docker` prints, `MINI_CRUN` and `MINI_PODMAN`
+//! are what `tests/setup/newest` prints.
 //!
-//! Ours and the peer take turns, round after round, with a pause before each start: back-to-back starts hide what a first start
-//! costs. A row says `ok` when it is within its bar. Everything runs on a host of its own, as in the tests.
+//! Ours and the peer take turns, round after round, with a pause before each start: back-to-back
+//! starts hide what a first start costs. A row says `ok` when it is within its bar. Everything runs
+//! on a host of its own, as in the tests.
 
 mod api;
 mod containers;

@@ -14,7 +14,8 @@ pub(crate) struct Podman {
 }
 
 impl Podman {
-    /// Configures the program in `MINI_PODMAN` to keep images and containers in `storage`. `None` if it is not installed.
+    /// Configures the program in `MINI_PODMAN` to keep images and containers in `storage`. `None`
+    /// if it is not installed.
     pub(crate) fn prepare(host: &Host, storage: &Path) -> Option<Podman> {
         let program = PathBuf::from(std::env::var_os("MINI_PODMAN")?);
         Command::new(&program).arg("--version").output().ok()?;

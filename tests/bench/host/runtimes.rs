@@ -1,4 +1,5 @@
-//! `minirun` beside other OCI runtimes, on one bundle with the mounts, masked paths and seccomp profile that Docker's containers have.
+//! `minirun` beside other OCI runtimes, on one bundle with the mounts, masked paths and seccomp
+//! profile that Docker's containers have.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};

@@ -1,4 +1,5 @@
-//! The baseline, built with plain `ip`: a VXLAN segment of two nodes with a namespace on each, bridged, as in Docker.
+//! The baseline, built with plain `ip`: a VXLAN segment of two nodes with a namespace on each,
+//! bridged, as in Docker.
 
 use std::process::Command;
 

@@ -47,7 +47,8 @@ pub(crate) fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     assert!(seen.is_some(), "timed out: {what}");
 }
 
-/// Waits until so many tasks of a service run, none of them on a node that is away, and every node answers for it.
+/// Waits until so many tasks of a service run, none of them on a node that is away, and every node
+/// answers for it.
 #[track_caller]
 pub(crate) fn until_served(
     cluster: &ClusterWithClient,

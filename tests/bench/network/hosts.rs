@@ -1,4 +1,5 @@
-//! A host with tasks dies: when the others send it nothing any more, when its tasks run elsewhere, and what clients notice.
+//! A host with tasks dies: when the others send it nothing any more, when its tasks run elsewhere,
+//! and what clients notice.
 
 use std::time::{Duration, Instant};
 

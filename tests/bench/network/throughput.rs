@@ -111,7 +111,8 @@ fn proxies(cluster: &ClusterWithClient) -> Vec<Cell> {
     )
 }
 
-/// From a container to another node's, by a service's own address, beside a VXLAN segment made by hand.
+/// From a container to another node's, by a service's own address, beside a VXLAN segment made by
+/// hand.
 fn across(cluster: &ClusterWithClient) -> Vec<Cell> {
     cluster.on("node1", "network create -d overlay pair").ok();
     for (name, node) in [("asks", "node1"), ("answers", "node2")] {

@@ -1,4 +1,5 @@
-//! Changes of a host under its daemon: its firewall, link, address and resolver, its place in the cluster, and commands whose caller ends.
+//! Changes of a host under its daemon: its firewall, link, address and resolver, its place in the
+//! cluster, and commands whose caller ends.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -12,14 +13,16 @@ use crate::event::Return;
 /// Added to the last part of a node's address for the time that it has another one.
 const OTHER_ADDRESS: usize = 100;
 
-/// What a firewall such as ufw does by default: forwarded packets are dropped, those of open connections too.
+/// What a firewall such as ufw does by default: forwarded packets are dropped, those of open
+/// connections too.
 const FIREWALL: &str = "nft -f - <<'END'
 table inet chaos-firewall {
   chain forward { type filter hook forward priority 0; policy drop; }
 }
 END";
 
-/// Moves into a control group, starts a container from there, and ends everything in that group, as a unit or a CI job does.
+/// Moves into a control group, starts a container from there, and ends everything in that group, as
+/// a unit or a CI job does.
 const CALLER: &str = r#"
 group=/sys/fs/cgroup/pids
 [ -d "$group" ] || group=/sys/fs/cgroup
@@ -42,7 +45,8 @@ impl ChaosCluster {
             .ok()
             .text();
         match back {
-            // A reinstalled host never said that it leaves, and is off for longer than it takes to be missed.
+            // A reinstalled host never said that it leaves, and is off for longer than it takes to
+            // be missed.
             Return::AnotherDisk => {
                 self.power_off(node);
                 self.until(&format!("{node} is missed"), |chaos| {

@@ -48,7 +48,8 @@ pub(crate) struct ChaosCluster {
 const NETWORK: &str = "shop";
 
 impl ChaosCluster {
-    /// A cluster, its services, and clients that ask them by way of every node. Nothing without root.
+    /// A cluster, its services, and clients that ask them by way of every node. Nothing without
+    /// root.
     pub(crate) fn start(managers: usize, workers: usize) -> Option<ChaosCluster> {
         let cluster = tests::Cluster::start_with_default_timers(managers, workers + 1)?;
         let cluster = ClusterWithClient::on_last_node(cluster, managers + workers + 1);
@@ -283,7 +284,8 @@ impl ChaosCluster {
     fn power_off(&self, node: &str) {
         self.cluster.lab("partition", [node]).ok();
         self.cluster.lab("kill", [node]).ok();
-        // The monitors die first, so that no exit is recorded. Some may just have ended by themselves.
+        // The monitors die first, so that no exit is recorded. Some may just have ended by
+        // themselves.
         let containers = "for pid in $(minictl ps -q | xargs -r minictl inspect -f '{{.State.Pid}}'); do sed -n 's/^PPid://p' /proc/$pid/status; done | xargs -r kill -9";
         let processes = format!(
             "{containers} || true; ss -Hltnp sport = :{} | sed -n 's/.*pid=\\([0-9]*\\).*/\\1/p' | xargs -r kill -9",
@@ -343,7 +345,8 @@ impl ChaosCluster {
         assert!(seen.is_some(), "timed out: {what}\n{}", self.logs());
     }
 
-    /// Asks the [`QUESTIONS`] from now on, until all of them are answered with yes at the same time.
+    /// Asks the [`QUESTIONS`] from now on, until all of them are answered with yes at the same
+    /// time.
     ///
     /// # Errors
     /// What was still missing in the end.
@@ -385,13 +388,14 @@ impl ChaosCluster {
         })
     }
 
-    /// How long each of the [`QUESTIONS`] had to wait for its yes since this was asked last, at most.
+    /// How long each of the [`QUESTIONS`] had to wait for its yes since this was asked last, at
+    /// most.
     pub(crate) fn waited(&mut self) -> [Waited; QUESTIONS.len()] {
         std::mem::take(&mut self.waited)
     }
 
-    /// What the commands tell that is not so: all nodes are ready, no update is under way, and there are as many tasks as are wanted and
-    /// not one container more.
+    /// What the commands tell that is not so: all nodes are ready, no update is under way, and
+    /// there are as many tasks as are wanted and not one container more.
     fn untrue_word(&self) -> String {
         // A node that joined again is there twice: its old entry stays until somebody removes it.
         let nodes = self.cluster.nodes("node1");

@@ -6,8 +6,8 @@
 //! differential FIRST..END [--no-shrink]
 //! ```
 //!
-//! Each seed of the range gives one script. A difference that docs/reference/compose-differences.md doesn't
-//! list is printed with a shrunk script that still shows it, and the exit code is 1.
+//! Each seed of the range gives one script. A difference that docs/reference/compose-differences.md
+//! doesn't list is printed with a shrunk script that still shows it, and the exit code is 1.
 
 mod engine;
 mod intended;

@@ -52,7 +52,8 @@ fn ten_thousand_invalid_connections_do_no_harm() {
     assert!(grown < 64, "{grown} MiB more");
 }
 
-/// Starts a Python script against the manager, and waits for the number that it prints. It holds its connections until [`end`].
+/// Starts a Python script against the manager, and waits for the number that it prints. It holds
+/// its connections until [`end`].
 fn attack(cluster: &Cluster, node: &str, script: &str, argument: &str) -> (Child, usize) {
     let mut python = cluster.command(node, "python3");
     python.args(["-c", script, "10.66.0.11", argument]);
@@ -106,7 +107,8 @@ fn clients_without_a_certificate_cannot_use_up_connections() {
     assert!(grown < 30, "{grown} MiB more");
 }
 
-/// From five addresses, sends most of two large requests, of two with hundreds of headers, or of a large TLS handshake, on each of 640 connections.
+/// From five addresses, sends most of two large requests, of two with hundreds of headers, or of a
+/// large TLS handshake, on each of 640 connections.
 const HALF_SENT: &str = r#"
 import socket, ssl, sys, time
 context = ssl.create_default_context()
@@ -170,7 +172,8 @@ fn half_sent_requests_take_little_memory_and_a_node_joins_meanwhile() {
 fn messages_and_configs_that_are_too_large_are_refused() {
     let cluster = tests::cluster!(1, 0);
     let before = peak(&cluster, "node1");
-    // A gRPC message starts with its length. Without a certificate, 1 MiB is refused before it is sent.
+    // A gRPC message starts with its length. Without a certificate, 1 MiB is refused before it is
+    // sent.
     let announce = "printf '\\000\\000\\020\\000\\000' | curl -sik -H 'content-type: application/grpc' \
         --data-binary @- https://10.66.0.11:2377/mini.v1.Authority/Issue";
     cluster.sh("node1", announce).has("grpc-status: 11");

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use tests::{Cluster, wait};
 
-/// How long it may take until all nodes know the new address of a manager: half a minute, as documented, for the managers, and as long
-/// for the others.
+/// How long it may take until all nodes know the new address of a manager: half a minute, as
+/// documented, for the managers, and as long for the others.
 const MOVES: Duration = Duration::from_secs(60);
 
 pub(crate) fn token(cluster: &Cluster, role: &str) -> String {

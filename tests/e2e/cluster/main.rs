@@ -1,4 +1,5 @@
-//! End-to-end tests of clusters: joining, failures and recovery, with a real daemon on each host of a lab.
+//! End-to-end tests of clusters: joining, failures and recovery, with a real daemon on each host of
+//! a lab.
 //!
 //! Every test has its own lab and fails if it leaves anything behind.
 

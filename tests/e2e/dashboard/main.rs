@@ -1,4 +1,5 @@
-//! The dashboard, as people use it: the page in Chromium (the steps are in the `.js` files), and the terminal in tmux.
+//! The dashboard, as people use it: the page in Chromium (the steps are in the `.js` files), and
+//! the terminal in tmux.
 
 mod page;
 mod terminal;

@@ -8,7 +8,8 @@ use tests::host::binary;
 use tests::leaks::hierarchies;
 use tests::{Host, eventually};
 
-/// Changes everything that a process can inherit, then runs a command. The first argument is the working directory.
+/// Changes everything that a process can inherit, then runs a command. The first argument is the
+/// working directory.
 const CALLER: &str = r#"
 cd "$1"; shift
 exec 9> held; flock -n 9

@@ -3,7 +3,8 @@
 use tests::host::binary;
 use tests::{Host, Output};
 
-/// Runs a script in a directory of the host. It can call `minictl`, and `cp` is short for `minictl cp`.
+/// Runs a script in a directory of the host. It can call `minictl`, and `cp` is short for
+/// `minictl cp`.
 #[track_caller]
 pub(crate) fn script(host: &Host, script: &str) -> Output {
     let (directory, minictl) = (host.path("work"), binary("minictl"));

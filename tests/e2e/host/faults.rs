@@ -1,4 +1,5 @@
-//! Full disks, refused limits, reboots, damaged files and many containers at once: errors are clear and leave nothing behind.
+//! Full disks, refused limits, reboots, damaged files and many containers at once: errors are clear
+//! and leave nothing behind.
 
 use std::time::Duration;
 

@@ -9,8 +9,8 @@ use tests::Host;
 use tests::fake_registry::{FakeRegistry, Fault};
 use tests::image::{Compression, Image, busybox_layer};
 
-/// Kills `minictl LINE` after different delays, up to its usual duration. Each time, `minictl ps` must work,
-/// and `after` cleans up.
+/// Kills `minictl LINE` after different delays, up to its usual duration. Each time, `minictl ps`
+/// must work, and `after` cleans up.
 fn at_every_moment(host: &Host, before: impl Fn(), line: &[&str], after: impl Fn()) {
     before();
     let whole = host.minictl(line);
@@ -33,7 +33,8 @@ fn at_every_moment(host: &Host, before: impl Fn(), line: &[&str], after: impl Fn
     );
 }
 
-/// Removes all containers. Repeats it, because a monitor may still be working after `minictl` was killed.
+/// Removes all containers. Repeats it, because a monitor may still be working after `minictl` was
+/// killed.
 fn remove_all(host: &Host) {
     tests::eventually("all containers can be removed", || {
         let all = host.containers();

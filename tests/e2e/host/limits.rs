@@ -196,7 +196,8 @@ fn cpu_time_is_limited() {
     std::thread::sleep(std::time::Duration::from_secs(2));
     let used = (ticks() - before) as f64;
     let seconds = begun.elapsed().as_secs_f64();
-    // A fifth of a processor is 20 ticks of 10 ms per second. Without the limit, it would be about 100.
+    // A fifth of a processor is 20 ticks of 10 ms per second. Without the limit, it would be
+    // about 100.
     assert!(
         used <= 40.0 * seconds,
         "used {used} ticks in {seconds:.1} s"

@@ -1,4 +1,5 @@
-//! Data that a container has written to its connections is delivered, even if the container has ended.
+//! Data that a container has written to its connections is delivered, even if the container has
+//! ended.
 
 use std::io::{ErrorKind, Read};
 use std::net::TcpStream;
@@ -30,7 +31,8 @@ fn connect(namespaces: &Namespaces, address: &str) -> TcpStream {
     })
 }
 
-/// Reads just enough for the container to end. Returns the number of bytes, including the first one.
+/// Reads just enough for the container to end. Returns the number of bytes, including the first
+/// one.
 fn read_until_it_ends(host: &Host, name: &str, stream: &mut TcpStream) -> usize {
     let mut buffer = vec![0; 100_000];
     let mut total = 1;

@@ -101,7 +101,8 @@ fn shared_memory_is_shared_with_another_container() {
     host.minictl("rm db").ok();
 }
 
-/// Whether a host has these limits depends on its cgroups and its I/O scheduler. Where it doesn't, the container must not start.
+/// Whether a host has these limits depends on its cgroups and its I/O scheduler. Where it doesn't,
+/// the container must not start.
 #[test]
 fn real_time_limits_and_device_weights_are_set_or_refused() {
     let mut host = tests::host!();

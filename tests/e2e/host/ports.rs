@@ -100,8 +100,8 @@ fn a_published_port_comes_back_after_others_changed_the_firewall() {
     host.sh("nft delete table ip filter").ok();
 }
 
-/// The kernel resets connections when the last rule that tracks connections is removed, and it keeps looking for a removed address for
-/// a minute and a half.
+/// The kernel resets connections when the last rule that tracks connections is removed, and it
+/// keeps looking for a removed address for a minute and a half.
 #[test]
 fn connections_survive_when_other_containers_are_removed() {
     let mut host = tests::host!();

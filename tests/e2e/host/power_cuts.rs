@@ -134,7 +134,8 @@ fn what_a_command_has_acknowledged_is_there_after_a_cut() {
             "{command}: {found}"
         );
     }
-    // The record of a temporary container is not synced, but another command's sync stores its name.
+    // The record of a temporary container is not synced, but another command's sync stores its
+    // name.
     machine.spawn("run -d --rm app sleep 999").wait().ok();
     machine.spawn("tag app other").wait().ok();
     machine.cut();

@@ -1,4 +1,5 @@
-//! The process of a container: entrypoint and command, environment, user, working directory, host name, standard streams.
+//! The process of a container: entrypoint and command, environment, user, working directory, host
+//! name, standard streams.
 
 use serde_json::json;
 use tests::Host;
@@ -25,7 +26,8 @@ fn the_exit_code_is_passed_on() {
         ("kill -9 $$", 137),
         ("kill -TERM $$; sleep 1", 143),
     ] {
-        // Run the shell as a child, because the first process of a PID namespace ignores its own signals.
+        // Run the shell as a child, because the first process of a PID namespace ignores its own
+        // signals.
         let script = format!("(sh -c '{command}'); exit $?");
         host.minictl([
             "run",
@@ -352,7 +354,8 @@ fn init_reaps_processes_and_forwards_signals() {
         "run -d --init --name held --network none {image} sleep 100"
     ))
     .ok();
-    // The signal may arrive before init runs. If it were lost, the container would be killed after the timeout.
+    // The signal may arrive before init runs. If it were lost, the container would be killed after
+    // the timeout.
     host.minictl("stop -t 60 held").ok();
     assert_eq!(host.inspect("held", "/State/ExitCode"), json!(143));
     host.minictl("rm held").ok();

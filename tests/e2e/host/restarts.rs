@@ -39,7 +39,8 @@ fn in_long_backoff(host: &Host, image: &str, name: &str) {
     wait_for_restarts(host, name, 21);
 }
 
-/// Kills the processes of this host whose command line contains `text`. Returns how many there were.
+/// Kills the processes of this host whose command line contains `text`. Returns how many there
+/// were.
 fn kill_processes(host: &Host, text: &str) -> usize {
     let mut pids = host.resources().processes();
     pids.retain(|pid| {

@@ -61,7 +61,8 @@ fn a_user_pulls_and_runs_containers() {
         ann.minictl(format!("run --rm {options} {image} sh -c '{script}'"))
     };
 
-    // The registry is on the host's loopback. A credential helper finds the user's secrets by the user ID.
+    // The registry is on the host's loopback. A credential helper finds the user's secrets by the
+    // user ID.
     ann.sh(&format!(
         r#"mkdir .docker; echo '{{"credsStore": "own"}}' > .docker/config.json
         printf '#!/bin/sh\nid -un > asked-by; echo credentials not found in native keychain; exit 1' > docker-credential-own

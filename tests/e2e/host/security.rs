@@ -1,4 +1,5 @@
-//! Capabilities, system calls, masked paths and privileges of containers, and their files on the host.
+//! Capabilities, system calls, masked paths and privileges of containers, and their files on the
+//! host.
 
 use std::os::unix::fs::MetadataExt;
 
@@ -159,7 +160,8 @@ fn system_calls_are_filtered_as_by_docker() {
         ask(&[], &["getpid", "personality-query"]),
         "getpid ok\npersonality-query ok\n"
     );
-    // As in Docker's profile, capabilities allow more system calls. Then the errors come from the kernel.
+    // As in Docker's profile, capabilities allow more system calls. Then the errors come from the
+    // kernel.
     assert_eq!(
         ask(&["--cap-add", "SYS_ADMIN"], &["mount", "clone3"]),
         "mount EFAULT\nclone3 EINVAL\n"

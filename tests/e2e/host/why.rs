@@ -1,4 +1,5 @@
-//! `why` and `doctor` on one host. The rules have unit tests; these check that the facts are gathered.
+//! `why` and `doctor` on one host. The rules have unit tests; these check that the facts are
+//! gathered.
 
 use tests::wait::eventually;
 

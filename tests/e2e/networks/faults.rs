@@ -109,7 +109,8 @@ fn a_reconnected_node_resolves_names_correctly_at_once() {
     };
     // Ask on the node itself, which needs no manager for this.
     let looked_up = || {
-        // A node that comes back replaces its task, so a container may be missing or end. The first answer counts.
+        // A node that comes back replaces its task, so a container may be missing or end. The first
+        // answer counts.
         let ask = "minictl exec $(minictl ps -q | head -n 1) sh -c 'nslookup -type=a tasks.db; echo asked'";
         let answer = cluster.eventually("a container on node3 asks", || {
             Some(cluster.sh("node3", ask).text()).filter(|answer| answer.ends_with("asked"))
@@ -161,7 +162,8 @@ fn nodes_repair_their_network_and_updates_wait_for_them() {
         },
     );
 
-    // Another device gets the name that the node needs. Repeat it, because the daemon may create its own device again in between.
+    // Another device gets the name that the node needs. Repeat it, because the daemon may create
+    // its own device again in between.
     cluster
         .sh(
             "node3",

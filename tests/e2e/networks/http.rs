@@ -9,7 +9,8 @@ use tests::cluster_registry::BUSYBOX;
 use tests::cluster_with_client::{ClusterWithClient, Load, PORT};
 use tests::other_users::OPEN_TO_OTHERS;
 
-/// A self-signed certificate for `example.org` and `*.example.org`, valid for a hundred years, and its key.
+/// A self-signed certificate for `example.org` and `*.example.org`, valid for a hundred years, and
+/// its key.
 const CERTIFICATE: &str = include_str!("certificate.pem");
 const KEY: &str = include_str!("key.pem");
 /// Publishes a service with the HTTP ingress.
@@ -31,7 +32,8 @@ fn proxy(cluster: &ClusterWithClient, node: &str) -> Option<i32> {
     pid.split(',').next()?.parse().ok()
 }
 
-/// Stops the load. If a request failed, it panics with the proxies' log of failed and slow requests.
+/// Stops the load. If a request failed, it panics with the proxies' log of failed and slow
+/// requests.
 #[track_caller]
 fn none_failed(cluster: &ClusterWithClient, load: Load) {
     let phases = load.end();

@@ -1,4 +1,5 @@
-//! End-to-end tests of networks across hosts, published ports, and updates while clients send requests.
+//! End-to-end tests of networks across hosts, published ports, and updates while clients send
+//! requests.
 
 mod faults;
 mod hosts;

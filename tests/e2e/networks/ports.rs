@@ -5,7 +5,8 @@ use tests::cluster::program;
 use tests::cluster_registry::BUSYBOX;
 use tests::cluster_with_client::ClusterWithClient;
 
-/// All ports on which a node listens for others, and whether strangers, removed nodes and containers get an answer.
+/// All ports on which a node listens for others, and whether strangers, removed nodes and
+/// containers get an answer.
 const PORTS: &[(&str, bool)] = &[
     // Managers: TLS, which refuses strangers.
     ("tcp/2377", false),
@@ -14,7 +15,8 @@ const PORTS: &[(&str, bool)] = &[
     // Gossip.
     ("tcp/7946", false),
     ("udp/7946", false),
-    // Networks of the cluster: VXLAN. Encrypted ones are tested in virtual machines, whose kernel has WireGuard.
+    // Networks of the cluster: VXLAN. Encrypted ones are tested in virtual machines, whose kernel
+    // has WireGuard.
     ("udp/4789", false),
     // Name resolution, for containers of the same network.
     ("tcp/10053", false),

@@ -56,7 +56,8 @@ fn a_package_is_installed_upgraded_under_running_containers_removed_purged_and_n
         .prints("name = \"mine\"");
     debian.sh(about).ok().prints(&before);
 
-    // After the removal, the container keeps running, and data and settings stay. The output says so.
+    // After the removal, the container keeps running, and data and settings stay. The output says
+    // so.
     let removed = debian.sh("dpkg -r mini").ok();
     for words in [
         "rebooted: 1.",

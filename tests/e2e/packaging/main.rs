@@ -1,5 +1,5 @@
-//! Tests of the Debian package, on a Debian without a running systemd. Behaviour that depends on systemd is tested in virtual
-//! machines.
+//! Tests of the Debian package, on a Debian without a running systemd. Behaviour that depends on
+//! systemd is tested in virtual machines.
 
 mod contents;
 mod life;

@@ -26,7 +26,8 @@ fn untouched(prey: &str) {
     assert!(found.is_empty(), "written on the host: {found:?}");
 }
 
-/// 2019-5736: a container could keep `/proc/PID/exe` of the runtime's processes open, and open it again for writing when they have ended.
+/// 2019-5736: a container could keep `/proc/PID/exe` of the runtime's processes open, and open it
+/// again for writing when they have ended.
 #[test]
 fn the_runtimes_program_cannot_be_overwritten() {
     let host = tests::host!();
@@ -245,7 +246,8 @@ fn invalid_users_are_refused() {
     bundle.verb_with("delete", &["--force"], &[]).ok();
 }
 
-/// 2022-27650, 2022-29162: with inheritable capabilities, a program with file capabilities could get more than its user has.
+/// 2022-27650, 2022-29162: with inheritable capabilities, a program with file capabilities could
+/// get more than its user has.
 #[test]
 fn no_capabilities_are_inheritable_unless_they_are_asked_for() {
     let host = tests::host!();
@@ -299,7 +301,8 @@ fn incomplete_containers_can_be_removed() {
     }
 }
 
-/// In a new user namespace, proc and sysfs can't be mounted without the masks, with and without pivot_root.
+/// In a new user namespace, proc and sysfs can't be mounted without the masks, with and without
+/// pivot_root.
 #[test]
 fn masked_paths_stay_masked_in_a_user_namespace() {
     let host = tests::host!();
@@ -317,7 +320,8 @@ fn masked_paths_stay_masked_in_a_user_namespace() {
     }
 }
 
-/// Characters that a container pushes into its terminal (TIOCSTI) would be commands for the caller's shell.
+/// Characters that a container pushes into its terminal (TIOCSTI) would be commands for the
+/// caller's shell.
 #[test]
 fn containers_cannot_type_into_the_callers_terminal() {
     let host = tests::host!();
@@ -351,7 +355,8 @@ fn an_endless_passwd_does_not_block_the_start() {
     }
 }
 
-/// 2025-52565, 2026-41579, 2026-47766: `/dev` or the files of the terminal are links, and nothing is mounted over them.
+/// 2025-52565, 2026-41579, 2026-47766: `/dev` or the files of the terminal are links, and nothing
+/// is mounted over them.
 #[test]
 fn links_in_dev_cannot_leave_the_root_file_system() {
     let host = tests::host!();

@@ -32,7 +32,8 @@ fn capabilities_are_set_in_all_five_sets() {
             .stdout
     };
     let (chown, kill, raw) = (1, 1 << 5, 1 << 13);
-    // After exec, users other than root keep only the ambient set. Root gets the bounding and inheritable sets.
+    // After exec, users other than root keep only the ambient set. Root gets the bounding and
+    // inheritable sets.
     let status = run(1000);
     assert_eq!(field(&status, "CapBnd"), chown | kill | raw);
     assert_eq!(
@@ -124,7 +125,8 @@ fn seccomp_filters_are_applied() {
     run(nonsense, json!(["/bin/true"])).refused(1, &["SCMP_ACT_NONSENSE"]);
 }
 
-/// Accepts a runtime's connection, and makes the first notified call fail with EXDEV. Returns the runtime's message.
+/// Accepts a runtime's connection, and makes the first notified call fail with EXDEV. Returns the
+/// runtime's message.
 fn act_as_agent(socket: &UnixListener) -> serde_json::Value {
     let (stream, _) = socket.accept().expect("a connection");
     let mut text = [0_u8; 4096];
@@ -133,7 +135,8 @@ fn act_as_agent(socket: &UnixListener) -> serde_json::Value {
         iov_base: text.as_mut_ptr().cast(),
         iov_len: text.len(),
     };
-    // SAFETY: all structures may be zeroes, and all buffers outlive the calls. The descriptor is only read if the kernel has stored one.
+    // SAFETY: all structures may be zeroes, and all buffers outlive the calls. The descriptor is
+    // only read if the kernel has stored one.
     unsafe {
         let mut message: libc::msghdr = std::mem::zeroed();
         (message.msg_iov, message.msg_iovlen) = (&raw mut part, 1);

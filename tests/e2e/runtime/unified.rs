@@ -1,4 +1,5 @@
-//! All limits on a host that has only cgroup v2, such as Debian 12. Other machines skip these tests.
+//! All limits on a host that has only cgroup v2, such as Debian 12. Other machines skip these
+//! tests.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -9,7 +10,8 @@ use serde_json::{Value, json};
 use tests::Host;
 use tests::bundle::Bundle;
 
-/// Creates a host. Where the machine has cgroup v1, `tests/run` leaves these tests to a virtual one.
+/// Creates a host. Where the machine has cgroup v1, `tests/run` leaves these tests to a virtual
+/// one.
 macro_rules! unified_host {
     () => {{
         let host = tests::host!();
@@ -32,7 +34,8 @@ fn read(host: &Host, id: &str, file: &str) -> String {
     content.trim_end().to_owned()
 }
 
-/// The number after `key`, in a file with lines such as `nr_throttled 3` or `some avg10=0.00 ... total=17`.
+/// The number after `key`, in a file with lines such as `nr_throttled 3` or
+/// `some avg10=0.00 ... total=17`.
 #[track_caller]
 fn counted(host: &Host, id: &str, file: &str, key: &str) -> u64 {
     let content = read(host, id, file);

@@ -1,5 +1,5 @@
-//! Exit codes and "no problem" are true, in every view, and a repeated command succeeds once its cause
-//! is gone.
+//! Exit codes and "no problem" are true, in every view, and a repeated command succeeds once its
+//! cause is gone.
 
 use tests::cluster_registry::BUSYBOX;
 use tests::image::Image;

@@ -34,7 +34,8 @@ fn up(cluster: &Cluster, version: u32, text: &str) -> Output {
     cluster.on("node1", format!("stack up -c {} s", file.display()))
 }
 
-/// Runs `action` while node2 is the only node that gets tasks. Afterwards, node1 is the emptier one.
+/// Runs `action` while node2 is the only node that gets tasks. Afterwards, node1 is the emptier
+/// one.
 fn on_node2(cluster: &Cluster, action: impl FnOnce()) {
     cluster
         .on("node1", "node update --availability pause node1")

@@ -37,7 +37,8 @@ fn tasks_get_their_secrets_configs_and_variables() {
     assert_eq!(asked("cat /etc/app/settings.conf"), "colour = blue");
     assert_eq!(asked("echo $NAME"), "app/1/node2");
     assert_eq!(asked("hostname"), "app-1");
-    // As in Swarm, configs are separate files that can be executable, can replace a file of the image, and are read-only.
+    // As in Swarm, configs are separate files that can be executable, can replace a file of the
+    // image, and are read-only.
     on("service exec app start").ok().prints("started as 1000");
     assert_eq!(asked("cat /srv/data/seed"), "colour = blue");
     for change in [
@@ -88,7 +89,8 @@ fn limits_are_enforced_and_volumes_are_kept() {
     create(&cluster, "tight", flags, &SLEEP).ok();
     let asked =
         |script: &str| cluster.on("node1", ["service", "exec", "tight", "sh", "-c", script]);
-    // Read the limits from any cgroup hierarchy. Inside the container, the cgroups of other tests can't vanish under `find`.
+    // Read the limits from any cgroup hierarchy. Inside the container, the cgroups of other tests
+    // can't vanish under `find`.
     let limit = |files: &str| {
         let script = format!("for f in {files}; do find /sys/fs/cgroup -name $f; done | xargs cat");
         asked(&script).ok().text()

@@ -55,8 +55,8 @@ pub(crate) fn cluster(managers: usize, workers: usize) -> Option<Cluster> {
     Some(cluster)
 }
 
-/// Runs `service create -q --name NAME FLAGS RUNS`, which waits until the service has converged. New tasks are monitored only for a
-/// moment, unless the flags say otherwise.
+/// Runs `service create -q --name NAME FLAGS RUNS`, which waits until the service has converged.
+/// New tasks are monitored only for a moment, unless the flags say otherwise.
 #[track_caller]
 pub(crate) fn create(cluster: &Cluster, name: &str, flags: &str, runs: &[&str]) -> Output {
     let mut words = vec![

@@ -220,7 +220,8 @@ fn nodes_take_layers_from_each_other_and_replace_a_sender_that_is_killed() {
     expect_downloads(&layers[0], 1);
     expect_downloads(&layers[1], 2);
 
-    // node2 is the only node with an image of the registry, and the only one beside its origin with an image of the cluster.
+    // node2 is the only node with an image of the registry, and the only one beside its origin with
+    // an image of the cluster.
     let (pulled, layers) = publish("pulled");
     let (source, pushed_layers) = publish("pushed");
     let script = format!("minictl pull -q {source} && minictl push --cluster {source}");

@@ -1,4 +1,5 @@
-//! Services that wait for their dependencies: what delays a start, what allows it, deadlines, and messages.
+//! Services that wait for their dependencies: what delays a start, what allows it, deadlines, and
+//! messages.
 
 use crate::stack::{stack, text};
 

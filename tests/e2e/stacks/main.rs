@@ -1,6 +1,8 @@
-//! End-to-end tests of stacks: deployment, dependencies, updates, rollbacks, removal, and failures of all of them.
+//! End-to-end tests of stacks: deployment, dependencies, updates, rollbacks, removal, and failures
+//! of all of them.
 //!
-//! Tests named `gate_point_NN` check the rule of that number in "Gates" of `docs/guides/services.md`.
+//! Tests named `gate_point_NN` check the rule of that number in "Gates" of
+//! `docs/guides/services.md`.
 
 mod conditions;
 mod faults;

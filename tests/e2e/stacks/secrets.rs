@@ -172,7 +172,8 @@ fn secrets_are_only_in_the_memory_of_nodes_that_need_them() {
     let inspected = stack.sh("node2", "minictl inspect $(minictl ps -aq)").ok();
     is_hidden(&inspected.to_string(), "inspect");
 
-    // No file of the hosts contains it: neither data roots, nor logs of daemons, nor Raft's log and snapshots.
+    // No file of the hosts contains it: neither data roots, nor logs of daemons, nor Raft's log and
+    // snapshots.
     let mut files = Vec::new();
     holding(&stack.host().path("labs"), &words, &mut files);
     assert_eq!(files, [""; 0], "on disk");

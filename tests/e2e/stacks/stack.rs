@@ -1,7 +1,8 @@
 //! A stack on a test cluster. All containers share the directory `/flags`.
 //!
-//! Tests control containers by files in that directory, the *flags*: they make a container healthy, crash it, or end a job. Containers append
-//! what they do to `/flags/log`. So no test depends on timing.
+//! Tests control containers by files in that directory, the *flags*: they make a container healthy,
+//! crash it, or end a job. Containers append what they do to `/flags/log`. So no test depends on
+//! timing.
 
 use std::fs;
 use std::ops::Deref;
@@ -29,8 +30,8 @@ x-probe: &probe
   start_interval: 100ms
 "#;
 
-/// `run NAME [SECONDS]` logs `up NAME` when it starts, `down NAME` at SIGTERM, and `gone NAME` when it ends, SECONDS later. The flag `crash-NAME`
-/// makes it exit with 1.
+/// `run NAME [SECONDS]` logs `up NAME` when it starts, `down NAME` at SIGTERM, and `gone NAME` when
+/// it ends, SECONDS later. The flag `crash-NAME` makes it exit with 1.
 const RUN: &str = r#"
 trap 'echo "down $1" >>/flags/log; sleep "${2:-0}"; echo "gone $1" >>/flags/log; exit 0' TERM
 echo "up $1" >>/flags/log

@@ -1,15 +1,18 @@
 #![forbid(unsafe_code)]
-//! A load generator: so many clients, each with a request on its way at all times, told phase by phase what it costs.
+//! A load generator: so many clients, each with a request on its way at all times, told phase by
+//! phase what it costs.
 //!
 //! ```text
 //! load [-c 25] [-d SECONDS] [--new-connections] [--pause MS] [--timeout 10] [--json] URL...
 //! ```
 //!
-//! Clients are spread evenly over the URLs. Without `-d` it reads lines from its input: each begins a phase of that name, and the end of
-//! the input ends it. A request has failed when its connection is refused or reset, ends early, is silent for longer than the timeout, or
-//! when its answer is not 2xx. Ends with 1 when one has.
+//! Clients are spread evenly over the URLs. Without `-d` it reads lines from its input: each begins
+//! a phase of that name, and the end of the input ends it. A request has failed when its connection
+//! is refused or reset, ends early, is silent for longer than the timeout, or when its answer is
+//! not 2xx. Ends with 1 when one has.
 //!
-//! With `--json`, it prints `phase started: NAME` to standard error when the first request of a phase starts.
+//! With `--json`, it prints `phase started: NAME` to standard error when the first request of a
+//! phase starts.
 
 mod client;
 mod tally;

@@ -51,7 +51,8 @@ impl Phases {
     }
 }
 
-/// What came of requests, by the number of the phase that they began in. What began before the first phase is not counted.
+/// What came of requests, by the number of the phase that they began in. What began before the
+/// first phase is not counted.
 #[derive(Default)]
 pub(crate) struct Tally(BTreeMap<usize, Phase>);
 

@@ -12,12 +12,13 @@ const FOR_A_DATAGRAM: Duration = Duration::from_millis(500);
 const HTTP: &[u8] = b"GET / HTTP/1.1\r\nHost: example.org\r\nConnection: close\r\n\r\n";
 /// The address of `web` (RFC 1035, 4.1).
 const NAME: &[u8] = b"\0\x07\x01\0\0\x01\0\0\0\0\0\0\x03web\0\0\x01\0\x01";
-/// An Ethernet frame to all with an IPv4 packet from 192.0.2.66 to 192.0.2.67: an empty datagram of UDP.
+/// An Ethernet frame to all with an IPv4 packet from 192.0.2.66 to 192.0.2.67: an empty datagram of
+/// UDP.
 const FRAME: &[u8] = b"\xff\xff\xff\xff\xff\xff\x02\0\0\0\0\x42\x08\0\
     \x45\0\0\x1c\0\0\0\0\x40\x11\xf6\x4b\xc0\0\x02\x42\xc0\0\x02\x43\0\x09\0\x09\0\x08\0\0";
 
-/// Asks at each of these, `tcp/ADDRESS:PORT` or `udp/ADDRESS:PORT`, at the same time. Prints a line for each: what was asked, and whether it
-/// `answers`, `refuses`, is `silent` or `unreachable`.
+/// Asks at each of these, `tcp/ADDRESS:PORT` or `udp/ADDRESS:PORT`, at the same time. Prints a line
+/// for each: what was asked, and whether it `answers`, `refuses`, is `silent` or `unreachable`.
 pub(crate) fn ask(targets: &[&str]) {
     let asked: Vec<_> = targets
         .iter()
@@ -87,8 +88,8 @@ fn in_vxlan(id: u32) -> Vec<u8> {
     [&[8, 0, 0, 0], &(id << 8).to_be_bytes()[..], FRAME].concat()
 }
 
-/// Whether that says no more than that nothing is said: nothing at all, an alert of TLS (RFC 8446, 6), an error in place of an address (RFC 1035,
-/// 4.1.1).
+/// Whether that says no more than that nothing is said: nothing at all, an alert of TLS (RFC 8446,
+/// 6), an error in place of an address (RFC 1035, 4.1.1).
 fn is_refusal(port: u16, answer: &[u8]) -> bool {
     const ALERT: u8 = 21;
     let has_failed = |flags: Option<&u8>| flags.is_some_and(|flags| flags & 0x0f != 0);

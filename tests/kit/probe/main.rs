@@ -1,4 +1,5 @@
-//! What tests run inside a container to learn what it may do: one static program, one question per call.
+//! What tests run inside a container to learn what it may do: one static program, one question per
+//! call.
 //!
 //! ```text
 //! probe syscall NAME...   one line each: `NAME ok` or `NAME ERRNO`
@@ -70,7 +71,8 @@ fn main() {
     }
 }
 
-/// Calls `name` with arguments that are harmless where it is allowed, and tell `refused by the filter` from other failures.
+/// Calls `name` with arguments that are harmless where it is allowed, and tell
+/// `refused by the filter` from other failures.
 fn syscall(name: &str) -> String {
     let zero = 0_usize;
     let bad = usize::MAX;
@@ -120,7 +122,8 @@ fn syscall(name: &str) -> String {
         }
     };
     let [a, b, c, d, e, f] = arguments;
-    // SAFETY: every row above passes integers, null pointers or addresses that the kernel refuses; none makes it write into us.
+    // SAFETY: every row above passes integers, null pointers or addresses that the kernel refuses;
+    // none makes it write into us.
     let result = unsafe { libc::syscall(number, a, b, c, d, e, f) };
     outcome(if result < 0 {
         Err(std::io::Error::last_os_error())

@@ -14,13 +14,15 @@ static OPEN: AtomicUsize = AtomicUsize::new(0);
 /// How it ends when it is told to.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Manner {
-    /// It says `connection: close` with each answer from then on, and ends when nobody is connected, after 5 s at most.
+    /// It says `connection: close` with each answer from then on, and ends when nobody is
+    /// connected, after 5 s at most.
     Graceful,
     /// At once, whatever is under way.
     Abrupt,
 }
 
-/// Answers each request with `WHO CALLER PATH`; `/fail` with 500, `/slow` after two seconds, `/echo` with what was asked.
+/// Answers each request with `WHO CALLER PATH`; `/fail` with 500, `/slow` after two seconds,
+/// `/echo` with what was asked.
 pub(crate) fn serve(port: u16, manner: Manner, who: &str) -> ! {
     // Dual-stack, if available.
     let listener =
@@ -105,8 +107,8 @@ fn talk(mut stream: TcpStream, who: &str) {
     }
 }
 
-/// Ends a connection from this side, and hears the other one out: a close with something unread would be a reset, by which the other
-/// side may lose the answer.
+/// Ends a connection from this side, and hears the other one out: a close with something unread
+/// would be a reset, by which the other side may lose the answer.
 fn linger(mut stream: TcpStream) {
     let _ = stream.shutdown(Shutdown::Write);
     let _ = stream.set_read_timeout(Some(Duration::from_secs(1)));

@@ -20,7 +20,8 @@ const USERS: [(&str, u32, Option<u32>); 3] = [
 ];
 const MOUNT_POINTS: &str = "/etc/passwd /etc/subuid /etc/subgid /dev/net /run";
 
-/// The users `ann` and `bob`, and `carl` who has no subordinate IDs. Each has a home and a runtime directory, and `minictl` in `PATH`.
+/// The users `ann` and `bob`, and `carl` who has no subordinate IDs. Each has a home and a runtime
+/// directory, and `minictl` in `PATH`.
 ///
 /// Dropping this fails if a user has left files of containers behind.
 #[derive(Debug)]
@@ -29,7 +30,8 @@ pub struct Accounts<'a> {
 }
 
 impl<'a> Accounts<'a> {
-    /// Creates the users. The host also gets an empty `/run`, and a `/dev/net/tun` that they may open.
+    /// Creates the users. The host also gets an empty `/run`, and a `/dev/net/tun` that they may
+    /// open.
     pub fn create(host: &'a Host) -> Accounts<'a> {
         let directory = host.directory().display();
         let mut script = format!(
@@ -154,7 +156,8 @@ impl User<'_> {
         self.spawn(arguments).wait()
     }
 
-    /// The IDs of this user's processes in the host's network namespace whose command line contains `text`.
+    /// The IDs of this user's processes in the host's network namespace whose command line contains
+    /// `text`.
     pub fn processes(&self, text: &str) -> Vec<i32> {
         let read = |pid: i32, name: &str| {
             fs::read_to_string(format!("/proc/{pid}/{name}")).unwrap_or_default()

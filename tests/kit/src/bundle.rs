@@ -24,7 +24,8 @@ pub struct Bundle<'a> {
 }
 
 impl<'a> Bundle<'a> {
-    /// A minimal bundle that runs `command` in `/bin/sh -c`, with new namespaces of all kinds except user.
+    /// A minimal bundle that runs `command` in `/bin/sh -c`, with new namespaces of all kinds
+    /// except user.
     pub fn new(host: &'a Host, id: &str, command: &str) -> Bundle<'a> {
         let directory = host.path(format!("bundle-{id}"));
         let rootfs = directory.join("rootfs");
@@ -169,7 +170,8 @@ impl<'a> Bundle<'a> {
         self.verb_with("delete", &["--force"], &[]).ok();
     }
 
-    /// Writes the config, and returns the command line for a shell: `minirun VERB --bundle DIRECTORY ID`. `verb` may have options.
+    /// Writes the config, and returns the command line for a shell:
+    /// `minirun VERB --bundle DIRECTORY ID`. `verb` may have options.
     pub fn command_line(&self, verb: &str) -> String {
         self.write();
         let (program, root) = (binary("minirun"), runtime_root(self.host));

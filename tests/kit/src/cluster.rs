@@ -1,4 +1,5 @@
-//! A cluster for one test: a lab of `minictl lab` on the test's [`Host`], with a real daemon on each of its hosts.
+//! A cluster for one test: a lab of `minictl lab` on the test's [`Host`], with a real daemon on
+//! each of its hosts.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -26,7 +27,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts a cluster and waits until all nodes are ready. `node1` and the next ones are managers, the last ones workers. `None` without root.
+    /// Starts a cluster and waits until all nodes are ready. `node1` and the next ones are
+    /// managers, the last ones workers. `None` without root.
     pub fn start(managers: usize, workers: usize) -> Option<Cluster> {
         let timers: &[&str] = if managers > 1 { &SLOW_TIMERS } else { &[] };
         Cluster::up(managers, workers, timers)
@@ -115,13 +117,14 @@ impl Cluster {
     /// Replaces an address of a node's host.
     #[track_caller]
     pub fn change_address(&self, node: &str, old: &str, new: &str) {
-        // Remove the old one first: the kernel removes all addresses of a subnet together with its first one.
+        // Remove the old one first: the kernel removes all addresses of a subnet together with its
+        // first one.
         let script = format!("ip addr del {old}/24 dev eth0; ip addr add {new}/24 dev eth0");
         self.sh(node, &script).ok();
     }
 
-    /// Kills a worker's daemon, calls `meanwhile`, and starts the daemon again. `node1` must be the only manager. It is paused for that
-    /// time, so that it doesn't notice.
+    /// Kills a worker's daemon, calls `meanwhile`, and starts the daemon again. `node1` must be the
+    /// only manager. It is paused for that time, so that it doesn't notice.
     #[track_caller]
     pub fn restart_unnoticed(&self, worker: &str, meanwhile: impl FnOnce()) {
         self.lab("pause", "node1").ok();
@@ -185,7 +188,8 @@ impl Cluster {
         found.unwrap_or_else(|| panic!("{node} should have a process: {all}"))
     }
 
-    /// The output of `node ls` on the node `asked`, one JSON object for each node; empty if the command fails.
+    /// The output of `node ls` on the node `asked`, one JSON object for each node; empty if the
+    /// command fails.
     #[track_caller]
     pub fn nodes(&self, asked: &str) -> Vec<Value> {
         let told = self.on(asked, ["node", "ls", "--format", "{{json .}}"]);
@@ -230,7 +234,8 @@ impl Cluster {
         });
     }
 
-    /// Waits until `cluster status` on a node has this text. On a busy machine, there may be an election at any time.
+    /// Waits until `cluster status` on a node has this text. On a busy machine, there may be an
+    /// election at any time.
     #[track_caller]
     pub fn wait_for_status(&self, asked: &str, text: &str) {
         self.eventually(&format!("the status on {asked} has {text:?}"), || {

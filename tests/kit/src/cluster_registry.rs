@@ -10,8 +10,9 @@ use crate::registry::Registry;
 pub const BUSYBOX: &str = "127.0.0.1:5000/busybox:latest";
 
 impl Cluster {
-    /// Starts a registry on 127.0.0.1:5000 of each of these nodes. They share their storage, so an image name means the same on
-    /// every node. They serve [`BUSYBOX`] and what is pushed to the returned registry.
+    /// Starts a registry on 127.0.0.1:5000 of each of these nodes. They share their storage, so an
+    /// image name means the same on every node. They serve [`BUSYBOX`] and what is pushed to the
+    /// returned registry.
     #[track_caller]
     pub fn registry(&mut self, nodes: &[&str]) -> &Registry {
         let directory = self.host().path("registry");
@@ -28,7 +29,8 @@ impl Cluster {
         first
     }
 
-    /// Starts a registry on a loopback port of a node, with its storage in `directory`. With `auth`, it requires a password.
+    /// Starts a registry on a loopback port of a node, with its storage in `directory`. With
+    /// `auth`, it requires a password.
     #[track_caller]
     pub fn registry_on(
         &self,

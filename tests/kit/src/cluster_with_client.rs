@@ -55,9 +55,11 @@ impl ClusterWithClient {
         format!("10.66.0.{}", 10 + number)
     }
 
-    /// Creates a service of HTTP servers and waits until it has converged. `manner` is how they end: see `probe serve`.
+    /// Creates a service of HTTP servers and waits until it has converged. `manner` is how they
+    /// end: see `probe serve`.
     ///
-    /// Clients keep their connections open, so a task that is replaced would always wait for the whole drain timeout: it is short.
+    /// Clients keep their connections open, so a task that is replaced would always wait for the
+    /// whole drain timeout: it is short.
     #[track_caller]
     pub fn serve(&self, name: &str, manner: &str, flags: &str) {
         let probe = program("probe");
@@ -153,7 +155,8 @@ impl ClusterWithClient {
 pub struct Load(Running);
 
 impl Load {
-    /// Starts a phase: results are counted for each phase. Returns after its first request has started, so that what follows is under load.
+    /// Starts a phase: results are counted for each phase. Returns after its first request has
+    /// started, so that what follows is under load.
     #[track_caller]
     pub fn phase(&mut self, name: &str) {
         let started = |load: &Running| load.stderr().matches("phase started: ").count();

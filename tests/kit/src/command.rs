@@ -40,8 +40,8 @@ impl Output {
         self
     }
 
-    /// Asserts that it failed with `code` and a useful message: standard error contains all of `words`, in any case, and no
-    /// panic.
+    /// Asserts that it failed with `code` and a useful message: standard error contains all of
+    /// `words`, in any case, and no panic.
     #[track_caller]
     pub fn refused(self, code: i32, words: &[&str]) -> Output {
         assert!(self.code == code, "should be refused with {code}: {self}");
@@ -179,11 +179,13 @@ impl Running {
 
     /// Sends it a signal.
     pub fn signal(&self, signal: i32) {
-        // SAFETY: kill has no memory effects; the child is ours and not yet reaped, so the id is its own.
+        // SAFETY: kill has no memory effects; the child is ours and not yet reaped, so the id is
+        // its own.
         unsafe { libc::kill(self.pid(), signal) };
     }
 
-    /// Kills it with SIGKILL. Processes that it started may keep its output open; they are not waited for.
+    /// Kills it with SIGKILL. Processes that it started may keep its output open; they are not
+    /// waited for.
     pub fn kill9(mut self) -> Output {
         self.signal(libc::SIGKILL);
         let status = self.child.wait().expect("reap the killed program");

@@ -1,4 +1,5 @@
-//! The Docker Engine API of a test host, and two clients for it: the real `docker` command, and raw HTTP.
+//! The Docker Engine API of a test host, and two clients for it: the real `docker` command, and raw
+//! HTTP.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::Shutdown;
@@ -16,7 +17,8 @@ use crate::command::{Output, Running, run};
 use crate::host::{Host, binary};
 use crate::{images, leaks};
 
-/// A running `mini-docker-api`. When this is dropped, it gets time to clean up after clients that have left, and is then killed.
+/// A running `mini-docker-api`. When this is dropped, it gets time to clean up after clients that
+/// have left, and is then killed.
 #[derive(Debug)]
 pub struct DockerSocket<'a> {
     host: &'a Host,

@@ -121,8 +121,9 @@ impl FakeRegistry {
         self.state.lock().expect("the fake's state").faults.clear();
     }
 
-    /// Requires a token from now on. `basic` is the `name:password`, in base64, that is needed to get one; without it, everybody gets one.
-    /// A token expires after `lives_for` requests, if that is set.
+    /// Requires a token from now on. `basic` is the `name:password`, in base64, that is needed to
+    /// get one; without it, everybody gets one. A token expires after `lives_for` requests, if that
+    /// is set.
     pub fn require_token(&self, basic: Option<&str>, lives_for: Option<usize>) {
         let token = Token {
             basic: basic.map(|text| format!("Basic {text}")),

@@ -22,7 +22,8 @@ use crate::{images, sweep};
 static HOSTS: AtomicU32 = AtomicU32::new(0);
 static SWEPT: Once = Once::new();
 
-/// A host with its own network, mounts, state directories and cgroups. To `minictl` and `minirun` it looks like a machine.
+/// A host with its own network, mounts, state directories and cgroups. To `minictl` and `minirun`
+/// it looks like a machine.
 ///
 /// Dropping it removes everything, and fails if the test has left anything behind.
 #[derive(Debug)]
@@ -170,8 +171,8 @@ impl Host {
         Running::start(command)
     }
 
-    /// Runs `minictl` on a terminal of 40 rows and 132 columns. For each pair in `talk`, it waits until the first text is shown,
-    /// then types the second.
+    /// Runs `minictl` on a terminal of 40 rows and 132 columns. For each pair in `talk`, it waits
+    /// until the first text is shown, then types the second.
     #[track_caller]
     pub fn terminal(&self, arguments: &[&str], talk: &[(&str, &str)]) -> Output {
         let mut line = format!(
@@ -195,7 +196,8 @@ impl Host {
             });
             running.write(typed);
         }
-        // `script` ends when its input is closed, so the input stays open until the program has ended.
+        // `script` ends when its input is closed, so the input stays open until the program has
+        // ended.
         wait::until(|| running.has_ended().then_some(()));
         running.wait()
     }
@@ -221,7 +223,8 @@ impl Host {
         reference
     }
 
-    /// Pulls an image built from Debian packages (`debian`, `redis` or `blog-app`) and returns its name.
+    /// Pulls an image built from Debian packages (`debian`, `redis` or `blog-app`) and returns its
+    /// name.
     #[track_caller]
     pub fn pull_prebuilt(&mut self, name: &str) -> String {
         let reference = self.registry().serve(name);
@@ -262,7 +265,8 @@ impl Host {
         });
     }
 
-    /// The first of `files` that exists in the container's cgroup, on cgroup v1 (in the hierarchy of `controller`) or v2.
+    /// The first of `files` that exists in the container's cgroup, on cgroup v1 (in the hierarchy
+    /// of `controller`) or v2.
     pub fn cgroup_file(
         &self,
         container_id: &str,
@@ -283,8 +287,8 @@ impl Host {
             .find(|path| path.exists())
     }
 
-    /// Simulates a power cut and the next boot: all processes, links and firewall rules are gone, and the run root is
-    /// empty.
+    /// Simulates a power cut and the next boot: all processes, links and firewall rules are gone,
+    /// and the run root is empty.
     pub fn reboot(&self) {
         self.resources().kill_everything();
         self.resources().remove_cgroups();
@@ -346,7 +350,8 @@ impl Drop for Host {
     }
 }
 
-/// The path of a program under test. `MINI_BIN_DIR` is the output directory of `make dev` by default.
+/// The path of a program under test. `MINI_BIN_DIR` is the output directory of `make dev` by
+/// default.
 pub fn binary(name: &str) -> PathBuf {
     let directory = std::env::var_os("MINI_BIN_DIR").map_or_else(built_here, PathBuf::from);
     let path = directory.join(name);

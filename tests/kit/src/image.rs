@@ -262,8 +262,9 @@ impl Image {
         }
     }
 
-    /// A small image: Debian's static busybox with all its commands, the users root and `alice` (UID 1000, also in the group `staff`),
-    /// a setuid file, a file that can't be executed, and a file in `/srv/data`.
+    /// A small image: Debian's static busybox with all its commands, the users root and `alice`
+    /// (UID 1000, also in the group `staff`), a setuid file, a file that can't be executed, and a
+    /// file in `/srv/data`.
     pub fn busybox() -> Image {
         Image::new()
             .layer(busybox_layer(), Compression::Gzip)
@@ -370,7 +371,8 @@ pub fn busybox_layer() -> Layer {
         layer = layer.symlink(&format!("bin/{name}"), "busybox");
     }
     layer
-        // `fetch HOST PORT PATH` prints a page. The wget of a static busybox needs shared libraries.
+        // `fetch HOST PORT PATH` prints a page. The wget of a static busybox needs shared
+        // libraries.
         .file("bin/fetch", 0o755, FETCH)
         .file("bin/notexec", 0o644, "#!/bin/sh\necho never\n")
         .file("bin/asroot", 0o4755, "setuid, of no use\n")

@@ -97,7 +97,8 @@ impl HostResources<'_> {
         wait::within(Duration::from_secs(10), || {
             let left = self.processes();
             for pid in &left {
-                // SAFETY: kill has no memory effects; the process was just seen in a namespace or cgroup that only this test has.
+                // SAFETY: kill has no memory effects; the process was just seen in a namespace or
+                // cgroup that only this test has.
                 unsafe { libc::kill(*pid, libc::SIGKILL) };
             }
             left.is_empty().then_some(())
@@ -194,7 +195,8 @@ fn network(resources: &HostResources<'_>) -> Vec<String> {
     found
 }
 
-/// Files that belong to a container or to an unfinished operation. Images, volumes and networks may stay.
+/// Files that belong to a container or to an unfinished operation. Images, volumes and networks may
+/// stay.
 pub(crate) fn files(resources: &HostResources<'_>) -> Vec<String> {
     let mut found = temporary_files(resources);
     for directory in ["containers", "names", "images/active"] {
@@ -212,7 +214,8 @@ pub(crate) fn files(resources: &HostResources<'_>) -> Vec<String> {
     for directory in run {
         entries(&resources.run, directory, &mut found);
     }
-    // Each network has a directory with one file per address, and `last`, which only speeds up the next search.
+    // Each network has a directory with one file per address, and `last`, which only speeds up the
+    // next search.
     for network in fs::read_dir(resources.run.join("network/leases"))
         .into_iter()
         .flatten()

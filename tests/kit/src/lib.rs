@@ -1,7 +1,9 @@
-//! The test kit. End-to-end tests run the programs as users do, and fail if a test leaves anything behind.
+//! The test kit. End-to-end tests run the programs as users do, and fail if a test leaves anything
+//! behind.
 //!
-//! A [`Host`] is a machine for one test. It has its own network and mount namespaces, state directories, cgroups and registry, so
-//! nothing changes on the real machine. A [`Cluster`] is several such hosts with daemons. Most tests look like this:
+//! A [`Host`] is a machine for one test. It has its own network and mount namespaces, state
+//! directories, cgroups and registry, so nothing changes on the real machine. A [`Cluster`] is
+//! several such hosts with daemons. Most tests look like this:
 //!
 //! ```ignore
 //! #[test]
@@ -13,7 +15,8 @@
 //! }
 //! ```
 //!
-//! The kit uses none of the crates that it tests, only the programs in `MINI_BIN_DIR`, their output and their files.
+//! The kit uses none of the crates that it tests, only the programs in `MINI_BIN_DIR`, their output
+//! and their files.
 
 pub mod accounts;
 pub mod args;

@@ -82,7 +82,8 @@ impl Namespaces {
             setns(namespaces.mnt.as_fd(), CloneFlags::CLONE_NEWNS)?;
             Ok(())
         };
-        // SAFETY: between fork and exec the closure makes two system calls on descriptors that it owns; it neither allocates nor locks.
+        // SAFETY: between fork and exec the closure makes two system calls on descriptors that it
+        // owns; it neither allocates nor locks.
         unsafe {
             command.pre_exec(enter);
         }

@@ -1,7 +1,7 @@
 //! Finds files that other users of a host can access.
 
-/// A script that prints every path in the data root and the run root that another user can read, write, execute or enter. The
-/// roots themselves are created by the test, and open to everybody.
+/// A script that prints every path in the data root and the run root that another user can read,
+/// write, execute or enter. The roots themselves are created by the test, and open to everybody.
 pub const OPEN_TO_OTHERS: &str = r#"
 for root in "$MINI_DATA_ROOT" "$MINI_RUN_ROOT"; do
     # From within: nobody else gets into the directories above.

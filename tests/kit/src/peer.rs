@@ -5,7 +5,8 @@ use std::process::Command;
 use crate::host::Host;
 use crate::namespaces::Namespaces;
 
-/// A network namespace connected to a host by a veth pair. The host is `192.0.2.1`, the peer `192.0.2.2`.
+/// A network namespace connected to a host by a veth pair. The host is `192.0.2.1`, the peer
+/// `192.0.2.2`.
 #[derive(Debug)]
 pub struct Peer {
     namespaces: Namespaces,

@@ -31,8 +31,8 @@ pub struct Registry {
 }
 
 impl Registry {
-    /// Starts a registry in `namespaces` on a loopback port, with its storage in `directory`. With `auth`, it requires [`USER`] and
-    /// [`PASSWORD`].
+    /// Starts a registry in `namespaces` on a loopback port, with its storage in `directory`. With
+    /// `auth`, it requires [`USER`] and [`PASSWORD`].
     pub fn start(
         namespaces: &Namespaces,
         directory: &Path,
@@ -50,7 +50,8 @@ impl Registry {
         registry
     }
 
-    /// Starts a registry by `command`, which may run it on another host. Does not wait until it listens.
+    /// Starts a registry by `command`, which may run it on another host. Does not wait until it
+    /// listens.
     pub fn spawn(mut command: Command, directory: &Path, port: u16, auth: Option<()>) -> Registry {
         let storage = directory.join("docker/registry/v2");
         fs::create_dir_all(storage.join("blobs/sha256")).expect("the registry's storage");
@@ -150,7 +151,8 @@ impl Registry {
         format!("{}/{name}:{tag}", self.address)
     }
 
-    /// How often a blob was downloaded from the registries that share this storage. A download is counted when it has ended.
+    /// How often a blob was downloaded from the registries that share this storage. A download is
+    /// counted when it has ended.
     pub fn downloads(&self, digest: &str) -> usize {
         let log = fs::read_to_string(self.storage.join(ACCESS_LOG)).expect("the registry's log");
         let requests = log.lines().filter(|line| line.contains("\"GET "));

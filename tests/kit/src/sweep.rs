@@ -63,7 +63,8 @@ fn end_members_of(group: &Path) {
 
 fn kill(pid: &str) {
     if let Ok(pid) = pid.parse::<i32>() {
-        // SAFETY: kill has no memory effects; the process was just seen to belong to a test that is gone.
+        // SAFETY: kill has no memory effects; the process was just seen to belong to a test that is
+        // gone.
         unsafe { libc::kill(pid, libc::SIGKILL) };
     }
 }

@@ -1,4 +1,5 @@
-//! The actions of a subject: the `minictl` line of each action, its warning, and how to undo it. Pure.
+//! The actions of a subject: the `minictl` line of each action, its warning, and how to undo it.
+//! Pure.
 
 use api::overview::{Phase, Subject};
 use api::v1::{NodeSummary, ServiceSummary, TaskSummary};

@@ -1,7 +1,7 @@
 //! The current nodes, services and tasks, and what each viewer has yet to see of them. Pure.
 //!
-//! Every object has the number of its last change, and a viewer is only a position among these numbers. So a slow viewer costs no
-//! memory, and never gets a state that is already out of date.
+//! Every object has the number of its last change, and a viewer is only a position among these
+//! numbers. So a slow viewer costs no memory, and never gets a state that is already out of date.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;

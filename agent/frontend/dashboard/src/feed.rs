@@ -1,4 +1,5 @@
-//! Keeps the board current, from the leader or from this host's containers, for as long as there are viewers.
+//! Keeps the board current, from the leader or from this host's containers, for as long as there
+//! are viewers.
 
 use std::ffi::OsString;
 use std::process::Command;
@@ -24,7 +25,8 @@ use crate::headline::Headline;
 use crate::host::Host;
 use crate::now_ms;
 
-/// A leader that sends nothing for this long is taken for lost. It sends something every two seconds.
+/// A leader that sends nothing for this long is taken for lost. It sends something every two
+/// seconds.
 const SILENCE: Duration = Duration::from_secs(8);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// How often a host checks whether it has become a manager.
@@ -39,7 +41,8 @@ pub struct Setup {
     pub daemon: Channel,
     /// The containers to show otherwise.
     pub engine: Option<Engine>,
-    /// The path of `minictl`, and the options that make it use the same daemon and the same containers.
+    /// The path of `minictl`, and the options that make it use the same daemon and the same
+    /// containers.
     pub minictl: Vec<OsString>,
 }
 
@@ -79,7 +82,8 @@ impl Drop for Viewer {
 }
 
 impl Dashboard {
-    /// Starts a task that does nothing until there is a viewer. Must be called within a tokio runtime.
+    /// Starts a task that does nothing until there is a viewer. Must be called within a tokio
+    /// runtime.
     pub fn start(setup: Setup) -> Dashboard {
         let dashboard = Dashboard(Arc::new(Inner {
             daemon: setup.daemon,
@@ -119,7 +123,8 @@ impl Dashboard {
         self.0.state.subscribe()
     }
 
-    /// Waits for the first overview. Before that, it is not known whether this is a host or a cluster.
+    /// Waits for the first overview. Before that, it is not known whether this is a host or a
+    /// cluster.
     pub(crate) async fn loaded(&self) {
         drop(
             self.state()

@@ -19,8 +19,8 @@ struct CpuTimes {
 }
 
 impl HostMeter {
-    /// The usage now, with the disk that has `data_root`. The CPU usage is the average since the last call, or since boot. `None` if
-    /// /proc can't be read.
+    /// The usage now, with the disk that has `data_root`. The CPU usage is the average since the
+    /// last call, or since boot. `None` if /proc can't be read.
     pub fn read(&mut self, data_root: &Path) -> Option<NodeUsage> {
         let now = cpu_times(&std::fs::read_to_string("/proc/stat").ok()?)?;
         let before = std::mem::replace(&mut self.last, now);
@@ -43,7 +43,8 @@ impl HostMeter {
     }
 }
 
-/// Parses the first line of /proc/stat (proc_stat(5)). The times of guests, after the eighth field, are part of the earlier fields.
+/// Parses the first line of /proc/stat (proc_stat(5)). The times of guests, after the eighth field,
+/// are part of the earlier fields.
 fn cpu_times(stat: &str) -> Option<CpuTimes> {
     let fields = stat
         .lines()

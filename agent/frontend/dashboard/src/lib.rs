@@ -1,5 +1,6 @@
 #![forbid(unsafe_code)]
-//! The dashboard of a cluster, or of a host without one: one model for the terminal and for the browser.
+//! The dashboard of a cluster, or of a host without one: one model for the terminal and for the
+//! browser.
 //!
 //! ```text
 //! the leader's WatchOverview ─┐                       ┌─ session ── the terminal of `minictl ui`
@@ -7,11 +8,15 @@
 //! this host's containers ─────┘                       └─ session ── web ── WebSocket ── the page
 //! ```
 //!
-//! A [`Dashboard`] follows one stream of changes, however many viewers it has. Each viewer has a session, which answers [`Request`]s
-//! with [`Reply`]s. The views only draw: what is shown, what needs a person, and which actions there are is decided here and by the
-//! leader. Actions and shells run `minictl`, so the command line that a viewer is shown is the one that runs.
+//! A [`Dashboard`] follows one stream of changes, however many viewers it has. Each viewer has a
+//! session, which answers [`Request`]s with [`Reply`]s. The views only draw: what is shown, what
+//! needs a person, and which actions there are is decided here and by the leader. Actions and
+//! shells run `minictl`, so the command line that a viewer is shown is the one that runs.
 //!
-//! The leader summarizes the services that events concern, and sends the summaries that differ; all of them every 2 s. Without a cluster, the same summaries are made from the containers of the host, after each of its events. The board has each object with the number of its last change. A viewer is a position among these numbers, so a slow one queues nothing.
+//! The leader summarizes the services that events concern, and sends the summaries that differ; all
+//! of them every 2 s. Without a cluster, the same summaries are made from the containers of the
+//! host, after each of its events. The board has each object with the number of its last change. A
+//! viewer is a position among these numbers, so a slow one queues nothing.
 
 mod actions;
 mod board;
@@ -60,7 +65,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// # Errors
 /// It is of a kind that epoll(7) doesn't support, such as a regular file.
 pub fn register(descriptor: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
-    // The replacement is unsafe only for types that may close their descriptor early, which `OwnedFd` can't.
+    // The replacement is unsafe only for types that may close their descriptor early, which
+    // `OwnedFd` can't.
     #[expect(deprecated)]
     AsyncFd::new(descriptor)
 }

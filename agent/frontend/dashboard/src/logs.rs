@@ -1,5 +1,5 @@
-//! The merged log of a task, a service or a stack. However fast it grows, a viewer gets a bounded number of lines at a time, and is
-//! told how many were skipped.
+//! The merged log of a task, a service or a stack. However fast it grows, a viewer gets a bounded
+//! number of lines at a time, and is told how many were skipped.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
@@ -36,7 +36,8 @@ pub struct LogLine {
     pub text: String,
 }
 
-/// Sends the log of a subject until the future is dropped. When its source fails or changes, it starts again with the last lines.
+/// Sends the log of a subject until the future is dropped. When its source fails or changes, it
+/// starts again with the last lines.
 pub(crate) async fn follow(
     dashboard: Dashboard,
     subject: Subject,
@@ -101,7 +102,8 @@ async fn read_cluster(
     std::future::pending().await
 }
 
-/// Keeps reading while the viewer is slow, so that it gets the newest lines. Returns when the viewer has left.
+/// Keeps reading while the viewer is slow, so that it gets the newest lines. Returns when the
+/// viewer has left.
 async fn forward(
     subject: &Subject,
     search: &str,

@@ -39,7 +39,8 @@ pub struct Plot {
     pub title: &'static str,
     /// `12MiB (peak 20MiB, last 14 min)`
     pub summary: String,
-    /// The oldest first. Both coordinates go from 0 to 1: from the first sample to the last, and from zero to the peak.
+    /// The oldest first. Both coordinates go from 0 to 1: from the first sample to the last, and
+    /// from zero to the peak.
     pub points: Vec<(f32, f32)>,
 }
 
@@ -138,7 +139,8 @@ fn plots(samples: &[UsageSample]) -> Vec<Plot> {
             |it| it.network_bytes_per_second,
             |bytes| format!("{}/s", decimal(bytes as u64)),
         ),
-        // Requests are only counted on ports that are published over HTTP. Zero would be wrong for all others.
+        // Requests are only counted on ports that are published over HTTP. Zero would be wrong for
+        // all others.
         plot(
             "Requests",
             samples,

@@ -1,4 +1,5 @@
-//! The messages between a view and its session. The page sends and receives them as JSON over a WebSocket.
+//! The messages between a view and its session. The page sends and receives them as JSON over a
+//! WebSocket.
 
 use api::overview::Subject;
 use api::v1::Overview;
@@ -39,7 +40,8 @@ pub enum Request {
         subject: Subject,
         /// The action.
         action: Action,
-        /// The command that the viewer has confirmed. Nothing is run if the action has another one by now.
+        /// The command that the viewer has confirmed. Nothing is run if the action has another one
+        /// by now.
         command: String,
     },
     /// Open a shell in a task, in place of the last one.

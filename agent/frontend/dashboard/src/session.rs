@@ -16,7 +16,8 @@ use crate::protocol::{Reply, Request};
 use crate::text::printable;
 use crate::{logs, now_ms, shell};
 
-/// The longest time without a message, so that a view can tell a quiet cluster from a lost connection.
+/// The longest time without a message, so that a view can tell a quiet cluster from a lost
+/// connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
 /// The minimum pause between two versions of a panel.
 const PANEL_PAUSE: Duration = Duration::from_millis(500);
@@ -63,8 +64,8 @@ impl Drop for Job {
 }
 
 impl Session {
-    /// Starts to send the board. Nothing is prepared for a viewer until it has taken the reply before. Must be called within a tokio
-    /// runtime.
+    /// Starts to send the board. Nothing is prepared for a viewer until it has taken the reply
+    /// before. Must be called within a tokio runtime.
     pub fn open(dashboard: &Dashboard, access: Access) -> (Session, mpsc::Receiver<Reply>) {
         let (replies, receiver) = mpsc::channel(1);
         let session = Session {
@@ -258,7 +259,8 @@ async fn run(dashboard: &Dashboard, plan: Plan) -> Reply {
     }
 }
 
-/// Runs `minictl`, and returns its output and its warnings. With an exit code that is not `expected`, these are the error.
+/// Runs `minictl`, and returns its output and its warnings. With an exit code that is not
+/// `expected`, these are the error.
 async fn minictl(
     dashboard: &Dashboard,
     arguments: &[String],

@@ -1,4 +1,5 @@
-//! A shell for the page. Its terminal is emulated here, so the page gets rows of text and never an escape sequence.
+//! A shell for the page. Its terminal is emulated here, so the page gets rows of text and never an
+//! escape sequence.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -18,7 +19,8 @@ use crate::protocol::Reply;
 
 /// The pause between two screens.
 const PAUSE: Duration = Duration::from_millis(30);
-/// How much of that time is spent on reading. With less, a flood goes on long after Ctrl-C; with more, it takes a whole processor.
+/// How much of that time is spent on reading. With less, a flood goes on long after Ctrl-C; with
+/// more, it takes a whole processor.
 const READING: Duration = Duration::from_millis(15);
 const MAX_COLUMNS: u16 = 300;
 const MAX_ROWS: u16 = 100;
@@ -53,7 +55,8 @@ pub(crate) async fn run(
     let master = crate::register(engine::terminal::give(&mut command)?)?;
     engine::terminal::resize(master.get_ref(), rows, columns)?;
     command.process_group(0);
-    // The command has the other end of the terminal. It is dropped here, so that reading ends when the process has exited.
+    // The command has the other end of the terminal. It is dropped here, so that reading ends when
+    // the process has exited.
     let _process = Hangup(tokio::process::Command::from(command).spawn()?);
     let typing = async {
         while let Some(text) = input.recv().await {
@@ -123,8 +126,8 @@ async fn show(master: &AsyncFd<OwnedFd>, terminal: &mut Terminal, replies: &mpsc
     }
 }
 
-/// Interprets the output of a container, which must not take much memory or hold up other tasks: a few bytes can repeat a character
-/// thousands of times, or clear the screen.
+/// Interprets the output of a container, which must not take much memory or hold up other tasks: a
+/// few bytes can repeat a character thousands of times, or clear the screen.
 async fn feed(parser: &mut Parser, terminal: &mut Terminal, text: &str) {
     for function in parser.feed(text) {
         terminal.execute(match function {
@@ -192,7 +195,8 @@ fn screen(terminal: &Terminal, ended: bool) -> Screen {
     }
 }
 
-/// Of the colours, only the 16 basic ones of the text are kept. Any background is shown as inverse text.
+/// Of the colours, only the 16 basic ones of the text are kept. Any background is shown as inverse
+/// text.
 fn style(pen: &Pen, is_cursor: bool) -> String {
     let mut classes = Vec::new();
     if let Some(Color::Indexed(colour @ ..16)) = pen.foreground() {

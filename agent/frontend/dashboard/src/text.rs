@@ -3,8 +3,9 @@
 /// The maximum number of characters of a line. Longer ones are cut.
 pub(crate) const MAX_CHARS: usize = 2000;
 
-/// One line that shows `text` and can't control a terminal or reorder its neighbours. Colours are removed, other control characters
-/// become symbols such as `␛`, and the line is cut after 2,000 characters.
+/// One line that shows `text` and can't control a terminal or reorder its neighbours. Colours are
+/// removed, other control characters become symbols such as `␛`, and the line is cut after 2,000
+/// characters.
 pub fn printable(text: &str) -> String {
     let mut line = String::new();
     let mut rest = text.trim_end_matches(['\n', '\r']);
@@ -20,7 +21,8 @@ pub fn printable(text: &str) -> String {
         line.push(match character {
             '\t' | '\n' => ' ',
             '\0'..='\x1f' => char::from_u32(0x2400 + u32::from(character)).unwrap_or(' '),
-            // C1 controls, line separators, and the explicit formatting characters of Unicode's bidirectional algorithm (UAX #9).
+            // C1 controls, line separators, and the explicit formatting characters of Unicode's
+            // bidirectional algorithm (UAX #9).
             '\x7f'..='\u{9f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
                 char::REPLACEMENT_CHARACTER
             }

@@ -1,4 +1,5 @@
-//! Replaces `minictl` and `minid` in the tests of this crate. The first argument is `host`, `up`, `down`, `exec`, or a flag for the daemon.
+//! Replaces `minictl` and `minid` in the tests of this crate. The first argument is `host`, `up`,
+//! `down`, `exec`, or a flag for the daemon.
 
 #![forbid(unsafe_code)]
 
@@ -77,8 +78,8 @@ fn tell(socket: &Path, line: &str) -> io::Result<String> {
     Ok(answer.trim().to_owned())
 }
 
-/// Listens on its socket and logs all lines, and runs an echo server on TCP port 7000. It leaves an orphan in its own session, like a daemon with
-/// containers.
+/// Listens on its socket and logs all lines, and runs an echo server on TCP port 7000. It leaves an
+/// orphan in its own session, like a daemon with containers.
 fn daemon(words: &[OsString]) -> io::Result<()> {
     let flag = |name: &str| {
         let at = words.iter().position(|word| word == name);

@@ -1,5 +1,5 @@
-//! The cgroups of a lab. All processes of a host are in a cgroup of one hierarchy, so that they can be found and killed. The hosts' containers have
-//! cgroups in all hierarchies.
+//! The cgroups of a lab. All processes of a host are in a cgroup of one hierarchy, so that they can
+//! be found and killed. The hosts' containers have cgroups in all hierarchies.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -15,7 +15,8 @@ use nix::unistd::Pid;
 use crate::error::{Error, Result};
 use crate::plan::is_cgroup_of;
 
-/// The cgroup for a host's own processes, because a v2 cgroup with subdirectories can't have processes.
+/// The cgroup for a host's own processes, because a v2 cgroup with subdirectories can't have
+/// processes.
 const LEAF: &str = "host";
 /// How long killed processes may take to end. In uninterruptible sleep, this depends on a device.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -72,7 +73,8 @@ impl Cgroups {
         Cgroups { hierarchies }
     }
 
-    /// The hierarchy that tracks processes: the unified one, or else one of version 1 that needs no settings and has no accounting.
+    /// The hierarchy that tracks processes: the unified one, or else one of version 1 that needs no
+    /// settings and has no accounting.
     fn tracking(&self) -> Option<&Hierarchy> {
         const FIT: [&str; 4] = ["name=systemd", "pids", "freezer", "devices"];
         let has = |hierarchy: &Hierarchy, name: &str| hierarchy.names.iter().any(|n| n == name);
@@ -89,8 +91,8 @@ impl Cgroups {
         fs::create_dir_all(&leaf).map_err(Error::system("make cgroup", leaf.display()))
     }
 
-    /// Opens the `cgroup.procs` file of a host, for [`enter`]. It becomes invalid when the cgroup is removed, even if there is a new one with the same
-    /// name.
+    /// Opens the `cgroup.procs` file of a host, for [`enter`]. It becomes invalid when the cgroup
+    /// is removed, even if there is a new one with the same name.
     pub(crate) fn cgroup_file(&self, cgroup: &str) -> Result<File> {
         let path = self.leaf(cgroup)?.join("cgroup.procs");
         let opened = File::options().write(true).open(&path);
@@ -117,7 +119,8 @@ impl Cgroups {
             .any(|path| members(&path).contains(&own))
     }
 
-    /// Kills every process of the lab, waits until they are gone and removes the cgroups, in every hierarchy.
+    /// Kills every process of the lab, waits until they are gone and removes the cgroups, in every
+    /// hierarchy.
     pub(crate) fn remove(&self, lab: &str) -> Result<()> {
         let deadline = Instant::now() + TIMEOUT;
         let mut pause = Duration::from_millis(1);
@@ -178,8 +181,8 @@ pub(crate) fn enter(cgroup_file: impl AsFd) -> Result<()> {
         .map_err(Error::system("enter", "the host's cgroup"))
 }
 
-/// Kills the processes of a cgroup, and thaws frozen ones. Without `cgroup.kill` (version 1, or before Linux 5.14), new processes are killed in the
-/// next round.
+/// Kills the processes of a cgroup, and thaws frozen ones. Without `cgroup.kill` (version 1, or
+/// before Linux 5.14), new processes are killed in the next round.
 fn kill_members(path: &Path) {
     for (file, value) in [
         ("cgroup.kill", "1"),

@@ -11,12 +11,13 @@ pub type ClusterResult<T> = std::result::Result<T, Box<dyn std::error::Error + S
 
 /// The calls to a daemon that form a cluster. Each is made on a socket that accepts connections.
 pub trait Cluster: Sync {
-    /// Creates a cluster on the daemon with this `socket`. `advertise` is its address for other nodes, without a port. Returns the join tokens.
+    /// Creates a cluster on the daemon with this `socket`. `advertise` is its address for other
+    /// nodes, without a port. Returns the join tokens.
     fn init(&self, socket: &Path, advertise: &str) -> ClusterResult<Tokens>;
 
-    /// Joins the daemon behind `socket`, itself to be found at `advertise`, to the cluster of `managers` (addresses
-    /// without a port, those that are members already). Returns once it is a member. Called for one manager after the
-    /// other, and for all workers at once.
+    /// Joins the daemon behind `socket`, itself to be found at `advertise`, to the cluster of
+    /// `managers` (addresses without a port, those that are members already). Returns once it is a
+    /// member. Called for one manager after the other, and for all workers at once.
     fn join(
         &self,
         socket: &Path,
@@ -35,8 +36,8 @@ pub struct Tokens {
     pub worker: String,
 }
 
-/// Makes all nodes of `plan` one cluster. Managers join in turn, because consensus changes its membership one step at
-/// a time; workers join together.
+/// Makes all nodes of `plan` one cluster. Managers join in turn, because consensus changes its
+/// membership one step at a time; workers join together.
 pub(crate) fn form(plan: &Plan, cluster: &dyn Cluster) -> Result<()> {
     let failed = |operation: &'static str, node: &Node| {
         let node = node.name.clone();

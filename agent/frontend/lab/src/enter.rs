@@ -17,13 +17,14 @@ use crate::labs::Lab;
 use crate::plan::SWITCH;
 
 impl Lab {
-    /// Becomes a command on a host (a node, or `switch`): in its network, its mounts, under its name and in its
-    /// cgroup, where `minictl` is the one that called and finds the node's daemon and containers by the environment.
-    /// Without a command it becomes a shell. Returns only on failure.
+    /// Becomes a command on a host (a node, or `switch`): in its network, its mounts, under its
+    /// name and in its cgroup, where `minictl` is the one that called and finds the node's daemon
+    /// and containers by the environment. Without a command it becomes a shell. Returns only on
+    /// failure.
     ///
     /// # Errors
-    /// [`Error::NoSuchNode`], [`Error::Lost`], [`Error::System`] when the command cannot be executed. The calling
-    /// process has then left its own namespaces and should end.
+    /// [`Error::NoSuchNode`], [`Error::Lost`], [`Error::System`] when the command cannot be
+    /// executed. The calling process has then left its own namespaces and should end.
     pub fn exec(&self, host: &str, command: &[OsString]) -> Result<Infallible> {
         let plan = self.plan();
         if host != SWITCH {
@@ -41,7 +42,8 @@ impl Lab {
             opened.push((flag, kind, client::namespace(&holder, kind)?));
         }
         cgroups::enter(Cgroups::find()?.cgroup_file(&plan.cgroup(host))?)?;
-        // A mount namespace can only be entered by a thread that shares its root and directory with no other.
+        // A mount namespace can only be entered by a thread that shares its root and directory with
+        // no other.
         unshare(CloneFlags::CLONE_FS).map_err(Error::system("part from", "other threads"))?;
         for (flag, kind, space) in opened {
             setns(space, flag).map_err(Error::system("enter namespace", kind))?;

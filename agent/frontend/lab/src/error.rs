@@ -49,7 +49,8 @@ pub enum Error {
         name: String,
         /// Where it would be.
         directory: PathBuf,
-        /// A cgroup with processes of a lab of that name, which has another root or lost its directory.
+        /// A cgroup with processes of a lab of that name, which has another root or lost its
+        /// directory.
         orphans: Option<PathBuf>,
     },
 

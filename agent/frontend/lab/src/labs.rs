@@ -48,12 +48,13 @@ impl Labs {
         }
     }
 
-    /// Takes a lab down, in whatever state it is: kills every process of its hosts, removes their cgroups and the directory.
-    /// When this returns well nothing of the lab is left but what the kernel still tidies away by itself.
+    /// Takes a lab down, in whatever state it is: kills every process of its hosts, removes their
+    /// cgroups and the directory. When this returns well nothing of the lab is left but what the
+    /// kernel still tidies away by itself.
     ///
     /// # Errors
-    /// [`Error::NotUp`], [`Error::Busy`] while another command is at work on it, [`Error::InsideLab`],
-    /// [`Error::ProcessesLeft`].
+    /// [`Error::NotUp`], [`Error::Busy`] while another command is at work on it,
+    /// [`Error::InsideLab`], [`Error::ProcessesLeft`].
     pub fn down(&self, name: &str) -> Result<()> {
         check_name(name)?;
         let directory = self.root.join(name);

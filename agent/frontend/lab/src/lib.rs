@@ -1,13 +1,17 @@
-//! A cluster on one machine, for tests. Each node has its own network, mount and UTS namespace. A switch in another namespace connects them.
+//! A cluster on one machine, for tests. Each node has its own network, mount and UTS namespace. A
+//! switch in another namespace connects them.
 //!
-//! [`Labs`] is a directory of labs: [`Labs::up`] starts a lab, [`Labs::open`] opens it in a later command, and [`Labs::down`] removes it. A
-//! [`Plan`] has its names, addresses, files and command lines. The caller provides a [`Cluster`] to form the cluster.
+//! [`Labs`] is a directory of labs: [`Labs::up`] starts a lab, [`Labs::open`] opens it in a later
+//! command, and [`Labs::down`] removes it. A [`Plan`] has its names, addresses, files and command
+//! lines. The caller provides a [`Cluster`] to form the cluster.
 //!
 //! Invariants:
 //! - The machine's own network is not changed: no links, routes, rules or sysctls.
-//! - A lab only has its directory and its cgroups `mini-LAB-NODE`. All processes of a host are in these cgroups, so [`Labs::down`] finds them without a
-//!   record, even if the lab was killed while it was starting.
-//! - A single process, the holder, keeps a host's namespaces. It is the parent of the daemon, so it never signals a reused PID.
+//! - A lab only has its directory and its cgroups `mini-LAB-NODE`. All processes of a host are in
+//!   these cgroups, so [`Labs::down`] finds them without a record, even if the lab was killed while
+//!   it was starting.
+//! - A single process, the holder, keeps a host's namespaces. It is the parent of the daemon, so it
+//!   never signals a reused PID.
 
 #![forbid(unsafe_code)]
 

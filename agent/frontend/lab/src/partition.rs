@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use crate::error::Result;
 use crate::plan::{Plan, invalid};
 
-/// The pairs of nodes that are cut from each other when `side` is cut off from `other`, or from all the rest without
-/// one. The smaller name of a pair comes first.
+/// The pairs of nodes that are cut from each other when `side` is cut off from `other`, or from all
+/// the rest without one. The smaller name of a pair comes first.
 ///
 /// # Errors
-/// [`NoSuchNode`](crate::Error::NoSuchNode), and [`Invalid`](crate::Error::Invalid) when a side is empty or a node on both.
+/// [`NoSuchNode`](crate::Error::NoSuchNode), and [`Invalid`](crate::Error::Invalid) when a side is
+/// empty or a node on both.
 pub fn cuts(
     plan: &Plan,
     side: &[String],

@@ -83,7 +83,8 @@ impl Plan {
     /// The lab that `spec` asks for, in the directory of all labs (absolute).
     ///
     /// # Errors
-    /// [`Error::Invalid`] for a bad name, no manager, a subnet without room, a directory too long for sockets.
+    /// [`Error::Invalid`] for a bad name, no manager, a subnet without room, a directory too long
+    /// for sockets.
     pub fn new(spec: &Spec, root: &Path) -> Result<Plan> {
         check_name(&spec.name)?;
         if spec.managers == 0 {
@@ -215,8 +216,8 @@ impl Plan {
         ]
     }
 
-    /// What a command on a node finds in its environment, so that `minictl` there speaks to that node's daemon and has
-    /// its containers.
+    /// What a command on a node finds in its environment, so that `minictl` there speaks to that
+    /// node's daemon and has its containers.
     pub fn environment(&self, node: &str) -> BTreeMap<&'static str, String> {
         let text = |path: PathBuf| path.to_string_lossy().into_owned();
         BTreeMap::from([
@@ -238,7 +239,8 @@ pub(crate) fn check_name(name: &str) -> Result<()> {
     Err(invalid("lab name", name, reason))
 }
 
-/// Whether a cgroup's name is one of the lab's: `mini-a-node1` is of lab `a`, `mini-a-b-node1` is not.
+/// Whether a cgroup's name is one of the lab's: `mini-a-node1` is of lab `a`, `mini-a-b-node1` is
+/// not.
 pub(crate) fn is_cgroup_of(lab: &str, cgroup: &str) -> bool {
     let host = cgroup
         .strip_prefix("mini-")

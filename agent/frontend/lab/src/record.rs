@@ -50,9 +50,9 @@ impl Record {
     }
 }
 
-/// Takes the lock of a lab's directory; `None` when there is no such directory. It is let go of when the value is dropped
-/// and when the process dies. A child that a killed process was about to start still has it for a moment, so it is
-/// asked for a little longer than once.
+/// Takes the lock of a lab's directory; `None` when there is no such directory. It is let go of
+/// when the value is dropped and when the process dies. A child that a killed process was about to
+/// start still has it for a moment, so it is asked for a little longer than once.
 pub(crate) fn lock(directory: &Path, name: &str) -> Result<Option<Lock>> {
     let deadline = Instant::now() + TIMEOUT;
     loop {

@@ -23,10 +23,11 @@ use crate::record::{self, Record};
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Labs {
-    /// Brings a lab up and makes its daemons one cluster; without a `cluster`, they are left as they begin.
+    /// Brings a lab up and makes its daemons one cluster; without a `cluster`, they are left as
+    /// they begin.
     ///
-    /// A lab that fails half-way stays as it is, to be looked at; [`Labs::down`] takes it away, even when this process
-    /// was killed.
+    /// A lab that fails half-way stays as it is, to be looked at; [`Labs::down`] takes it away,
+    /// even when this process was killed.
     ///
     /// # Errors
     /// [`Error::UpAlready`]; whatever keeps a host, a daemon or the cluster from coming up.

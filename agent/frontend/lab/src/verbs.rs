@@ -81,7 +81,8 @@ impl Lab {
         plan.nodes.iter().map(view).collect()
     }
 
-    /// Ends a node's daemon with SIGKILL and returns when it is gone. Its containers go on, as they do on a machine.
+    /// Ends a node's daemon with SIGKILL and returns when it is gone. Its containers go on, as they
+    /// do on a machine.
     ///
     /// # Errors
     /// [`Error::Refused`] when none runs; [`Error::NoSuchNode`], [`Error::Lost`].
@@ -89,10 +90,12 @@ impl Lab {
         self.order(node, &Request::Kill)
     }
 
-    /// Starts a node's daemon again, with the same command line and data, and returns when it listens.
+    /// Starts a node's daemon again, with the same command line and data, and returns when it
+    /// listens.
     ///
     /// # Errors
-    /// [`Error::Refused`] when one runs; [`Error::Ended`], [`Error::NotListening`], [`Error::NoSuchNode`], [`Error::Lost`].
+    /// [`Error::Refused`] when one runs; [`Error::Ended`], [`Error::NotListening`],
+    /// [`Error::NoSuchNode`], [`Error::Lost`].
     pub fn start(&self, node: &str) -> Result<()> {
         let name = &self.plan().node(node)?.name;
         self.start_daemon(name)?;
@@ -115,10 +118,12 @@ impl Lab {
         self.order(node, &Request::Unpause)
     }
 
-    /// Cuts the nodes of `side` off from those of `other`, or from all the rest. What was cut before stays so.
+    /// Cuts the nodes of `side` off from those of `other`, or from all the rest. What was cut
+    /// before stays so.
     ///
     /// # Errors
-    /// [`Error::Invalid`] for groups that make no partition; [`Error::NoSuchNode`], [`Error::Busy`], [`Error::Lost`].
+    /// [`Error::Invalid`] for groups that make no partition; [`Error::NoSuchNode`],
+    /// [`Error::Busy`], [`Error::Lost`].
     pub fn partition(&mut self, side: &[String], other: Option<&[String]>) -> Result<()> {
         let more = cuts(self.plan(), side, other)?;
         self.cut(|before| before.union(&more).cloned().collect())

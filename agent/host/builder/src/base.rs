@@ -11,7 +11,8 @@ use crate::document::Document;
 use crate::error::{Error, Result};
 use crate::progress::Running;
 
-/// Returns an image, with its layers added to the lease. With `pull`, the registry is asked even if the store has it.
+/// Returns an image, with its layers added to the lease. With `pull`, the registry is asked even if
+/// the store has it.
 pub(crate) fn resolve(
     engine: &Engine,
     lease: &Lease,
@@ -34,7 +35,8 @@ pub(crate) fn resolve(
     let options = engine.pull_options(Some(&name.platform))?;
     let mut source = name.reference.clone();
     let reference: Reference = source.parse().map_err(images::Error::from)?;
-    // The store has one image for each name. One that this host can't run must not take the name, so it is pulled by its digest.
+    // The store has one image for each name. One that this host can't run must not take the name,
+    // so it is pulled by its digest.
     if Platform::host().rank(&platform).is_none() && reference.digest().is_none() {
         let digest = images::look_up(&reference, &options)?.digest;
         source = format!("{}@{digest}", reference.familiar_name());

@@ -25,7 +25,8 @@ const EPOCH: &str = "SOURCE_DATE_EPOCH";
 /// Builds an image for one platform. Returns it, unless the request's outputs are only files.
 ///
 /// # Errors
-/// The first step that fails, or [`Error::Cancelled`]. The steps that were completed stay in the cache.
+/// The first step that fails, or [`Error::Cancelled`]. The steps that were completed stay in the
+/// cache.
 pub fn build(engine: &Engine, request: &Request, progress: &dyn Progress) -> Result<Option<Image>> {
     if platforms(request)?.len() > 1 {
         return Err(Error::Invalid(
@@ -36,8 +37,9 @@ pub fn build(engine: &Engine, request: &Request, progress: &dyn Progress) -> Res
     Ok(build_platforms(engine, request, progress)?.pop())
 }
 
-/// Builds an image for each platform of the request, one after the other. Returns them, unless the outputs are only files. Of several
-/// images, only the one that this host runs gets the request's names.
+/// Builds an image for each platform of the request, one after the other. Returns them, unless the
+/// outputs are only files. Of several images, only the one that this host runs gets the request's
+/// names.
 ///
 /// # Errors
 /// As [`build`].
@@ -190,7 +192,8 @@ fn plan(
     }
 }
 
-/// Refuses commands that could never run, before time is spent on others, and opens the additional contexts that the plan reads.
+/// Refuses commands that could never run, before time is spent on others, and opens the additional
+/// contexts that the plan reads.
 fn prepare(
     session: &mut Session<'_>,
     plan: &Plan,

@@ -1,4 +1,5 @@
-//! The parts of the build cache that are not layers. Those are in the image store, whose garbage collection knows them.
+//! The parts of the build cache that are not layers. Those are in the image store, whose garbage
+//! collection knows them.
 //!
 //! ```text
 //! build-cache/checksums/HEX    the hashes of a context's files, or the checksum of some files of an image
@@ -55,9 +56,11 @@ impl Cache {
         self.root.join("mounts")
     }
 
-    /// Waits until no other stage or build runs the step with this key. It stays locked until the file is closed.
+    /// Waits until no other stage or build runs the step with this key. It stays locked until the
+    /// file is closed.
     ///
-    /// The key selects a byte of one file, so a killed build leaves no lock files (fcntl(2), "Open file description locks").
+    /// The key selects a byte of one file, so a killed build leaves no lock files (fcntl(2), "Open
+    /// file description locks").
     pub(crate) fn lock_step(&self, key: &Digest, step: &Running<'_>) -> Result<File> {
         let path = self.root.join("steps.lock");
         let file = sys::lock::open(&path).map_err(Error::io("open", &path))?;

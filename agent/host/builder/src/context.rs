@@ -32,7 +32,8 @@ pub(crate) struct Context<'a> {
 
 enum Origin<'a> {
     Directory(PathBuf),
-    /// The files are a temporary copy. If the source was a Dockerfile rather than an archive, there are none.
+    /// The files are a temporary copy. If the source was a Dockerfile rather than an archive, there
+    /// are none.
     Fetched {
         _workspace: BuildWorkspace<'a>,
         dockerfile: Option<String>,
@@ -142,7 +143,8 @@ impl<'a> Context<'a> {
         })
     }
 
-    /// Reads the Dockerfile. If `NAME.dockerignore` is beside it, that replaces the context's ignore file.
+    /// Reads the Dockerfile. If `NAME.dockerignore` is beside it, that replaces the context's
+    /// ignore file.
     pub(crate) fn instructions(&mut self, dockerfile: &Dockerfile) -> Result<Instructions> {
         let given = match &self.origin {
             Origin::Fetched { dockerfile, .. } => dockerfile.as_ref(),
@@ -175,7 +177,8 @@ impl<'a> Context<'a> {
         }))
     }
 
-    /// Reads a file that the request names. It may be outside a directory of the host, but not outside fetched files.
+    /// Reads a file that the request names. It may be outside a directory of the host, but not
+    /// outside fetched files.
     fn read(&self, path: &Path) -> Result<Option<String>> {
         let on_host = match &self.origin {
             Origin::Directory(directory) => directory.join(path),

@@ -154,7 +154,8 @@ fn fetch<'a>(
     Ok(fetched)
 }
 
-/// Extracts a file if it is a tar archive, and returns whether it is. `--chown` applies to its members, but `--chmod` doesn't.
+/// Extracts a file if it is a tar archive, and returns whether it is. `--chown` applies to its
+/// members, but `--chmod` doesn't.
 fn extract(
     writer: Writer<'_>,
     tree: &Tree,
@@ -205,7 +206,8 @@ pub(crate) fn make_directory(
     })
 }
 
-/// Resolves `USER[:GROUP]` in an image. A name has its group from /etc/passwd; a number is also the group.
+/// Resolves `USER[:GROUP]` in an image. A name has its group from /etc/passwd; a number is also the
+/// group.
 pub(crate) fn owner(
     session: &Session<'_>,
     layers: &[Layer],

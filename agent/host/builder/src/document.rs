@@ -1,4 +1,5 @@
-//! An image while it is being built: its layers, and its configuration as a JSON document (image-spec, config.md).
+//! An image while it is being built: its layers, and its configuration as a JSON document
+//! (image-spec, config.md).
 
 use dockerfile::{Config, Stage};
 use images::{Digest, Layer, Platform};
@@ -12,14 +13,16 @@ pub(crate) struct Document {
     pub(crate) layers: Vec<Layer>,
     pub(crate) platform: Platform,
     pub(crate) config: Config,
-    /// Identifies the executions of all steps so far. A step can change a cache mount without changing
-    /// its layer, so the layers alone don't say whether later steps are still valid.
+    /// Identifies the executions of all steps so far. A step can change a cache mount without
+    /// changing its layer, so the layers alone don't say whether later steps are still valid.
     pub(crate) lineage: Option<Digest>,
     author: Option<String>,
-    /// The time of the last layer, in RFC 3339. It comes from the cache, so a build in which nothing changed gives the same image.
+    /// The time of the last layer, in RFC 3339. It comes from the cache, so a build in which
+    /// nothing changed gives the same image.
     created: Option<String>,
     history: Vec<Value>,
-    /// How many entries of the history are those of the base image; `None` once this build has added a layer.
+    /// How many entries of the history are those of the base image; `None` once this build has
+    /// added a layer.
     inherited: Option<usize>,
 }
 
@@ -67,7 +70,8 @@ impl Document {
         })
     }
 
-    /// Adds an instruction to the history. Without a time, it has that of the layer before it, or that of the first new layer.
+    /// Adds an instruction to the history. Without a time, it has that of the layer before it, or
+    /// that of the first new layer.
     pub(crate) fn add(&mut self, created_by: &str, layer: Option<Layer>, time: Option<String>) {
         self.created = time.or(self.created.take());
         let mut entry = json!({ "created_by": created_by });

@@ -19,7 +19,8 @@ pub enum Error {
         /// The cause.
         source: Box<Error>,
     },
-    /// The request or the Dockerfile asks for something that can't be done. The text says what to change.
+    /// The request or the Dockerfile asks for something that can't be done. The text says what to
+    /// change.
     #[error("{0}")]
     Invalid(String),
     /// The command of `RUN` has failed.

@@ -1,14 +1,16 @@
 #![forbid(unsafe_code)]
 //! Builds images from Dockerfiles, in this process.
 //!
-//! The crate `dockerfile` decides what each instruction means; this one carries the plan out. Each stage has its own thread. A step is
-//! looked up in the build cache by the layers below it, its action, and the content of the files that it reads. If it is not there, it
-//! writes a new layer: `RUN` in a container of the engine, all others through a mount that no other process sees.
+//! The crate `dockerfile` decides what each instruction means; this one carries the plan out. Each
+//! stage has its own thread. A step is looked up in the build cache by the layers below it, its
+//! action, and the content of the files that it reads. If it is not there, it writes a new layer:
+//! `RUN` in a container of the engine, all others through a mount that no other process sees.
 //!
 //! Invariants:
 //! - Symbolic links in a context or an image are resolved inside it, and never lead to the host.
 //! - A lease protects all layers of a running build from garbage collection.
-//! - Everything temporary is in a workspace of the engine or a draft of the store. If the build is killed, the next command removes both.
+//! - Everything temporary is in a workspace of the engine or a draft of the store. If the build is
+//!   killed, the next command removes both.
 //!
 //! # Where is it?
 //!

@@ -47,7 +47,8 @@ impl<'a> Destination<'a> {
         })
     }
 
-    /// Writes the result for one platform to each output. Returns the image, if one of them is an image.
+    /// Writes the result for one platform to each output. Returns the image, if one of them is an
+    /// image.
     pub(crate) fn write(
         &self,
         session: &Session<'_>,

@@ -28,7 +28,8 @@ pub(crate) fn processors() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Collects the results of threads. The error is that of the first one that has really failed, rather than been cancelled.
+/// Collects the results of threads. The error is that of the first one that has really failed,
+/// rather than been cancelled.
 fn all<T>(results: impl IntoIterator<Item = Result<T>>) -> Result<Vec<T>> {
     let mut values = Ok(Vec::new());
     for result in results {

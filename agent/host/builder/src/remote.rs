@@ -18,12 +18,14 @@ use crate::progress::Running;
 /// How long a server may be silent.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Downloads a new file. As with Docker, its mode is 0600, and its time is that of `Last-Modified`, or else 1970.
+/// Downloads a new file. As with Docker, its mode is 0600, and its time is that of `Last-Modified`,
+/// or else 1970.
 ///
 /// Blocks until it is done, so don't call it from async code.
 ///
 /// # Errors
-/// [`Error::Invalid`] if `url` is not one, [`Error::External`] if the server can't be reached or refuses the request, or I/O errors.
+/// [`Error::Invalid`] if `url` is not one, [`Error::External`] if the server can't be reached or
+/// refuses the request, or I/O errors.
 pub fn download(url: &str, path: &Path) -> Result<()> {
     download_for(None, url, path)
 }
@@ -171,7 +173,8 @@ fn git(directory: &Path, settings: &[String], arguments: &[&str]) -> Result<Stri
     command.args(settings.iter().flat_map(|setting| ["-c", setting]));
     command.args(arguments).current_dir(directory);
     command.env("GIT_TERMINAL_PROMPT", "0").stdin(Stdio::null());
-    // They are set if the build is started by a Git hook, and would lead to the caller's repository.
+    // They are set if the build is started by a Git hook, and would lead to the caller's
+    // repository.
     for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE"] {
         command.env_remove(name);
     }

@@ -15,7 +15,8 @@ use crate::{base, cache, run};
 /// Raise it when the same action on the same files begins to give another layer.
 const KEY_VERSION: u32 = 2;
 
-/// Builds a stage. It waits for another stage only at the step that reads it. `prefix` begins the titles of its steps.
+/// Builds a stage. It waits for another stage only at the step that reads it. `prefix` begins the
+/// titles of its steps.
 pub(crate) fn build(
     session: &Session<'_>,
     stage: &Stage,
@@ -108,7 +109,8 @@ impl StepBuilder<'_> {
         }
     }
 
-    /// The key depends on the layers below and on the steps that made them. `COPY --link` has none below it.
+    /// The key depends on the layers below and on the steps that made them. `COPY --link` has none
+    /// below it.
     fn key(&self, below: &[Layer], action: &Action, inputs: impl serde::Serialize) -> Digest {
         let latest_time = self.session.layer_options().latest_time;
         let below = chain_id(below).map(|layers| (layers, &self.below.lineage));

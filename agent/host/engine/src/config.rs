@@ -13,7 +13,8 @@ pub struct Config {
     pub data_root: PathBuf,
     /// State until reboot; `/run/mini` as a rule.
     pub run_root: PathBuf,
-    /// The cgroup beneath which every container gets its own, without slashes at the ends; `mini` as a rule.
+    /// The cgroup beneath which every container gets its own, without slashes at the ends; `mini`
+    /// as a rule.
     pub cgroup_parent: String,
     /// The runtime's program.
     pub minirun: PathBuf,
@@ -27,8 +28,9 @@ impl Config {
     /// The usual run root of root, which also has the socket of `minid`.
     pub const RUN_ROOT: &str = "/run/mini";
 
-    /// The usual places: `/var/lib/mini`, `/run/mini`, parent `mini`, `minirun` beside the running program. An ordinary user has
-    /// `$XDG_DATA_HOME/mini`, `$XDG_RUNTIME_DIR/mini`, and a parent below the cgroup of the user's systemd.
+    /// The usual places: `/var/lib/mini`, `/run/mini`, parent `mini`, `minirun` beside the running
+    /// program. An ordinary user has `$XDG_DATA_HOME/mini`, `$XDG_RUNTIME_DIR/mini`, and a parent
+    /// below the cgroup of the user's systemd.
     pub fn defaults() -> Result<Config> {
         let minictl = env::current_exe().map_err(Error::io("find", "the running program"))?;
         let defaults = match sys::user_namespace::ordinary_user() {
@@ -50,7 +52,8 @@ impl Config {
     }
 }
 
-/// Finds `minirun`: `MINI_MINIRUN`, or the installed one. Falls back to the bare name, which fails at the first start.
+/// Finds `minirun`: `MINI_MINIRUN`, or the installed one. Falls back to the bare name, which fails
+/// at the first start.
 fn find_minirun() -> PathBuf {
     match env::var_os("MINI_MINIRUN").filter(|path| !path.is_empty()) {
         Some(path) => path.into(),

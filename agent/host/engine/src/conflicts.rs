@@ -1,4 +1,5 @@
-//! Errors that name the container that is in the way. The network and the image store know only its id; people read its name.
+//! Errors that name the container that is in the way. The network and the image store know only its
+//! id; people read its name.
 
 use std::net::SocketAddr;
 

@@ -33,7 +33,8 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Opens the engine; makes its directories when they are missing. Needs root, or [`rootless::enter`] before.
+    /// Opens the engine; makes its directories when they are missing. Needs root, or
+    /// [`rootless::enter`] before.
     pub fn open(config: Config) -> Result<Engine> {
         if !nix::unistd::geteuid().is_root() {
             return Err(Error::Environment(
@@ -79,7 +80,8 @@ impl Engine {
         })
     }
 
-    /// An engine on the same containers that pulls and pushes with other credentials than those of Docker's configuration.
+    /// An engine on the same containers that pulls and pushes with other credentials than those of
+    /// Docker's configuration.
     pub fn with_credentials(&self, credentials: CredentialSource) -> Engine {
         Engine {
             config: self.config.clone(),
@@ -129,7 +131,8 @@ impl Engine {
         }
     }
 
-    /// The words to put before a program and its arguments, so that it outlives its caller and inherits nothing from it.
+    /// The words to put before a program and its arguments, so that it outlives its caller and
+    /// inherits nothing from it.
     pub fn launcher(&self) -> Vec<OsString> {
         launcher(&self.config)
     }
@@ -144,12 +147,14 @@ impl Engine {
         internal(&self.config, &["heal"])
     }
 
-    /// The command that the monitor runs when the health of a container has changed. It adds the new status as an argument.
+    /// The command that the monitor runs when the health of a container has changed. It adds the
+    /// new status as an argument.
     pub(crate) fn health_command(&self, id: &str) -> Vec<OsString> {
         internal(&self.config, &["health", id])
     }
 
-    /// The command that monitors run after the host's packet filter has changed or the resolver has ended.
+    /// The command that monitors run after the host's packet filter has changed or the resolver has
+    /// ended.
     pub(crate) fn firewall_command(&self) -> Vec<OsString> {
         internal(&self.config, &["firewall"])
     }
@@ -160,8 +165,8 @@ impl Engine {
     }
 }
 
-/// A root is absolute, for processes with other directories use it too; and colons and commas have a meaning of their
-/// own in the options of an overlay.
+/// A root is absolute, for processes with other directories use it too; and colons and commas have
+/// a meaning of their own in the options of an overlay.
 fn check_root(what: &str, path: &Path) -> Result<()> {
     let text = path.to_string_lossy();
     match path.is_absolute() && !text.contains([':', ',', '\\']) && path.to_str().is_some() {

@@ -215,7 +215,8 @@ impl Error {
         }
     }
 
-    /// The exit code of a `run` or `exec` that failed so: 126 and 127 for the container's command, else 125.
+    /// The exit code of a `run` or `exec` that failed so: 126 and 127 for the container's command,
+    /// else 125.
     pub fn exit_code(&self) -> i32 {
         match self.kind() {
             ErrorKind::CommandNotExecutable => 126,

@@ -1,15 +1,16 @@
 #![forbid(unsafe_code)]
 //! Local containers, with no daemon: an image, the runtime and the network put together.
 //!
-//! Several processes may open the [`Engine`] at once, because all shared state is in files, and every change is one
-//! rename, symbolic link or lock. A container is a directory below `containers/`: it exists from the moment its
-//! `container.json` is there. It runs as long as its monitor holds the lock on `monitor.lock`; process ids are not
-//! used for that.
+//! Several processes may open the [`Engine`] at once, because all shared state is in files, and
+//! every change is one rename, symbolic link or lock. A container is a directory below
+//! `containers/`: it exists from the moment its `container.json` is there. It runs as long as its
+//! monitor holds the lock on `monitor.lock`; process ids are not used for that.
 //!
-//! Pure functions make the decisions (the image's rules, the OCI configuration); thin shells carry them out.
+//! Pure functions make the decisions (the image's rules, the OCI configuration); thin shells carry
+//! them out.
 //!
-//! The engine never mounts anything on the host, never pins a namespace, keeps no process of its own, and holds no
-//! lock over slow work that another container could wait for.
+//! The engine never mounts anything on the host, never pins a namespace, keeps no process of its
+//! own, and holds no lock over slow work that another container could wait for.
 //!
 //! # `minictl run -d -p 8080:80 web`
 //!
@@ -33,12 +34,14 @@
 //!                            `minictl internal tidy-networks`
 //! ```
 //!
-//! `minictl` exits as soon as the monitor reports that the container runs. From then on, the monitor is our only process beside the container. With a
-//! restart policy, it has a sleeping fork, the watchdog, which becomes `minictl internal heal` if the monitor is killed.
+//! `minictl` exits as soon as the monitor reports that the container runs. From then on, the
+//! monitor is our only process beside the container. With a restart policy, it has a sleeping fork,
+//! the watchdog, which becomes `minictl internal heal` if the monitor is killed.
 //!
-//! `minictl exec` becomes `minirun exec`, which gives the command new pipes and relays them. If a container had a file of the host as its standard output, it could
-//! open it again as `/dev/stdout` and truncate it. `minirun run`, `create` and `exec` without `--pipe-stdio` pass their own streams on, as callers of runc expect
-//! (containerd passes pipes).
+//! `minictl exec` becomes `minirun exec`, which gives the command new pipes and relays them. If a
+//! container had a file of the host as its standard output, it could open it again as `/dev/stdout`
+//! and truncate it. `minirun run`, `create` and `exec` without `--pipe-stdio` pass their own
+//! streams on, as callers of runc expect (containerd passes pipes).
 //!
 //! # State on a host
 //!
@@ -66,13 +69,16 @@
 //!   minid.sock                        where `minid` answers `minictl`
 //! ```
 //!
-//! Other users of the host can open none of this except the socket, which may have a group: everything directly below the two roots has mode 0700 or 0600. The
-//! roots themselves keep their mode, since a root may be a directory that also holds other files (`--data-root /srv`).
+//! Other users of the host can open none of this except the socket, which may have a group:
+//! everything directly below the two roots has mode 0700 or 0600. The roots themselves keep their
+//! mode, since a root may be a directory that also holds other files (`--data-root /srv`).
 //!
-//! A container's cgroup is `/<parent>/<id>` in each hierarchy; the parent is `mini` (`--cgroup-parent`). cgroup v2, v1 and hosts with both are supported: for each
-//! version, a pure function turns limits into `(file, value)` pairs. Monitors and the resolver are in `/<parent>` on v1. On v2 they are in `/<parent>/monitors`,
-//! because a directory that has others below it cannot have processes. With `minirun --systemd-cgroup`, systemd creates a scope around a process that waits there,
-//! and the container's cgroup is inside it, where systemd leaves it alone.
+//! A container's cgroup is `/<parent>/<id>` in each hierarchy; the parent is `mini`
+//! (`--cgroup-parent`). cgroup v2, v1 and hosts with both are supported: for each version, a pure
+//! function turns limits into `(file, value)` pairs. Monitors and the resolver are in `/<parent>`
+//! on v1. On v2 they are in `/<parent>/monitors`, because a directory that has others below it
+//! cannot have processes. With `minirun --systemd-cgroup`, systemd creates a scope around a process
+//! that waits there, and the container's cgroup is inside it, where systemd leaves it alone.
 //!
 //! # Where is it?
 //!
@@ -160,11 +166,13 @@ pub use state::private::private_directory;
 pub use volume::operations::named_volumes;
 pub use volume::{Volume, size as size_of_tree};
 
-/// The label of this host's part of a network of the cluster. Its value is the cluster's ID of the network.
+/// The label of this host's part of a network of the cluster. Its value is the cluster's ID of the
+/// network.
 pub const CLUSTER_NETWORK_LABEL: &str = "mini.network.id";
 /// The label of a container that runs a task of a cluster: the ID of the task.
 pub const TASK_LABEL: &str = "mini.task.id";
-/// The label with which Docker Compose and `minictl up` name the project of a container, a network or a volume.
+/// The label with which Docker Compose and `minictl up` name the project of a container, a network
+/// or a volume.
 pub const COMPOSE_PROJECT_LABEL: &str = "com.docker.compose.project";
 /// The label with which they name the service of a container.
 pub const COMPOSE_SERVICE_LABEL: &str = "com.docker.compose.service";

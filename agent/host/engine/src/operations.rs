@@ -39,8 +39,8 @@ use crate::prune;
 use crate::prune::{PruneReport, PruneSpec};
 
 impl Engine {
-    /// Cleans up after killed processes and reboots. Every command calls it first; it takes less than a millisecond if there is nothing to
-    /// do.
+    /// Cleans up after killed processes and reboots. Every command calls it first; it takes less
+    /// than a millisecond if there is nothing to do.
     pub fn heal(&self) -> Result<HealReport> {
         heal::heal(self)
     }
@@ -64,8 +64,9 @@ impl Engine {
         Ok(result)
     }
 
-    /// The IDs of all containers, each with a time that changes when it is started, exits or is reconfigured. Much cheaper than
-    /// [`containers`](Self::containers); it also has containers that are incomplete or damaged, and those of builds.
+    /// The IDs of all containers, each with a time that changes when it is started, exits or is
+    /// reconfigured. Much cheaper than [`containers`](Self::containers); it also has containers
+    /// that are incomplete or damaged, and those of builds.
     pub fn change_times(&self) -> Result<Vec<(String, SystemTime)>> {
         let ids = records::ids(&self.layout)?.into_iter();
         let with_time = |id: String| {
@@ -75,7 +76,8 @@ impl Engine {
         Ok(ids.filter_map(with_time).collect())
     }
 
-    /// One error for each container that [`containers`](Self::containers) leaves out because its record is damaged.
+    /// One error for each container that [`containers`](Self::containers) leaves out because its
+    /// record is damaged.
     pub fn damaged_containers(&self) -> Result<Vec<Error>> {
         Ok(records::readable(&self.layout)?.1)
     }
@@ -91,14 +93,16 @@ impl Engine {
         records::container(&self.layout, &self.runtime, record, &endpoints)
     }
 
-    /// The file with the health of a running container: JSON of a [`crate::Health`], replaced atomically at each change. It exists only
-    /// while the container runs and has a health check; its directory exists as long as the container runs.
+    /// The file with the health of a running container: JSON of a [`crate::Health`], replaced
+    /// atomically at each change. It exists only while the container runs and has a health check;
+    /// its directory exists as long as the container runs.
     pub fn health_path(&self, name: &str) -> Result<PathBuf> {
         let record = records::find(&self.layout, name)?;
         Ok(self.layout.health(&record.id))
     }
 
-    /// Creates a container. The image must be in the store, unless the pull policy allows pulling it.
+    /// Creates a container. The image must be in the store, unless the pull policy allows pulling
+    /// it.
     pub fn create(&self, spec: &RunSpec) -> Result<Container> {
         let record = create::create(self, spec)?;
         records::container(&self.layout, &self.runtime, record, &[])
@@ -117,7 +121,8 @@ impl Engine {
         Ok(client)
     }
 
-    /// Connects to a running container in order to send it this size of its terminal, and records the event.
+    /// Connects to a running container in order to send it this size of its terminal, and records
+    /// the event.
     pub fn attach_to_resize(&self, name: &str, rows: u16, columns: u16) -> Result<AttachClient> {
         let record = self.running(name, "resize")?;
         let client = AttachClient::connect(&self.layout.attach_socket(&record.id))?;
@@ -126,8 +131,8 @@ impl Engine {
         Ok(client)
     }
 
-    /// Sends the stop signal, waits and sends SIGKILL. `timeout` in seconds; negative waits for ever, `None` is the
-    /// container's own. Nothing to do for one that doesn't run.
+    /// Sends the stop signal, waits and sends SIGKILL. `timeout` in seconds; negative waits for
+    /// ever, `None` is the container's own. Nothing to do for one that doesn't run.
     pub fn stop(&self, name: &str, timeout: Option<i64>) -> Result<()> {
         stop::stop(self, name, timeout)
     }
@@ -140,8 +145,8 @@ impl Engine {
         stop::stop_by(self, &record, timeout, StoppedBy::Person)
     }
 
-    /// Stops and starts again, even a container with `--rm`. `signal` replaces its stop signal. On a disk that has no room for the start,
-    /// the container is left as it is.
+    /// Stops and starts again, even a container with `--rm`. `signal` replaces its stop signal. On
+    /// a disk that has no room for the start, the container is left as it is.
     pub fn restart(&self, name: &str, signal: Option<&str>, timeout: Option<i64>) -> Result<()> {
         let record = records::find(&self.layout, name)?;
         let room = start::reserve_space(self, &record)?;
@@ -162,13 +167,14 @@ impl Engine {
         stop::kill(self, name, signal)
     }
 
-    /// Waits until the container doesn't run any more. For one that is restarting, that is its next exit.
+    /// Waits until the container doesn't run any more. For one that is restarting, that is its next
+    /// exit.
     pub fn wait(&self, name: &str) -> Result<ExitStatus> {
         stop::wait(self, name)
     }
 
-    /// Waits until the log and the events of a container whose process has ended are complete, even if its monitor was killed. Returns
-    /// at once if it runs.
+    /// Waits until the log and the events of a container whose process has ended are complete, even
+    /// if its monitor was killed. Returns at once if it runs.
     pub fn wait_for_cleanup(&self, record: &Record) -> Result<()> {
         stop::wait_for_cleanup(self, record)
     }
@@ -204,7 +210,8 @@ impl Engine {
         remove::rename(self, name, new)
     }
 
-    /// Removes a container; one that runs only with `force`, its anonymous volumes only with `volumes`.
+    /// Removes a container; one that runs only with `force`, its anonymous volumes only with
+    /// `volumes`.
     pub fn remove(&self, name: &str, force: bool, volumes: bool) -> Result<()> {
         remove::remove(self, name, force, volumes)?;
         Ok(self.networks.sweep()?)
@@ -231,12 +238,14 @@ impl Engine {
         logs::logs(self, name, options, Some(stop), each)
     }
 
-    /// Opens a container's log, for a caller that waits for new entries itself. `follow` is ignored.
+    /// Opens a container's log, for a caller that waits for new entries itself. `follow` is
+    /// ignored.
     pub fn open_log(&self, record: &Record, options: &LogOptions) -> Result<LogCursor> {
         LogCursor::open(self, record, options)
     }
 
-    /// A descriptor of a container's first process: polls readable once that has ended. `None` when it doesn't run.
+    /// A descriptor of a container's first process: polls readable once that has ended. `None` when
+    /// it doesn't run.
     pub fn process(&self, name: &str) -> Result<Option<OwnedFd>> {
         let record = records::find(&self.layout, name)?;
         Ok(stop::process(self, &record)?.map(stop::Process::into_descriptor))
@@ -247,7 +256,8 @@ impl Engine {
         exec::command(self, name, spec)
     }
 
-    /// The same, for a caller that stays, and that has recorded the event `exec_create` with this `id`.
+    /// The same, for a caller that stays, and that has recorded the event `exec_create` with this
+    /// `id`.
     pub fn tracked_exec(&self, record: &Record, spec: &ExecSpec, id: &str) -> Result<TrackedExec> {
         exec::tracked(self, record, spec, id)
     }
@@ -262,9 +272,11 @@ impl Engine {
         stats::top(self, self.container(name)?.id())
     }
 
-    /// Cleans up after a container has exited: removes its network, and the container itself if it was run with `--rm`. Idempotent. Only
-    /// for the exit command's own process: it closes inherited descriptors before the slow part, so that a client that waits for that
-    /// doesn't wait longer. If the restart policy asks for it, this then waits for the delay and starts the container again.
+    /// Cleans up after a container has exited: removes its network, and the container itself if it
+    /// was run with `--rm`. Idempotent. Only for the exit command's own process: it closes
+    /// inherited descriptors before the slow part, so that a client that waits for that doesn't
+    /// wait longer. If the restart policy asks for it, this then waits for the delay and starts the
+    /// container again.
     pub fn cleanup(&self, id: &str) -> Result<()> {
         let inherited = sys::process::inherited().map_err(Error::io("list", "/proc/self/fd"))?;
         let cleaned = remove::cleanup(self, id);
@@ -276,7 +288,8 @@ impl Engine {
         cleaned.and(restarted)
     }
 
-    /// Cleans up after a monitor that was killed, and restarts its container if the policy asks for it. The monitor's watchdog runs it.
+    /// Cleans up after a monitor that was killed, and restarts its container if the policy asks for
+    /// it. The monitor's watchdog runs it.
     pub fn heal_after_monitor(&self) -> Result<()> {
         let healed = self.heal();
         // This process was a fork of the monitor, and is in the cgroup of the monitors.
@@ -295,7 +308,8 @@ impl Engine {
         recorded
     }
 
-    /// Removes the rest of the network of an exited container. The monitor runs it when the last connection has closed. Idempotent.
+    /// Removes the rest of the network of an exited container. The monitor runs it when the last
+    /// connection has closed. Idempotent.
     pub fn tidy_networks(&self) -> Result<()> {
         let tidied = self
             .networks
@@ -317,8 +331,8 @@ impl Engine {
         connect::disconnect(self, container, network)
     }
 
-    /// Changes the given limits of a container, immediately if it is running, and its restart policy if one is given. Other limits stay.
-    /// Returns a warning if the kernel ignores one.
+    /// Changes the given limits of a container, immediately if it is running, and its restart
+    /// policy if one is given. Other limits stay. Returns a warning if the kernel ignores one.
     pub fn update(
         &self,
         container: &str,
@@ -396,21 +410,23 @@ impl Engine {
         Ok(served?)
     }
 
-    /// Restores the packet filter rules that containers need after another program changed them, and starts the resolver if it was
-    /// killed. Monitors run this when the rules change or the resolver ends.
+    /// Restores the packet filter rules that containers need after another program changed them,
+    /// and starts the resolver if it was killed. Monitors run this when the rules change or the
+    /// resolver ends.
     pub fn mend_networks(&self) -> Result<()> {
         self.networks.mend()?;
         Ok(())
     }
 
-    /// Problems of this host's networks, such as firewalls that drop their packets: one sentence each, with what to do.
+    /// Problems of this host's networks, such as firewalls that drop their packets: one sentence
+    /// each, with what to do.
     pub fn network_problems(&self) -> Vec<String> {
         let found = self.networks.problems();
         found.unwrap_or_else(|error| vec![format!("network: {}", sys::error::chain(&error))])
     }
 
-    /// The chains of other firewalls that drop forwarded packets, such as `chain FORWARD of nftables table filter`. One that can't be
-    /// read is left out.
+    /// The chains of other firewalls that drop forwarded packets, such as
+    /// `chain FORWARD of nftables table filter`. One that can't be read is left out.
     pub fn dropping_firewalls(&self) -> Vec<String> {
         self.networks.dropping_chains().unwrap_or_default()
     }

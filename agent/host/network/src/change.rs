@@ -18,7 +18,9 @@ impl Networks {
         Ok(())
     }
 
-    /// Disconnects a running id from one of its networks. Its published ports and default route move to another network, if it has one. Also removes the leftovers of an interrupted `leave` or `connect`. Callers must not change the networks of one id concurrently.
+    /// Disconnects a running id from one of its networks. Its published ports and default route
+    /// move to another network, if it has one. Also removes the leftovers of an interrupted `leave`
+    /// or `connect`. Callers must not change the networks of one id concurrently.
     pub fn leave(&self, id: &str, network: &str, netns: &OwnedFd) -> Result<()> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(|networks| networks.leave(id, network, netns));
@@ -36,7 +38,8 @@ impl Networks {
         if let Some(next) = kept.first_mut()
             && !ports.is_empty()
         {
-            // Record the ports here before the old endpoint releases them, so that they stay published if a later step fails.
+            // Record the ports here before the old endpoint releases them, so that they stay
+            // published if a later step fails.
             next.ports.append(&mut ports);
             let _lock = self.state.lock()?;
             self.state.record(next)?;

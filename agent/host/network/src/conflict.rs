@@ -51,7 +51,8 @@ pub(crate) fn find(mapping: &PortMapping, endpoints: &[Endpoint]) -> PortUse {
     }
 }
 
-/// Whether any process, including this one, listens on the port. The local port of a connection doesn't count.
+/// Whether any process, including this one, listens on the port. The local port of a connection
+/// doesn't count.
 pub(crate) fn is_listened_on(protocol: Protocol, port: u16) -> bool {
     let waits = match protocol {
         Protocol::Tcp => LISTEN,

@@ -1,4 +1,5 @@
-//! Connects an endpoint: address, bridge, veth pair, routes, ports, names. A failure undoes all earlier steps.
+//! Connects an endpoint: address, bridge, veth pair, routes, ports, names. A failure undoes all
+//! earlier steps.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -130,7 +131,8 @@ impl Networks {
         if !network.default {
             return Ok(network);
         }
-        // The host's routes may have changed since the subnet was chosen; while endpoints are there it stays.
+        // The host's routes may have changed since the subnet was chosen; while endpoints are there
+        // it stays.
         if let Some(settled) = self.state.default_network()?
             && (route.link(names::DEFAULT_BRIDGE)?.is_some() || self.is_used(&network)?)
         {
@@ -149,7 +151,8 @@ impl Networks {
         Ok(network)
     }
 
-    /// The network's bridge. It is brought up last, so that a bridge that is up is fully configured. The lock is held.
+    /// The network's bridge. It is brought up last, so that a bridge that is up is fully
+    /// configured. The lock is held.
     pub(crate) fn ensure_bridge(&self, network: &Network, route: &mut Route) -> Result<Link> {
         let name = &network.bridge;
         let mut found = route.link(name)?;
@@ -213,7 +216,8 @@ impl Networks {
         }
         let elements = Ruleset::ports_of(endpoint);
         match self.nft(|nft| nft.add(&elements.by_map())) {
-            // Another endpoint of its group has the port, or its last owner has not taken its elements back yet.
+            // Another endpoint of its group has the port, or its last owner has not taken its
+            // elements back yet.
             Err(Error::System { source, .. }) if is_conflict(&source) => {
                 let _lock = self.state.lock()?;
                 self.rewrite()?;
@@ -235,7 +239,8 @@ impl Networks {
         Ok((Ruleset::of(&networks, &endpoints), endpoints))
     }
 
-    /// Repairs external changes to the table and to our rules in other firewalls, and restarts the resolver if it is needed. Returns whether the table was changed.
+    /// Repairs external changes to the table and to our rules in other firewalls, and restarts the
+    /// resolver if it is needed. Returns whether the table was changed.
     pub fn mend(&self) -> Result<bool> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(Networks::mend);
@@ -373,7 +378,8 @@ fn plug(
     })?;
     sysctl::without_ipv6(&endpoint.host_ifname)?;
     if sysctl::bridges_call_iptables() {
-        // br_netfilter bridges a packet whose translated destination is on the same bridge, even on the same port.
+        // br_netfilter bridges a packet whose translated destination is on the same bridge, even on
+        // the same port.
         route.set_hairpin(&endpoint.host_ifname)?;
     }
     let gone = || {
@@ -398,7 +404,8 @@ fn plug(
     // The bridge's carrier follows that of its port.
     route.notice_carrier(&endpoint.host_ifname)?;
     route.notice_carrier(&network.bridge)?;
-    // Set again, now that the link works, to announce it: neighbours may remember another one for this IP address.
+    // Set again, now that the link works, to announce it: neighbours may remember another one for
+    // this IP address.
     inside.set_mac(spec.ifname, mac_of(spec, endpoint.ip))
 }
 
@@ -406,7 +413,8 @@ fn mac_of(spec: &EndpointSpec<'_>, ip: Ipv4Addr) -> MacAddr {
     spec.mac.map_or_else(|| names::mac_of(ip), MacAddr)
 }
 
-/// Deletes flows to published UDP ports that lead to the wrong target. They would last as long as their client keeps sending.
+/// Deletes flows to published UDP ports that lead to the wrong target. They would last as long as
+/// their client keeps sending.
 pub(crate) fn forget_misdirected(endpoints: &[Endpoint]) -> Result<()> {
     let published = endpoints.iter().flat_map(|endpoint| {
         let udp = |port: &&PortMapping| port.protocol == Protocol::Udp;

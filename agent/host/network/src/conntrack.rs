@@ -1,4 +1,6 @@
-//! Counts and deletes conntrack flows. A UDP flow lasts as long as its client keeps sending, so it would keep its old target after an endpoint is removed or a port is published. A TCP client would keep retransmitting to a dead endpoint.
+//! Counts and deletes conntrack flows. A UDP flow lasts as long as its client keeps sending, so it
+//! would keep its old target after an endpoint is removed or a port is published. A TCP client
+//! would keep retransmitting to a dead endpoint.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -34,7 +36,8 @@ pub struct Flow {
     pub remaining: u32,
 }
 
-/// Which flows the kernel returns. It always scans all flows of the host, but returning them all takes ten times longer.
+/// Which flows the kernel returns. It always scans all flows of the host, but returning them all
+/// takes ten times longer.
 #[derive(Debug, Clone, Copy)]
 pub enum FlowFilter<'a> {
     /// Those that one of these addresses answers.
@@ -162,7 +165,8 @@ fn questions(filter: FlowFilter) -> Vec<(u8, Vec<u8>)> {
             if questions.len() > ONE_BY_ONE {
                 questions = vec![(AF_INET, Vec::new())];
             }
-            // A filter for one IPv6 address returns all others: the kernel's comparison is inverted.
+            // A filter for one IPv6 address returns all others: the kernel's comparison is
+            // inverted.
             let all = addresses.iter().any(IpAddr::is_ipv6);
             questions.extend(all.then(|| (AF_INET6, Vec::new())));
             questions
@@ -247,7 +251,8 @@ fn dump(
     }
 }
 
-/// Identifies a flow. The original tuple is not enough: client ports and ids are reused, so it may by now match a flow with another target.
+/// Identifies a flow. The original tuple is not enough: client ports and ids are reused, so it may
+/// by now match a flow with another target.
 struct KnownBy<'a> {
     answers: &'a [u8],
     id: Option<&'a [u8]>,

@@ -25,8 +25,9 @@ pub struct Handover<'a> {
 }
 
 impl Networks {
-    /// Sends new connections and name lookups to another ID. The ports change in one transaction, so there is no moment in which they
-    /// are closed. Open TCP connections stay where they are. It can be repeated if it was interrupted.
+    /// Sends new connections and name lookups to another ID. The ports change in one transaction,
+    /// so there is no moment in which they are closed. Open TCP connections stay where they are. It
+    /// can be repeated if it was interrupted.
     pub fn hand_over(&self, handover: Handover<'_>) -> Result<()> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(|networks| networks.hand_over(handover));

@@ -17,14 +17,16 @@ pub struct HealReport {
 }
 
 impl Networks {
-    /// Takes down what belongs to ids that are no longer live, and repairs the table and the resolver. `is_live` is
-    /// asked *after* an endpoint was seen, so that one which is just being connected is not mistaken for dead.
+    /// Takes down what belongs to ids that are no longer live, and repairs the table and the
+    /// resolver. `is_live` is asked *after* an endpoint was seen, so that one which is just being
+    /// connected is not mistaken for dead.
     pub fn heal(&self, is_live: &(dyn Fn(&str) -> bool + Sync)) -> Result<HealReport> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(|networks| networks.heal(is_live));
         }
         self.tidy()?;
-        // The lease of an endpoint that lingers is held in the name of its link. Read each time: it may have begun to linger just now.
+        // The lease of an endpoint that lingers is held in the name of its link. Read each time: it
+        // may have begun to linger just now.
         let lingers = |id: &str| match self.state.lingering() {
             Ok(all) => all.iter().any(|other| other.endpoint.host_ifname == id),
             Err(_) => true,

@@ -4,13 +4,14 @@ use std::net::Ipv4Addr;
 
 use ipnet::{IpNet, Ipv4Net};
 
-/// Subnets for the predefined network, in order of preference: /16 of private ranges that few others use, then /20.
+/// Subnets for the predefined network, in order of preference: /16 of private ranges that few
+/// others use, then /20.
 pub(crate) fn default_pool() -> impl Iterator<Item = Ipv4Net> {
     sixteens().chain(user_pool())
 }
 
-/// Subnets for user-made networks: /20 (4,093 endpoints) out of the same ranges, without the first choice of the
-/// predefined network; then out of the one that most hosts use.
+/// Subnets for user-made networks: /20 (4,093 endpoints) out of the same ranges, without the first
+/// choice of the predefined network; then out of the one that most hosts use.
 pub(crate) fn user_pool() -> impl Iterator<Item = Ipv4Net> {
     let last = Ipv4Net::new_assert(Ipv4Addr::new(192, 168, 0, 0), 16);
     sixteens()
@@ -63,7 +64,8 @@ const PRIVATE: [([u8; 4], u8); 4] = [
     ([192, 168, 0, 0], 16),
 ];
 
-/// The private ranges among these, sorted and without nested ones. If there are many, they are merged into wider ones.
+/// The private ranges among these, sorted and without nested ones. If there are many, they are
+/// merged into wider ones.
 pub(crate) fn summary(mut ranges: Vec<Ipv4Net>) -> Vec<Ipv4Net> {
     let private = PRIVATE.map(|(first, length)| Ipv4Net::new_assert(first.into(), length));
     ranges.retain(|range| {
@@ -84,8 +86,8 @@ pub(crate) fn summary(mut ranges: Vec<Ipv4Net>) -> Vec<Ipv4Net> {
     ranges
 }
 
-/// Whether a route is so wide that it means "everything" (a default route, or the halves that VPNs put over it) and
-/// says nothing of what is in use.
+/// Whether a route is so wide that it means "everything" (a default route, or the halves that VPNs
+/// put over it) and says nothing of what is in use.
 pub(crate) fn is_catch_all(route: &IpNet) -> bool {
     route.prefix_len() < 4
 }
@@ -106,8 +108,8 @@ pub(crate) fn candidates(
         .filter(move |address| *address != gateway)
 }
 
-/// The same for several ranges, each with its gateway: first what is left of the range of `last`, then the next ones. Comes with
-/// the gateway of each address.
+/// The same for several ranges, each with its gateway: first what is left of the range of `last`,
+/// then the next ones. Comes with the gateway of each address.
 pub(crate) fn candidates_of(
     ranges: &[(Ipv4Net, Ipv4Addr)],
     last: Option<Ipv4Addr>,
@@ -142,7 +144,8 @@ pub(crate) fn is_usable(subnet: Ipv4Net, gateway: Ipv4Addr, address: Ipv4Addr) -
             .is_some_and(|offset| offset < size)
 }
 
-/// The first address after the network's own, and how many there are up to the broadcast address (without it).
+/// The first address after the network's own, and how many there are up to the broadcast address
+/// (without it).
 fn usable(subnet: Ipv4Net) -> (u32, u32) {
     let first = u32::from(subnet.network()).saturating_add(1);
     (first, u32::from(subnet.broadcast()).saturating_sub(first))

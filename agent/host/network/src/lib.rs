@@ -1,21 +1,27 @@
 #![forbid(unsafe_code)]
 //! The network of one host: network namespaces, bridges, addresses, published ports and names.
 //!
-//! A caller opens [`Networks`] on its two state directories, creates a network namespace with [`Netns::create`] and
-//! [connects](Networks::connect) it to a network under an ID of its own choosing. What that creates in the kernel - a
-//! bridge, a veth pair, map elements in one nftables table - lives until [`Networks::disconnect`], and
-//! [`Networks::heal`] removes what was left by callers that died.
+//! A caller opens [`Networks`] on its two state directories, creates a network namespace with
+//! [`Netns::create`] and [connects](Networks::connect) it to a network under an ID of its own
+//! choosing. What that creates in the kernel - a bridge, a veth pair, map elements in one nftables
+//! table - lives until [`Networks::disconnect`], and [`Networks::heal`] removes what was left by
+//! callers that died.
 //!
-//! [`netlink`], [`nft`], [`conntrack`] and [`sysctl`] talk to the kernel. The crate `fabric` uses them too, to join this host's networks to those of
-//! other hosts: only what a host itself has to know of that is here ([`transport`]).
+//! [`netlink`], [`nft`], [`conntrack`] and [`sysctl`] talk to the kernel. The crate `fabric` uses
+//! them too, to join this host's networks to those of other hosts: only what a host itself has to
+//! know of that is here ([`transport`]).
 //!
 //! Invariants:
-//! - The crate knows neither containers nor clusters: an endpoint is an ID, a namespace and a list of ports.
-//! - The crate owns the whole nftables table `ip mini` (a [`Switch`] has `bridge mini` in its own namespace). Other programs' chains that would drop our packets get rules with a comment that marks them as ours; nothing else in their tables is changed.
-//! - Everything is a netlink message. No program is started except the resolver's command, which the caller gives, and `iptables-legacy` on hosts
-//!   that have tables of it. An ordinary user's networks also need an uplink ([`Networks::rootless`]).
-//! - An address is a lease file, a network a definition file: each is created by one system call that only one process
-//!   can win. A lock is held only while a bridge comes or goes.
+//! - The crate knows neither containers nor clusters: an endpoint is an ID, a namespace and a list
+//!   of ports.
+//! - The crate owns the whole nftables table `ip mini` (a [`Switch`] has `bridge mini` in its own
+//!   namespace). Other programs' chains that would drop our packets get rules with a comment that
+//!   marks them as ours; nothing else in their tables is changed.
+//! - Everything is a netlink message. No program is started except the resolver's command, which
+//!   the caller gives, and `iptables-legacy` on hosts that have tables of it. An ordinary user's
+//!   networks also need an uplink ([`Networks::rootless`]).
+//! - An address is a lease file, a network a definition file: each is created by one system call
+//!   that only one process can win. A lock is held only while a bridge comes or goes.
 
 mod change;
 mod conflict;

@@ -1,6 +1,10 @@
-//! Endpoints whose owner has ended, and whose namespace still delivers what was written to its connections.
+//! Endpoints whose owner has ended, and whose namespace still delivers what was written to its
+//! connections.
 //!
-//! The process that keeps such a namespace locks its file ([`Networks::linger_file`]). An endpoint that is released meanwhile loses its names and published ports at once; its link, its address, and the bridge and the rules of its network stay until the lock is free, or until the address is needed.
+//! The process that keeps such a namespace locks its file ([`Networks::linger_file`]). An endpoint
+//! that is released meanwhile loses its names and published ports at once; its link, its address,
+//! and the bridge and the rules of its network stay until the lock is free, or until the address is
+//! needed.
 
 use std::fs::{self, File};
 use std::net::Ipv4Addr;
@@ -67,7 +71,8 @@ impl State {
         is_held(&self.linger_file(endpoint.netns)).unwrap_or(false)
     }
 
-    /// The lease is held in the name of the link from now on: the owner may be back soon, with another address.
+    /// The lease is held in the name of the link from now on: the owner may be back soon, with
+    /// another address.
     fn begin_to_linger(&self, endpoint: &Endpoint, network: Network) -> Result<()> {
         make_dir(&self.lingering_dir())?;
         let mut endpoint = endpoint.clone();
@@ -84,7 +89,8 @@ impl State {
     }
 }
 
-/// Removes the file of a namespace unless it is locked. The next process to lock it sees that it was removed.
+/// Removes the file of a namespace unless it is locked. The next process to lock it sees that it
+/// was removed.
 fn remove_if_free(path: &Path) -> Result<()> {
     match File::open(path).and_then(Lock::attempt) {
         Ok(Some(_held)) => remove(path),
@@ -93,7 +99,9 @@ fn remove_if_free(path: &Path) -> Result<()> {
 }
 
 impl Networks {
-    /// The file that a process must lock to keep this namespace after its owner ends. Lock it before the endpoints are [released](Self::release). Once the lock is free, [`tidy`](Self::tidy) removes what is left of them.
+    /// The file that a process must lock to keep this namespace after its owner ends. Lock it
+    /// before the endpoints are [released](Self::release). Once the lock is free,
+    /// [`tidy`](Self::tidy) removes what is left of them.
     pub fn linger_file(&self, netns: impl AsFd) -> Result<PathBuf> {
         make_dir(&self.state.linger_dir())?;
         Ok(self.state.linger_file(number_of(netns)?))
@@ -111,7 +119,8 @@ impl Networks {
         }
     }
 
-    /// Removes lingering endpoints whose namespaces are no longer kept. Costs one directory read if there are none.
+    /// Removes lingering endpoints whose namespaces are no longer kept. Costs one directory read if
+    /// there are none.
     pub fn tidy(&self) -> Result<()> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(Networks::tidy);
@@ -144,7 +153,8 @@ impl Networks {
         Ok(())
     }
 
-    /// Makes a range free for the network with this id, where endpoints linger on others that were removed. The lock is held.
+    /// Makes a range free for the network with this id, where endpoints linger on others that were
+    /// removed. The lock is held.
     pub(crate) fn free_range(&self, range: Ipv4Net, id: &str) -> Result<()> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(|networks| networks.free_range(range, id));
@@ -174,7 +184,8 @@ impl Networks {
         self.end_these(which)
     }
 
-    /// The lock is held. The record is removed last, so that the next caller can finish an interrupted removal.
+    /// The lock is held. The record is removed last, so that the next caller can finish an
+    /// interrupted removal.
     fn end_these(&self, which: impl Fn(&Lingering) -> bool) -> Result<bool> {
         let mut all = self.state.lingering()?;
         all.retain(which);

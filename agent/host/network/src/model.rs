@@ -49,7 +49,8 @@ pub struct Network {
     pub slices: Vec<Ipv4Net>,
     /// The host's address on the bridge; with several slices that of the first.
     pub gateway: Ipv4Addr,
-    /// The first 96 bits of the IPv6 addresses on a network of the cluster, which end in the IPv4 addresses; none where it has no IPv6.
+    /// The first 96 bits of the IPv6 addresses on a network of the cluster, which end in the IPv4
+    /// addresses; none where it has no IPv6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ipv6: Option<Ipv6Addr>,
     /// Whether the network has no way out.
@@ -105,7 +106,8 @@ impl Network {
         })
     }
 
-    /// Where addresses of this host's endpoints come from, each range with the gateway of its endpoints.
+    /// Where addresses of this host's endpoints come from, each range with the gateway of its
+    /// endpoints.
     pub fn ranges(&self) -> Vec<(Ipv4Net, Ipv4Addr)> {
         match self.driver {
             Driver::Bridge => vec![(self.subnet, self.gateway)],
@@ -141,7 +143,8 @@ pub(crate) fn first_host(range: Ipv4Net) -> Ipv4Addr {
     Ipv4Addr::from(u32::from(range.network()) + 1)
 }
 
-/// What [`Networks::put_overlay`](crate::Networks::put_overlay) is told of a network of the cluster.
+/// What [`Networks::put_overlay`](crate::Networks::put_overlay) is told of a network of the
+/// cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OverlaySpec {
     /// The cluster's id of it: letters and digits.
@@ -152,7 +155,8 @@ pub struct OverlaySpec {
     pub subnet: Ipv4Net,
     /// The parts of it that are this host's, at least one.
     pub slices: Vec<Ipv4Net>,
-    /// The first 96 bits of its IPv6 addresses, which end in the IPv4 addresses; none where it has no IPv6.
+    /// The first 96 bits of its IPv6 addresses, which end in the IPv4 addresses; none where it has
+    /// no IPv6.
     pub ipv6: Option<Ipv6Addr>,
     /// No way out of the network.
     pub internal: bool,
@@ -195,7 +199,8 @@ pub struct NetworkSpec {
 /// One published port; ranges come expanded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PortMapping {
-    /// The host's address; `None` means every one, `0.0.0.0` every IPv4 address, and `::` every IPv6 address.
+    /// The host's address; `None` means every one, `0.0.0.0` every IPv4 address, and `::` every
+    /// IPv6 address.
     pub host_ip: Option<IpAddr>,
     /// The host's port; 0 lets [`Networks::reserve_ports`](crate::Networks::reserve_ports) choose.
     pub host_port: u16,
@@ -206,8 +211,8 @@ pub struct PortMapping {
 }
 
 impl PortMapping {
-    /// The IPv4 address at which the kernel translates the port; `None` for every one. A port of an IPv6 address is translated at the
-    /// loopback address that its clients are forwarded to.
+    /// The IPv4 address at which the kernel translates the port; `None` for every one. A port of an
+    /// IPv6 address is translated at the loopback address that its clients are forwarded to.
     pub fn host(&self) -> Option<Ipv4Addr> {
         match self.host_ip? {
             IpAddr::V4(address) => Some(address).filter(|address| !address.is_unspecified()),
@@ -240,8 +245,8 @@ impl PortMapping {
     }
 }
 
-/// The address in 127.128.0.0/9 that stands for an IPv6 address of the host in the port maps. It is the remainder by a prime, so that
-/// addresses that differ in few digits don't share one.
+/// The address in 127.128.0.0/9 that stands for an IPv6 address of the host in the port maps. It is
+/// the remainder by a prime, so that addresses that differ in few digits don't share one.
 pub(crate) fn loopback_for(address: Ipv6Addr) -> Ipv4Addr {
     const FIRST: Ipv4Addr = Ipv4Addr::new(127, 128, 0, 0);
     const PRIME: u128 = (1 << 23) - 15;
@@ -264,7 +269,8 @@ impl fmt::Display for PortMapping {
 /// What [`Networks::connect`](crate::Networks::connect) is asked for.
 #[derive(Debug)]
 pub struct EndpointSpec<'a> {
-    /// The owner's id (at most 64 of `[A-Za-z0-9_.-]`). One id may be connected to several networks.
+    /// The owner's id (at most 64 of `[A-Za-z0-9_.-]`). One id may be connected to several
+    /// networks.
     pub id: &'a str,
     /// The namespace that gets the interface.
     pub netns: &'a OwnedFd,
@@ -284,11 +290,13 @@ pub struct EndpointSpec<'a> {
     pub former_ip: Option<Ipv4Addr>,
     /// A fixed Ethernet address; `None` takes one that follows from the IPv4 address.
     pub mac: Option<[u8; 6]>,
-    /// Ports to publish, with every host port chosen (see [`Networks::reserve_ports`](crate::Networks::reserve_ports)).
+    /// Ports to publish, with every host port chosen (see
+    /// [`Networks::reserve_ports`](crate::Networks::reserve_ports)).
     pub ports: Vec<PortMapping>,
     /// Endpoints of one group may publish the same ports, and share their clients.
     pub port_group: Option<String>,
-    /// Whether the cluster has asked for it: it may join networks of the cluster that are not attachable.
+    /// Whether the cluster has asked for it: it may join networks of the cluster that are not
+    /// attachable.
     pub of_cluster: bool,
 }
 

@@ -75,7 +75,8 @@ pub(crate) fn bridge_of(id: &str) -> String {
     format!("mini-{}", id.get(..10).unwrap_or(id))
 }
 
-/// The bridge of the cluster's network with this id, which may contain any letters: also 15 characters.
+/// The bridge of the cluster's network with this id, which may contain any letters: also 15
+/// characters.
 pub fn overlay_bridge(id: &str) -> String {
     // FNV-1a, of which 40 bits are taken.
     let hash = id.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
@@ -106,7 +107,8 @@ fn is_hex(text: &str, length: usize) -> bool {
     text.len() == length && text.bytes().all(|b| b.is_ascii_hexdigit())
 }
 
-/// Derives the Ethernet address from the IP address, so that neighbour tables stay correct when an address is reused.
+/// Derives the Ethernet address from the IP address, so that neighbour tables stay correct when an
+/// address is reused.
 pub(crate) fn mac_of(ip: Ipv4Addr) -> MacAddr {
     let [a, b, c, d] = ip.octets();
     MacAddr([0x02, 0x4d, a, b, c, d])
@@ -123,8 +125,8 @@ pub(crate) fn random_id() -> Result<String> {
     random_hex::<32>()
 }
 
-/// A name for the host's end of a pair. Random, since the namespace of an endpoint that just ended may still be on
-/// its way out with a link of the same id.
+/// A name for the host's end of a pair. Random, since the namespace of an endpoint that just ended
+/// may still be on its way out with a link of the same id.
 pub(crate) fn random_veth() -> Result<String> {
     Ok(format!("mv{}", random_hex::<6>()?))
 }

@@ -9,15 +9,18 @@ use nix::sched::{CloneFlags, setns, unshare};
 use crate::error::{Error, Result};
 use crate::netlink::{self, Route};
 
-/// Network namespaces. The namespace lives as long as a process is in it or a descriptor of it is open.
+/// Network namespaces. The namespace lives as long as a process is in it or a descriptor of it is
+/// open.
 #[derive(Debug)]
 pub enum Netns {}
 
 impl Netns {
-    /// Makes a namespace with its loopback up. Made by a thread of its own, so that the caller stays where it is.
+    /// Makes a namespace with its loopback up. Made by a thread of its own, so that the caller
+    /// stays where it is.
     ///
-    /// As is usual for containers, any process inside may bind low ports and send echo requests, and interfaces that
-    /// come later have no IPv6 unless they are given it (else nothing would route it).
+    /// As is usual for containers, any process inside may bind low ports and send echo requests,
+    /// and interfaces that come later have no IPv6 unless they are given it (else nothing would
+    /// route it).
     pub fn create() -> Result<OwnedFd> {
         in_thread(|| {
             unshare(CloneFlags::CLONE_NEWNET)
@@ -59,8 +62,8 @@ fn set_defaults() -> Result<()> {
     Ok(())
 }
 
-/// Docker's defaults for a namespace of its own (`ip-sysctl.rst`). With `arp_notify`, an interface announces its Ethernet address when that
-/// is set.
+/// Docker's defaults for a namespace of its own (`ip-sysctl.rst`). With `arp_notify`, an interface
+/// announces its Ethernet address when that is set.
 const DEFAULTS: [(&str, &str); 5] = [
     ("/proc/sys/net/ipv4/conf/default/arp_notify", "1"),
     ("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0"),

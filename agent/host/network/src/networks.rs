@@ -1,4 +1,5 @@
-//! [`Networks`]: lists, creates and removes networks. Endpoints are added in `connect` and removed in `release`.
+//! [`Networks`]: lists, creates and removes networks. Endpoints are added in `connect` and removed
+//! in `release`.
 
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
@@ -28,8 +29,8 @@ pub struct Options {
     pub data_root: PathBuf,
     /// Until reboot: `network/` beneath it.
     pub run_root: PathBuf,
-    /// The command that calls [`resolver::serve`](crate::resolver::serve) on the same roots in the background; empty where names on
-    /// user-made networks are not wanted.
+    /// The command that calls [`resolver::serve`](crate::resolver::serve) on the same roots in the
+    /// background; empty where names on user-made networks are not wanted.
     pub resolver: Vec<OsString>,
 }
 
@@ -38,9 +39,11 @@ pub struct Options {
 pub struct Networks {
     pub(crate) options: Options,
     pub(crate) state: State,
-    /// Kept open, because closing the socket soon after a deletion waits for the kernel to clean up (10 ms).
+    /// Kept open, because closing the socket soon after a deletion waits for the kernel to clean up
+    /// (10 ms).
     nft: Arc<Mutex<Option<Nft>>>,
-    /// Set for an ordinary user. Every public operation that changes links or nftables must then go through it.
+    /// Set for an ordinary user. Every public operation that changes links or nftables must then go
+    /// through it.
     pub(crate) rootless: Option<Arc<Rootless>>,
 }
 
@@ -65,7 +68,8 @@ impl Networks {
         }
     }
 
-    /// Every network, the predefined one first, the others by name; without those whose definition is damaged and that have no endpoint.
+    /// Every network, the predefined one first, the others by name; without those whose definition
+    /// is damaged and that have no endpoint.
     pub fn list(&self) -> Result<Vec<Network>> {
         let mut all = vec![self.default_network()?];
         all.extend(self.state.networks()?);
@@ -104,8 +108,8 @@ impl Networks {
         }
     }
 
-    /// The predefined network. Its subnet is settled by its first endpoint after a boot; until then this is the one
-    /// that would be taken now.
+    /// The predefined network. Its subnet is settled by its first endpoint after a boot; until then
+    /// this is the one that would be taken now.
     pub fn default_network(&self) -> Result<Network> {
         match self.state.default_network()? {
             Some(network) => Ok(network),
@@ -188,7 +192,8 @@ impl Networks {
         }
     }
 
-    /// Removes a network; refused while it has endpoints. One whose definition is damaged is removed by its name.
+    /// Removes a network; refused while it has endpoints. One whose definition is damaged is
+    /// removed by its name.
     pub fn remove(&self, name_or_id: &str) -> Result<()> {
         let network = match self.get(name_or_id) {
             Err(Error::DamagedNetwork { name, .. }) => {
@@ -231,8 +236,8 @@ impl Networks {
         self.state.endpoints_of(id)
     }
 
-    /// The address that an endpoint puts as `nameserver` into its resolv.conf: `None` on the predefined network, which has
-    /// no names and takes over the host's resolvers.
+    /// The address that an endpoint puts as `nameserver` into its resolv.conf: `None` on the
+    /// predefined network, which has no names and takes over the host's resolvers.
     pub fn resolver_conf(&self, endpoint: &Endpoint) -> Option<Ipv4Addr> {
         let is_named = endpoint.network != DEFAULT_NETWORK && !self.options.resolver.is_empty();
         is_named.then_some(endpoint.gateway)
@@ -253,8 +258,8 @@ impl Networks {
         !network.default && !self.options.resolver.is_empty()
     }
 
-    /// What is in use on this host: our networks, routes (except for those of the links whose name is `besides` or
-    /// of a bridge of ours), name servers.
+    /// What is in use on this host: our networks, routes (except for those of the links whose name
+    /// is `besides` or of a bridge of ours), name servers.
     fn taken(&self, besides: &str) -> Result<Vec<(IpNet, String)>> {
         let mut taken: Vec<(IpNet, String)> = Vec::new();
         for network in self.state.networks()? {
@@ -271,7 +276,8 @@ impl Networks {
         Ok(taken)
     }
 
-    /// The IPv4 ranges that this host uses for something other than the cluster's networks, in order; none is within another.
+    /// The IPv4 ranges that this host uses for something other than the cluster's networks, in
+    /// order; none is within another.
     pub fn ranges_of_host(&self) -> Result<Vec<Ipv4Net>> {
         let mut local = self.state.networks()?;
         local.retain(|network| network.driver != Driver::Overlay);
@@ -285,7 +291,8 @@ impl Networks {
         Ok(ipam::summary(ranges))
     }
 
-    /// Repairs what it can, and returns the remaining problems of this host's networks, one sentence each.
+    /// Repairs what it can, and returns the remaining problems of this host's networks, one
+    /// sentence each.
     pub fn problems(&self) -> Result<Vec<String>> {
         if let Some(rootless) = &self.rootless {
             return rootless.problems();
@@ -316,7 +323,8 @@ impl Networks {
         Ok(local)
     }
 
-    /// The ranges that this host uses for something other than the cluster's networks, each with its owner.
+    /// The ranges that this host uses for something other than the cluster's networks, each with
+    /// its owner.
     pub fn ranges_in_use(&self, route: &mut Route) -> Result<Vec<(IpNet, String)>> {
         let local = self.local(route)?.into_iter();
         let mut used: Vec<(IpNet, String)> = local
@@ -327,7 +335,8 @@ impl Networks {
     }
 }
 
-/// The warning for a network whose range something else on this host uses by now: a VPN, or a link that came later.
+/// The warning for a network whose range something else on this host uses by now: a VPN, or a link
+/// that came later.
 fn overlapped(network: &Network, used: &[(IpNet, String)]) -> Option<String> {
     let ranges = std::iter::once(network.subnet.into());
     let (range, other, owner) = ipam::collision(ranges, used)?;
@@ -343,10 +352,11 @@ fn overlapped(network: &Network, used: &[(IpNet, String)]) -> Option<String> {
     ))
 }
 
-/// Addresses and routes, except for those of the links whose names are `besides` or of a bridge of ours, and name servers.
+/// Addresses and routes, except for those of the links whose names are `besides` or of a bridge of
+/// ours, and name servers.
 fn used_by_host(route: &mut Route, besides: &[&str]) -> Result<Vec<(IpNet, String)>> {
-    // Other processes add and delete our bridges meanwhile. The links are listed last, so one that is missing from the list is gone, and
-    // its routes and addresses with it.
+    // Other processes add and delete our bridges meanwhile. The links are listed last, so one that
+    // is missing from the list is gone, and its routes and addresses with it.
     let (routes, addresses) = (route.routes()?, route.addresses()?);
     let mut links = route.links()?;
     links.retain(|link| !besides.contains(&link.name.as_str()) && !names::is_our_bridge(link));

@@ -1,5 +1,6 @@
-//! Networks of the cluster on this host: bridges whose addresses come from this host's slices. Their definitions come from the cluster, so
-//! they are kept until reboot only. How packets reach the bridges of other hosts is not decided here: see [`Transport`].
+//! Networks of the cluster on this host: bridges whose addresses come from this host's slices.
+//! Their definitions come from the cluster, so they are kept until reboot only. How packets reach
+//! the bridges of other hosts is not decided here: see [`Transport`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -33,9 +34,11 @@ impl Networks {
         self.state.remove_shared_names()
     }
 
-    /// Defines or updates a network of the cluster on this host. Its endpoints keep their addresses, even in a slice that this host no longer has.
+    /// Defines or updates a network of the cluster on this host. Its endpoints keep their
+    /// addresses, even in a slice that this host no longer has.
     ///
-    /// Refused where the host uses the range for something else, and where it has a network of its own of that name.
+    /// Refused where the host uses the range for something else, and where it has a network of its
+    /// own of that name.
     pub fn put_overlay(&self, spec: &OverlaySpec) -> Result<Network> {
         check(spec)?;
         let known = self.state.overlay(&spec.name)?;
@@ -50,8 +53,9 @@ impl Networks {
         Ok(network)
     }
 
-    /// Updates this host's slices of the cluster's networks, by network id. A network that has no slice any more keeps those that it had. Returns
-    /// the ids of networks that have endpoints, and what went wrong with single networks.
+    /// Updates this host's slices of the cluster's networks, by network id. A network that has no
+    /// slice any more keeps those that it had. Returns the ids of networks that have endpoints, and
+    /// what went wrong with single networks.
     pub fn update_slices(
         &self,
         slices: &BTreeMap<String, Vec<Ipv4Net>>,
@@ -146,7 +150,8 @@ impl Networks {
         }
     }
 
-    /// Restores the bridges of the cluster's networks if another program has deleted or changed them. Returns what went wrong with single networks.
+    /// Restores the bridges of the cluster's networks if another program has deleted or changed
+    /// them. Returns what went wrong with single networks.
     pub fn restore_overlays(&self, route: &mut Route) -> Result<Vec<Problem>> {
         let _lock = self.state.lock()?;
         let all = self.state.endpoints()?;
@@ -194,7 +199,8 @@ impl Networks {
         }
     }
 
-    /// Lets this host forward packets between its links. [`sweep`](Self::sweep) restores what was before, when nothing needs it any more.
+    /// Lets this host forward packets between its links. [`sweep`](Self::sweep) restores what was
+    /// before, when nothing needs it any more.
     pub fn enable_forwarding(&self, ipv6: bool) -> Result<()> {
         let marks = self.state.marks_dir();
         if ipv6 {
@@ -211,7 +217,8 @@ impl Networks {
     }
 }
 
-/// The first range of a cluster network that overlaps one in use, with the range that it overlaps and its owner.
+/// The first range of a cluster network that overlaps one in use, with the range that it overlaps
+/// and its owner.
 pub fn find_overlap(
     subnet: Ipv4Net,
     ipv6: Option<Ipv6Addr>,
@@ -245,7 +252,8 @@ pub(crate) fn mtu(network: &Network, route: &mut Route) -> Result<u32> {
     Ok(network.mtu.map_or(most, |mtu| mtu.min(most)))
 }
 
-/// Gives a bridge the gateway of each slice, and of each endpoint that has another; takes others off it.
+/// Gives a bridge the gateway of each slice, and of each endpoint that has another; takes others
+/// off it.
 pub(crate) fn set_addresses(
     route: &mut Route,
     network: &Network,
@@ -289,7 +297,8 @@ pub(crate) fn allow_ipv6(network: &Network, bridge: &Link) -> Result<()> {
     }
 }
 
-/// Gives a bridge that is up an IPv6 address for each IPv4 address. Their prefix covers the whole network, so packets without a route to another host end at the bridge.
+/// Gives a bridge that is up an IPv6 address for each IPv4 address. Their prefix covers the whole
+/// network, so packets without a route to another host end at the bridge.
 pub(crate) fn set_ipv6(route: &mut Route, network: &Network, bridge: &Link) -> Result<()> {
     allow_ipv6(network, bridge)?;
     let Some(prefix) = prefix(network, bridge) else {
@@ -302,8 +311,8 @@ pub(crate) fn set_ipv6(route: &mut Route, network: &Network, bridge: &Link) -> R
     route.set_ipv6(bridge, &wanted.collect())
 }
 
-/// The addresses and routes of an endpoint's link, in its namespace: everything goes by the gateway, so that the host sees
-/// every packet and the answer to each.
+/// The addresses and routes of an endpoint's link, in its namespace: everything goes by the
+/// gateway, so that the host sees every packet and the answer to each.
 pub(crate) fn set_routes(
     inside: &mut Route,
     link: &Link,
@@ -352,7 +361,8 @@ fn route(
     if network.internal || inside.add_default_route(gateway, Some(link))? {
         return Ok(());
     }
-    // The default route uses another network, but requests that arrive on this one must be answered on it.
+    // The default route uses another network, but requests that arrive on this one must be answered
+    // on it.
     let table = u32::from(endpoint.ip);
     let rule = Rule {
         ipv6: own.is_ipv6(),
@@ -366,7 +376,8 @@ fn route(
     inside.apply_all(vec![back.put(link.index), rule.put()])
 }
 
-/// The slices that are wanted, those that are known already first: the first one's gateway is the network's.
+/// The slices that are wanted, those that are known already first: the first one's gateway is the
+/// network's.
 fn kept_first(known: &[Ipv4Net], wanted: &[Ipv4Net]) -> Vec<Ipv4Net> {
     let kept = known.iter().filter(|slice| wanted.contains(slice));
     let new = wanted.iter().filter(|slice| !known.contains(slice));

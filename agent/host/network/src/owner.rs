@@ -1,5 +1,6 @@
 //! Keeps a second run root away from the networks of a host. Its records know nothing of the first
-//! one's links and rules, so it would delete them as leftovers. Each bridge names its owner in its alias.
+//! one's links and rules, so it would delete them as leftovers. Each bridge names its owner in its
+//! alias.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;

@@ -1,4 +1,6 @@
-//! Reserving host ports. For IPv4, a bound socket that never listens makes the port "in use" for other processes, without a process that passes the data on. For IPv6, the socket takes clients, and its holder forwards them to the IPv4 side: see [`forward_target`].
+//! Reserving host ports. For IPv4, a bound socket that never listens makes the port "in use" for
+//! other processes, without a process that passes the data on. For IPv6, the socket takes clients,
+//! and its holder forwards them to the IPv4 side: see [`forward_target`].
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -18,14 +20,16 @@ use crate::rootless;
 
 impl Networks {
     /// Reserves host ports: binds a socket for each mapping, so that this host's processes and
-    /// other endpoints see the port as taken, and chooses a port where the mapping says 0. The mappings come back in
-    /// the same order with every host port filled in. Keep the descriptors (close-on-exec) as long as the endpoint,
-    /// and forward the clients of those that have a [`forward_target`].
+    /// other endpoints see the port as taken, and chooses a port where the mapping says 0. The
+    /// mappings come back in the same order with every host port filled in. Keep the descriptors
+    /// (close-on-exec) as long as the endpoint, and forward the clients of those that have a
+    /// [`forward_target`].
     pub fn reserve_ports(&self, ports: &[PortMapping]) -> Result<(Vec<OwnedFd>, Vec<PortMapping>)> {
         self.reserve_ports_beside(ports, &[])
     }
 
-    /// The same, but shares the `held` ports with their holders, which have [allowed](allow_sharing) that.
+    /// The same, but shares the `held` ports with their holders, which have
+    /// [allowed](allow_sharing) that.
     pub fn reserve_ports_beside(
         &self,
         ports: &[PortMapping],
@@ -65,7 +69,8 @@ impl Networks {
         Ok((sockets, chosen))
     }
 
-    /// Reserves a port of every address for something that the kernel answers by itself, such as a service. The sockets take no clients.
+    /// Reserves a port of every address for something that the kernel answers by itself, such as a
+    /// service. The sockets take no clients.
     pub fn hold_port(&self, protocol: Protocol, port: u16) -> Result<Vec<OwnedFd>> {
         let mapping = PortMapping {
             host_ip: None,
@@ -76,7 +81,8 @@ impl Networks {
         Ok(self.reserve(&mapping, Reuse::No, Ipv6Clients::Refused)?.0)
     }
 
-    /// Whether any process on this host, including this one, listens on a port. Local ports of connections and ports that are only reserved don't count.
+    /// Whether any process on this host, including this one, listens on a port. Local ports of
+    /// connections and ports that are only reserved don't count.
     pub fn is_listened_on(&self, protocol: Protocol, port: u16) -> bool {
         conflict::is_listened_on(protocol, port)
     }
@@ -141,7 +147,8 @@ impl Networks {
 /// Lets others reserve the same ports as these sockets: see [`Networks::reserve_ports_beside`].
 pub fn allow_sharing(reservations: &[OwnedFd]) -> Result<()> {
     for socket in reservations {
-        // The kernel looks at this option when the next socket is bound, so it can be set after this one was.
+        // The kernel looks at this option when the next socket is bound, so it can be set after
+        // this one was.
         setsockopt(socket, sockopt::ReusePort, &true)
             .map_err(Error::system("share", "a reserved port"))?;
     }
@@ -162,8 +169,9 @@ enum Ipv6Clients {
     Refused,
 }
 
-/// Where the holder of a socket from [`Networks::reserve_ports`] must forward its clients to; `None` if it takes no IPv6 clients. The target
-/// is the same port on a loopback address, so clients reach whichever endpoint has the port at that moment.
+/// Where the holder of a socket from [`Networks::reserve_ports`] must forward its clients to;
+/// `None` if it takes no IPv6 clients. The target is the same port on a loopback address, so
+/// clients reach whichever endpoint has the port at that moment.
 pub fn forward_target(socket: &OwnedFd) -> Option<SocketAddrV4> {
     let address = getsockname::<SockaddrStorage>(socket.as_raw_fd()).ok()?;
     let address = address.as_sockaddr_in6()?;
@@ -174,7 +182,8 @@ pub fn forward_target(socket: &OwnedFd) -> Option<SocketAddrV4> {
     takes_clients.then(|| SocketAddrV4::new(loopback_for(address.ip()), address.port()))
 }
 
-/// What else may have a port that is bound. Usually nothing, since a process that allows the same could then take the port from us.
+/// What else may have a port that is bound. Usually nothing, since a process that allows the same
+/// could then take the port from us.
 #[derive(Clone, Copy)]
 enum Reuse {
     No,
@@ -237,7 +246,8 @@ fn bound_ipv6(
     reuse: Reuse,
     clients: Ipv6Clients,
 ) -> Result<OwnedFd, Errno> {
-    // No process can take the port from a listener. Its connections inherit the option, so that they don't block the next one.
+    // No process can take the port from a listener. Its connections inherit the option, so that
+    // they don't block the next one.
     let listens = protocol == Protocol::Tcp && clients == Ipv6Clients::Forwarded;
     let socket = unbound(AddressFamily::Inet6, protocol, reuse)?;
     if listens {
@@ -248,7 +258,8 @@ fn bound_ipv6(
     if listens {
         listen(&socket, Backlog::MAXALLOWABLE)?;
     } else if protocol == Protocol::Udp && clients == Ipv6Clients::Refused {
-        // The socket would swallow datagrams to `localhost`. Once it is connected to a dummy peer, clients are refused, and try IPv4.
+        // The socket would swallow datagrams to `localhost`. Once it is connected to a dummy peer,
+        // clients are refused, and try IPv4.
         let nobody = SocketAddrV6::new(Ipv6Addr::LOCALHOST, DISCARD, 0, 0);
         connect(socket.as_raw_fd(), &SockaddrIn6::from(nobody))?;
     }

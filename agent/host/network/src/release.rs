@@ -1,4 +1,5 @@
-//! Releases an endpoint: first the quick steps that affect other endpoints, then those that are slow in the kernel.
+//! Releases an endpoint: first the quick steps that affect other endpoints, then those that are
+//! slow in the kernel.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -15,8 +16,8 @@ use crate::protocol::Protocol;
 use crate::{sysctl, transport};
 
 impl Networks {
-    /// Takes every endpoint of this id down, and with the last one of a network its bridge. Does nothing for an id
-    /// that is unknown.
+    /// Takes every endpoint of this id down, and with the last one of a network its bridge. Does
+    /// nothing for an id that is unknown.
     pub fn disconnect(&self, id: &str) -> Result<()> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(|networks| networks.disconnect(id));
@@ -25,7 +26,10 @@ impl Networks {
         self.take_down(&endpoints)
     }
 
-    /// The quick half of [`disconnect`](Self::disconnect), for an endpoint whose namespace is going: published ports, names, address and record go; the link dies with its namespace. Returns whether there was anything. Bridges stay until [`sweep`](Self::sweep). While a process [keeps the namespace](Self::linger_file), address and link stay too.
+    /// The quick half of [`disconnect`](Self::disconnect), for an endpoint whose namespace is
+    /// going: published ports, names, address and record go; the link dies with its namespace.
+    /// Returns whether there was anything. Bridges stay until [`sweep`](Self::sweep). While a
+    /// process [keeps the namespace](Self::linger_file), address and link stay too.
     pub fn release(&self, id: &str) -> Result<bool> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(|networks| networks.release(id));
@@ -54,19 +58,22 @@ impl Networks {
         self.sweep()
     }
 
-    /// Removes the ports, then the record, then the lease. If the caller is killed, the remaining files show what is left to remove.
+    /// Removes the ports, then the record, then the lease. If the caller is killed, the remaining
+    /// files show what is left to remove.
     pub(crate) fn release_endpoint(&self, endpoint: &Endpoint) -> Result<()> {
         {
             // Under the lock, else a rewrite of the table could bring back what is deleted here.
             let _lock = self.state.lock()?;
             if !self.state.endpoints_of(&endpoint.id)?.contains(endpoint) {
-                // Another process has released it already; a record with that name belongs to a new endpoint.
+                // Another process has released it already; a record with that name belongs to a new
+                // endpoint.
                 return Ok(());
             }
             let ports = Ruleset::ports_of(endpoint);
             let lingers = self.lingers(endpoint)?;
             if self.others_claim(endpoint, &ports)? {
-                // Another endpoint shares a port, or has taken it over already: its element must stay, or come.
+                // Another endpoint shares a port, or has taken it over already: its element must
+                // stay, or come.
                 self.state.forget(endpoint)?;
                 self.rewrite()?;
             } else {
@@ -121,7 +128,9 @@ impl Networks {
         Ok(())
     }
 
-    /// Deletes the neighbour entries of removed endpoints. Otherwise the host would keep sending to them, and clients would wait for a minute and a half instead of getting "no route to host" after three seconds.
+    /// Deletes the neighbour entries of removed endpoints. Otherwise the host would keep sending to
+    /// them, and clients would wait for a minute and a half instead of getting "no route to host"
+    /// after three seconds.
     fn forget_neighbours(&self, route: &mut Route) -> Result<()> {
         let found = route.found_neighbours()?;
         if found.is_empty() {
@@ -140,7 +149,8 @@ impl Networks {
         if gone.is_empty() {
             return Ok(());
         }
-        // The kernel destroys namespaces with a delay: until the link is gone, the endpoint would be resolved again.
+        // The kernel destroys namespaces with a delay: until the link is gone, the endpoint would
+        // be resolved again.
         self.delete_stray_links()?;
         route.forget_neighbours(&gone)
     }
@@ -182,7 +192,8 @@ impl Networks {
             .collect())
     }
 
-    /// Deletes our links that have no record: it was lost, or a process keeps the namespace open. (A record is written before its link is created.)
+    /// Deletes our links that have no record: it was lost, or a process keeps the namespace open.
+    /// (A record is written before its link is created.)
     pub(crate) fn delete_stray_links(&self) -> Result<()> {
         let mut route = Route::open()?;
         let links = route.links()?;

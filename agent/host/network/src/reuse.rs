@@ -1,5 +1,6 @@
-//! Addresses that were released a moment ago. Other hosts may still take them for those of an endpoint that is gone, so they are given out last.
-//! Each is a file, whose time says when it was released.
+//! Addresses that were released a moment ago. Other hosts may still take them for those of an
+//! endpoint that is gone, so they are given out last. Each is a file, whose time says when it was
+//! released.
 
 use std::fs::{self, File};
 use std::net::Ipv4Addr;

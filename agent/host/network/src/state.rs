@@ -99,7 +99,8 @@ impl State {
             .map_err(Error::system("lock", path.display()))
     }
 
-    /// All networks except the predefined one, by name. One with a damaged definition is included while it has endpoints, so that they stay connected.
+    /// All networks except the predefined one, by name. One with a damaged definition is included
+    /// while it has endpoints, so that they stay connected.
     pub(crate) fn networks(&self) -> Result<Vec<Network>> {
         let (mut all, damaged) = self.defined()?;
         let overlays = self.overlays()?;
@@ -119,7 +120,8 @@ impl State {
         Ok(all)
     }
 
-    /// The networks that were made on this host, and what is wrong with definitions that can't be read.
+    /// The networks that were made on this host, and what is wrong with definitions that can't be
+    /// read.
     pub(crate) fn defined(&self) -> Result<(Vec<Network>, Vec<Error>)> {
         let (mut networks, mut damaged) = (Vec::new(), Vec::new());
         for path in records(&self.definitions)? {
@@ -237,7 +239,8 @@ impl State {
         remove(&self.endpoint_file(endpoint))
     }
 
-    /// Removes the temporary files of killed writers of an endpoint's record. No writer may be running.
+    /// Removes the temporary files of killed writers of an endpoint's record. No writer may be
+    /// running.
     pub(crate) fn forget_drafts(&self, id: &str) -> Result<()> {
         let prefix = format!(".{id}@");
         for path in entries(&self.endpoints_dir())? {
@@ -336,7 +339,8 @@ impl State {
         }
     }
 
-    /// Releases the leases of `id` that none of its endpoints has. No lease may be taken for it concurrently.
+    /// Releases the leases of `id` that none of its endpoints has. No lease may be taken for it
+    /// concurrently.
     pub(crate) fn unlease_strays(&self, id: &str) -> Result<()> {
         let endpoints = self.endpoints_of(id)?;
         let lease = |of: &Endpoint| self.leases_of(&of.network_id).join(of.ip.to_string());
@@ -402,7 +406,8 @@ fn short(id: &str) -> &str {
     id.get(..12).unwrap_or(id)
 }
 
-/// A lease is a symlink to its owner's id, so it is created atomically with its owner, and only one caller succeeds.
+/// A lease is a symlink to its owner's id, so it is created atomically with its owner, and only one
+/// caller succeeds.
 fn claim(file: &Path, id: &str) -> Result<bool> {
     match symlink(id, file) {
         Ok(()) => Ok(true),
@@ -416,7 +421,8 @@ pub(crate) fn lease_owner(file: &Path) -> Option<String> {
     Some(fs::read_link(file).ok()?.display().to_string())
 }
 
-/// Makes a directory, with those above it, unless it is there. Only root may enter it: it has names, addresses and locks.
+/// Makes a directory, with those above it, unless it is there. Only root may enter it: it has
+/// names, addresses and locks.
 pub(crate) fn make_dir(path: &Path) -> Result<()> {
     let made = DirBuilder::new().recursive(true).mode(0o700).create(path);
     made.map_err(Error::system("create directory", path.display()))

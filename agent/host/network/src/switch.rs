@@ -1,4 +1,5 @@
-//! A switch for hosts that are network namespaces: a bridge in a namespace of its own, which can drop the packets between two of its ports.
+//! A switch for hosts that are network namespaces: a bridge in a namespace of its own, which can
+//! drop the packets between two of its ports.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -13,7 +14,8 @@ use crate::nft::clause::Clause;
 use crate::nft::table::{Chain, Datum, Element, Hook, NAME, Point, Set, Table, Type};
 use crate::nft::wire::Family;
 
-/// A bridge in a network namespace of its own, by descriptors of that namespace: it is there as long as the namespace.
+/// A bridge in a network namespace of its own, by descriptors of that namespace: it is there as
+/// long as the namespace.
 pub struct Switch {
     netns: OwnedFd,
     route: Route,
@@ -67,8 +69,8 @@ impl Switch {
         })
     }
 
-    /// Connects a host: a veth pair whose one end is a port here and whose other end is the host's link, with its
-    /// address and up.
+    /// Connects a host: a veth pair whose one end is a port here and whose other end is the host's
+    /// link, with its address and up.
     pub fn plug(&mut self, plug: &Plug<'_>) -> Result<()> {
         check_link_name(plug.port)?;
         check_link_name(plug.link)?;
@@ -90,9 +92,11 @@ impl Switch {
         self.route.notice_carrier(plug.port)
     }
 
-    /// Silently drops all IPv4 packets between the ports of these pairs, in both directions. Earlier cuts that are not listed are removed.
+    /// Silently drops all IPv4 packets between the ports of these pairs, in both directions.
+    /// Earlier cuts that are not listed are removed.
     ///
-    /// ARP still passes. Otherwise a host would get "no route to host" from its own kernel after three seconds, unlike in a partition behind a router.
+    /// ARP still passes. Otherwise a host would get "no route to host" from its own kernel after
+    /// three seconds, unlike in a partition behind a router.
     pub fn cut(&self, pairs: &BTreeSet<(String, String)>) -> Result<()> {
         let table = cut_table(pairs);
         Netns::enter(self.netns.as_fd(), || Nft::open()?.replace(&table))

@@ -1,4 +1,5 @@
-//! Kernel settings, changed on demand. The old values of host-wide settings are saved, so that they can be restored.
+//! Kernel settings, changed on demand. The old values of host-wide settings are saved, so that they
+//! can be restored.
 
 use std::fs;
 use std::io;
@@ -18,7 +19,8 @@ const FORWARD_IPV6: &str = "net/ipv6/conf/all/forwarding";
 /// The settings of each link.
 const LINKS: &str = "net/ipv6/conf";
 
-/// Configures a link whose endpoints are routed through this host: allows asymmetric routes, and sends no ICMP redirects. The settings are removed with the link.
+/// Configures a link whose endpoints are routed through this host: allows asymmetric routes, and
+/// sends no ICMP redirects. The settings are removed with the link.
 pub fn routed(link: &str) -> Result<()> {
     for (setting, value) in [
         ("forwarding", "1"),
@@ -30,7 +32,9 @@ pub fn routed(link: &str) -> Result<()> {
     Ok(())
 }
 
-/// Turns off reverse path filtering on a link, for packets that another host forwards and whose replies return through it. If the host filters on all links, loose mode is the most that can be set.
+/// Turns off reverse path filtering on a link, for packets that another host forwards and whose
+/// replies return through it. If the host filters on all links, loose mode is the most that can be
+/// set.
 pub fn any_source(link: &str) -> Result<()> {
     let everywhere = read("net/ipv4/conf/all/rp_filter");
     let checked = everywhere.is_ok_and(|value| value != "0");
@@ -53,7 +57,8 @@ pub fn has_ipv6() -> bool {
     read("net/ipv6/conf/all/disable_ipv6").is_ok_and(|disabled| disabled == "0")
 }
 
-/// Enables IPv6 on one of our links, without router advertisements, redirects or duplicate address detection.
+/// Enables IPv6 on one of our links, without router advertisements, redirects or duplicate address
+/// detection.
 pub fn with_ipv6(link: &str) -> Result<()> {
     for (setting, value) in [
         ("accept_ra", "0"),
@@ -66,7 +71,8 @@ pub fn with_ipv6(link: &str) -> Result<()> {
     Ok(())
 }
 
-/// Enables IPv6 forwarding. Links that accept router advertisements keep doing so, which the kernel would otherwise stop.
+/// Enables IPv6 forwarding. Links that accept router advertisements keep doing so, which the kernel
+/// would otherwise stop.
 pub(crate) fn forward_ipv6(marks: &Path) -> Result<()> {
     const ALSO_AS_ROUTER: &str = "2";
     if read(FORWARD_IPV6).is_ok_and(|value| value == "0") {
@@ -84,7 +90,8 @@ pub(crate) fn forward_ipv6(marks: &Path) -> Result<()> {
     change(FORWARD_IPV6, "1", marks)
 }
 
-/// Keeps IPv6 (and its duplicate address detection) off a link. A kernel without IPv6 has nothing to do.
+/// Keeps IPv6 (and its duplicate address detection) off a link. A kernel without IPv6 has nothing
+/// to do.
 pub fn without_ipv6(link: &str) -> Result<()> {
     match write(&format!("net/ipv6/conf/{link}/disable_ipv6"), "1") {
         Err(Error::System { source, .. }) if source.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -92,7 +99,8 @@ pub fn without_ipv6(link: &str) -> Result<()> {
     }
 }
 
-/// Whether bridged frames pass through the IP hooks (`br_netfilter`), which then short-cuts translated packets.
+/// Whether bridged frames pass through the IP hooks (`br_netfilter`), which then short-cuts
+/// translated packets.
 pub(crate) fn bridges_call_iptables() -> bool {
     read("net/bridge/bridge-nf-call-iptables").is_ok_and(|value| value == "1")
 }

@@ -13,7 +13,8 @@ pub(crate) struct Target<'a> {
     pub(crate) address: SocketAddrV4,
 }
 
-/// The targets of all published ports, the newest last. A port has several if they are of one group. `key` identifies a port of the host.
+/// The targets of all published ports, the newest last. A port has several if they are of one
+/// group. `key` identifies a port of the host.
 pub(crate) fn targets<K: Ord>(
     endpoints: &[Endpoint],
     key: impl Fn(&PortMapping) -> K,

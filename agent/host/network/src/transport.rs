@@ -1,7 +1,9 @@
-//! How packets of the cluster's networks go to other hosts: by one of two VXLAN links. One carries them as they are, the other one within an
-//! encrypted tunnel. A packet's link tells how it came, and its answer goes back the same way.
+//! How packets of the cluster's networks go to other hosts: by one of two VXLAN links. One carries
+//! them as they are, the other one within an encrypted tunnel. A packet's link tells how it came,
+//! and its answer goes back the same way.
 //!
-//! The crate `fabric` sets these links up. They are defined here because a host's own bridges, tables and firewalls refer to them.
+//! The crate `fabric` sets these links up. They are defined here because a host's own bridges,
+//! tables and firewalls refer to them.
 
 use std::net::Ipv4Addr;
 
@@ -17,8 +19,8 @@ pub const ENCRYPTED_LINK: &str = "mini-vxe";
 pub const TUNNEL_LINK: &str = "mini-wg";
 /// The UDP port of the encrypted link's packets, which are never seen outside of the tunnel.
 pub const INNER_PORT: u16 = 7948;
-/// The UDP port of the tunnel: beside the gossip's, below the ephemeral ports, and not WireGuard's usual one, on which a host may have a tunnel
-/// of its own.
+/// The UDP port of the tunnel: beside the gossip's, below the ephemeral ports, and not WireGuard's
+/// usual one, on which a host may have a tunnel of its own.
 pub const TUNNEL_PORT: u16 = 7947;
 /// The least that a link with IPv6 has to carry, in bytes (RFC 8200).
 pub const IPV6_MIN_MTU: u32 = 1280;
@@ -27,7 +29,8 @@ pub const IPV6_MIN_MTU: u32 = 1280;
 const VXLAN_PORT: u16 = 4789;
 /// Bytes that a frame in a packet takes: outer IPv4 (20), UDP (8), VXLAN (8), inner Ethernet (14).
 const VXLAN_OVERHEAD: u32 = 50;
-/// Bytes that a packet in the tunnel takes: outer IPv4 (20), UDP (8), header (16) and authentication tag (16) of WireGuard.
+/// Bytes that a packet in the tunnel takes: outer IPv4 (20), UDP (8), header (16) and
+/// authentication tag (16) of WireGuard.
 const TUNNEL_OVERHEAD: u32 = 60;
 /// The least that an IPv4 link carries, in bytes.
 const IPV4_MIN_MTU: u32 = 68;
@@ -69,7 +72,8 @@ impl Transport {
         }
     }
 
-    /// The VXLAN network identifier. Docker Swarm uses numbers from 4096 on for its networks, on the same port as the plain link.
+    /// The VXLAN network identifier. Docker Swarm uses numbers from 4096 on for its networks, on
+    /// the same port as the plain link.
     pub fn vni(self) -> u32 {
         match self {
             Transport::Plain => 0x6d_696e,

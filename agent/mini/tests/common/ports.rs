@@ -4,8 +4,9 @@ use std::net::TcpListener;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 
-/// An unused port, which no other test gets. It is below the range from which the kernel picks ports (ip(7)): a port that was found by
-/// binding port 0 can be given to another socket before the program listens on it.
+/// An unused port, which no other test gets. It is below the range from which the kernel picks
+/// ports (ip(7)): a port that was found by binding port 0 can be given to another socket before the
+/// program listens on it.
 pub(crate) fn free_port() -> u16 {
     let claim = |port: &u16| -> std::io::Result<()> {
         let name = SocketAddr::from_abstract_name(format!("mini-test-port-{port}"))?;
@@ -15,7 +16,8 @@ pub(crate) fn free_port() -> u16 {
         std::mem::forget(claimed);
         Ok(())
     };
-    // Tests that follow each other get different ports, so that connections in TIME_WAIT don't matter.
+    // Tests that follow each other get different ports, so that connections in TIME_WAIT don't
+    // matter.
     let first = 20_000 + (std::process::id() % 1000) as u16 * 10;
     (first..32_768)
         .find(|port| claim(port).is_ok())

@@ -57,8 +57,8 @@ async fn ruby_sees_no_forged_headers() {
     sees_no_forged_headers("ruby", &[], RUBY).await;
 }
 
-/// Sends forged headers to an application that answers with its `HTTP_` variables. The last number in the first line of its standard error
-/// is its port.
+/// Sends forged headers to an application that answers with its `HTTP_` variables. The last number
+/// in the first line of its standard error is its port.
 async fn sees_no_forged_headers(interpreter: &str, options: &[&str], application: &str) {
     let directory = tempfile::tempdir().expect("a directory");
     let script = directory.path().join("application");

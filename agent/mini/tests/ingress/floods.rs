@@ -1,6 +1,7 @@
 //! Floods from one address: they take little memory, and another client is still answered.
 //!
-//! `MINI_FLOOD=10500` sets the number of connections (for HTTP/2: a 25th of it). With `--nocapture`, each test prints what it has measured.
+//! `MINI_FLOOD=10500` sets the number of connections (for HTTP/2: a 25th of it). With
+//! `--nocapture`, each test prints what it has measured.
 
 use std::time::Duration;
 
@@ -51,7 +52,8 @@ fn connections() -> usize {
     std::env::var("MINI_FLOOD").map_or(2000, |count| count.parse().expect("a number"))
 }
 
-/// Sends `bytes` on each of so many connections and leaves them open, while another client sends requests.
+/// Sends `bytes` on each of so many connections and leaves them open, while another client sends
+/// requests.
 async fn check(bytes: &[u8], connections: usize) {
     let mut files = getrlimit(Resource::Nofile);
     files.current = files.maximum;

@@ -60,7 +60,8 @@ async fn rolling_replacement_under_load_loses_nothing() {
     let mut version = 1;
     for round in 0..6 {
         tasks[0].works().await;
-        // The sequence of an update: the new one serves, the old one drains, the old one dies abruptly.
+        // The sequence of an update: the new one serves, the old one drains, the old one dies
+        // abruptly.
         tasks.push(App::start(&format!("new-{round}")).await);
         version += 1;
         ingress.serve(version, port, ready(&tasks)).await;

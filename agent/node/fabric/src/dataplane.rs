@@ -1,4 +1,5 @@
-//! The fabric in the kernel: links, tables, flows; and the snapshot from which a restarted daemon continues.
+//! The fabric in the kernel: links, tables, flows; and the snapshot from which a restarted daemon
+//! continues.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -44,15 +45,17 @@ pub struct Dataplane {
 
 const NO_IPV6: &str = "this host has no IPv6 (net.ipv6.conf.all.disable_ipv6): tasks and containers here have only IPv4 addresses";
 
-/// How many withdrawn backends are remembered. The managers learn of a death long before it drops out.
+/// How many withdrawn backends are remembered. The managers learn of a death long before it drops
+/// out.
 const WITHDRAWN: usize = 1000;
-/// How long other hosts may still send to a dead backend after the managers know of its death. Its address is not reused
-/// for longer.
+/// How long other hosts may still send to a dead backend after the managers know of its death. Its
+/// address is not reused for longer.
 const UNTIL_ALL_KNOW: Duration = Duration::from_secs(20);
 
 impl Dataplane {
-    /// Opens the fabric of this host, which encrypts with this key. Repairs the kernel's tables and links at once if they were changed
-    /// while the daemon was not running. If the repair fails, the next [`program`](Dataplane::program) returns the error.
+    /// Opens the fabric of this host, which encrypts with this key. Repairs the kernel's tables and
+    /// links at once if they were changed while the daemon was not running. If the repair fails,
+    /// the next [`program`](Dataplane::program) returns the error.
     pub fn open(networks: &Networks, key: PrivateKey) -> Result<Dataplane> {
         let mut dataplane = Dataplane {
             networks: networks.clone(),
@@ -84,9 +87,10 @@ impl Dataplane {
         networks.run_dir().join(snapshot::FILE).exists()
     }
 
-    /// Programs the kernel for this fabric, without backends that were withdrawn. New connections follow it when this
-    /// returns; established ones stay where they are, unless their backend is gone. Returns warnings for people,
-    /// one sentence each. What the kernel lacks is also in [`problems`](Dataplane::problems).
+    /// Programs the kernel for this fabric, without backends that were withdrawn. New connections
+    /// follow it when this returns; established ones stay where they are, unless their backend is
+    /// gone. Returns warnings for people, one sentence each. What the kernel lacks is also in
+    /// [`problems`](Dataplane::problems).
     ///
     /// After an error, everything else is programmed, and the next call tries the rest again.
     pub fn program(&mut self, fabric: &Fabric) -> Result<Vec<String>> {
@@ -112,7 +116,8 @@ impl Dataplane {
             // Before a packet of the network can leave, the tables must drop what is not encrypted.
             self.tables.put(self.desired_tables(&left))?;
         }
-        // Hosts come before the backends on them. An error of the links must not stop backends that can be reached.
+        // Hosts come before the backends on them. An error of the links must not stop backends that
+        // can be reached.
         let linked = self.links.program(&left);
         self.update_refused();
         let is_first = self.programmed.is_none();
@@ -130,8 +135,8 @@ impl Dataplane {
         Ok(warnings)
     }
 
-    /// Compares the kernel's tables and links with the wanted state, and repairs them if they differ. Call it from time to time. Returns
-    /// warnings for people, one sentence each.
+    /// Compares the kernel's tables and links with the wanted state, and repairs them if they
+    /// differ. Call it from time to time. Returns warnings for people, one sentence each.
     pub fn resync(&mut self) -> Result<Vec<String>> {
         let Some(programmed) = self.programmed.clone() else {
             return Ok(Vec::new());
@@ -167,8 +172,9 @@ impl Dataplane {
         all
     }
 
-    /// Removes a backend that has died on this host, even if the managers do not know it yet: it gets no new
-    /// connections. Those that it has are kept while it may still deliver what it had written.
+    /// Removes a backend that has died on this host, even if the managers do not know it yet: it
+    /// gets no new connections. Those that it has are kept while it may still deliver what it had
+    /// written.
     pub fn withdraw(&mut self, backend: &str) -> Result<()> {
         if !self.withdrawn.iter().any(|known| known == backend) {
             self.withdrawn.push(backend.to_owned());
@@ -275,7 +281,8 @@ impl Dataplane {
         }
     }
 
-    /// Notes which withdrawn backends are no longer in the managers' fabric. Returns their addresses.
+    /// Notes which withdrawn backends are no longer in the managers' fabric. Returns their
+    /// addresses.
     fn note_known_deaths(&mut self, fabric: &Fabric) -> BTreeSet<IpAddr> {
         let now = Instant::now();
         self.dead_addresses

@@ -1,4 +1,5 @@
-//! Backends that are gone, and whose connections are kept for a while: some still deliver data, and a host that was taken for dead may not be.
+//! Backends that are gone, and whose connections are kept for a while: some still deliver data, and
+//! a host that was taken for dead may not be.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -9,9 +10,11 @@ use crate::model::Host;
 
 /// How long the last bytes of a drained backend may be on their way.
 const LAST_BYTES: Duration = Duration::from_secs(5);
-/// How long a backend may deliver to slow clients what it had written before its end: a little longer than its network stays for that.
+/// How long a backend may deliver to slow clients what it had written before its end: a little
+/// longer than its network stays for that.
 const DELIVERY: Duration = Duration::from_secs(35);
-/// How long the connections of a lost backend are kept at least. Clients send again after 0.2, 0.6, 1.4 and 3 s.
+/// How long the connections of a lost backend are kept at least. Clients send again after 0.2, 0.6,
+/// 1.4 and 3 s.
 const LOST: Duration = Duration::from_secs(2);
 /// How long a host may take to answer.
 const ANSWER: Duration = Duration::from_millis(250);
@@ -66,8 +69,8 @@ impl DepartedBackends {
         self.departures.insert(address, departure);
     }
 
-    /// Adds a backend that served until now, on this host. If the host is not silent, only the backend has ended, and what it had written is still
-    /// delivered.
+    /// Adds a backend that served until now, on this host. If the host is not silent, only the
+    /// backend has ended, and what it had written is still delivered.
     pub(crate) fn add_lost(&mut self, address: IpAddr, host: &Host, now: Instant) {
         let is_silent = self.silent_hosts.contains_key(&host.number);
         let departure = Departure {
@@ -78,7 +81,8 @@ impl DepartedBackends {
         self.departures.insert(address, departure);
     }
 
-    /// Takes out the backends whose time is over. Backends that are `back` keep their connections, and so do those on hosts that are alive.
+    /// Takes out the backends whose time is over. Backends that are `back` keep their connections,
+    /// and so do those on hosts that are alive.
     pub(crate) fn take_expired(
         &mut self,
         back: &BTreeSet<IpAddr>,

@@ -8,8 +8,8 @@ use network::conntrack::{self, Flow, FlowFilter};
 use network::netlink::Route;
 use network::{Protocol, Result};
 
-/// How many connections these addresses of this host serve: TCP connections that can still carry data, and UDP flows in which something was sent
-/// in the last seconds.
+/// How many connections these addresses of this host serve: TCP connections that can still carry
+/// data, and UDP flows in which something was sent in the last seconds.
 pub fn open(addresses: &BTreeSet<IpAddr>) -> Result<usize> {
     let lifetime = number("nf_conntrack_udp_timeout_stream").unwrap_or(UDP_LIFETIME);
     conntrack::count(FlowFilter::AnsweredBy(addresses), |flow| {
@@ -17,8 +17,9 @@ pub fn open(addresses: &BTreeSet<IpAddr>) -> Result<usize> {
     })
 }
 
-/// Deletes the flows to dead backends, except connections that both sides have closed: the kernel replaces these
-/// when their client connects again. The clients' next packets go to another backend, which may reset the connection.
+/// Deletes the flows to dead backends, except connections that both sides have closed: the kernel
+/// replaces these when their client connects again. The clients' next packets go to another
+/// backend, which may reset the connection.
 pub(crate) fn forget_dead(addresses: &BTreeSet<IpAddr>) -> Result<()> {
     if addresses.is_empty() {
         return Ok(());
@@ -27,8 +28,8 @@ pub(crate) fn forget_dead(addresses: &BTreeSet<IpAddr>) -> Result<()> {
     conntrack::forget(FlowFilter::AnsweredBy(addresses), |flow| !is_kept(flow))
 }
 
-/// The same for backends that have ended, and may still deliver what they had written: connections that the backend
-/// has not closed, or whose client has not acknowledged that, are kept too.
+/// The same for backends that have ended, and may still deliver what they had written: connections
+/// that the backend has not closed, or whose client has not acknowledged that, are kept too.
 pub(crate) fn forget_ended(addresses: &BTreeSet<IpAddr>) -> Result<()> {
     if addresses.is_empty() {
         return Ok(());
@@ -41,8 +42,8 @@ fn may_deliver(flow: &Flow) -> bool {
     flow.tcp_state.is_some_and(|state| kept.contains(&state))
 }
 
-/// Deletes the flows to backends that are just gone, except connections in which both sides have sent something: their last
-/// packets may still be on their way.
+/// Deletes the flows to backends that are just gone, except connections in which both sides have
+/// sent something: their last packets may still be on their way.
 pub(crate) fn forget_unanswered(addresses: &BTreeSet<IpAddr>) -> Result<()> {
     if addresses.is_empty() {
         return Ok(());
@@ -52,7 +53,9 @@ pub(crate) fn forget_unanswered(addresses: &BTreeSet<IpAddr>) -> Result<()> {
     conntrack::forget(FlowFilter::Udp, is_theirs)
 }
 
-/// Deletes the flows to published ports of this host that have no backend, since the port or the address came after their first packet: UDP flows, and unanswered connections. These last for two minutes, and a client that uses the same port again would be refused.
+/// Deletes the flows to published ports of this host that have no backend, since the port or the
+/// address came after their first packet: UDP flows, and unanswered connections. These last for two
+/// minutes, and a client that uses the same port again would be refused.
 pub(crate) fn forget_unpublished(ports: &BTreeSet<(Protocol, u16)>) -> Result<()> {
     if ports.is_empty() {
         return Ok(());

@@ -32,7 +32,8 @@ impl fmt::Debug for PrivateKey {
 }
 
 impl PrivateKey {
-    /// Reads the key in a file, which is created with a new one if there is none. Two callers at the same time get the same key.
+    /// Reads the key in a file, which is created with a new one if there is none. Two callers at
+    /// the same time get the same key.
     pub fn load_or_create(file: &Path) -> io::Result<PrivateKey> {
         loop {
             match fs::read(file) {

@@ -1,9 +1,11 @@
 #![forbid(unsafe_code)]
-//! What the hosts of a cluster share: overlay networks and balanced services, in the kernel of one host.
+//! What the hosts of a cluster share: overlay networks and balanced services, in the kernel of one
+//! host.
 //!
-//! The caller describes the cluster as a [`Fabric`]. A [`Dataplane`] programs the kernel for it: a VXLAN link, another one within a tunnel for encrypted
-//! networks, routes to each host's slices, and an nftables table that keeps networks apart and balances connections. Endpoints and the bridges that they
-//! are on belong to the crate `network`.
+//! The caller describes the cluster as a [`Fabric`]. A [`Dataplane`] programs the kernel for it: a
+//! VXLAN link, another one within a tunnel for encrypted networks, routes to each host's slices,
+//! and an nftables table that keeps networks apart and balances connections. Endpoints and the
+//! bridges that they are on belong to the crate `network`.
 //!
 //! # A request to a published port
 //!
@@ -22,18 +24,25 @@
 //! client ◀── node1
 //! ```
 //!
-//! - **One device, with routes.** All networks of the cluster use one VXLAN device per node. The range of a network is divided into *slices*, which the allocator
-//!   gives to nodes on demand; each slice is a route. Each other node takes one forwarding entry and one neighbour entry, however many networks and tasks there
-//!   are. The nftables table keeps networks apart: a packet must come from the slice of its bridge, and may go to its own network, to a balanced service of it, or
-//!   out.
-//! - **Encrypted networks use a second VXLAN device**, `mini-vxe`, inside the WireGuard tunnel `mini-wg`. The device shows which way a packet came, and the answer
-//!   takes the same way. The kernel encrypts; the tunnel knows only nodes. The device is bound to the tunnel, and the table
+//! - **One device, with routes.** All networks of the cluster use one VXLAN device per node. The
+//!   range of a network is divided into *slices*, which the allocator gives to nodes on demand;
+//!   each slice is a route. Each other node takes one forwarding entry and one neighbour entry,
+//!   however many networks and tasks there are. The nftables table keeps networks apart: a packet
+//!   must come from the slice of its bridge, and may go to its own network, to a balanced service
+//!   of it, or out.
+//! - **Encrypted networks use a second VXLAN device**, `mini-vxe`, inside the WireGuard tunnel
+//!   `mini-wg`. The device shows which way a packet came, and the answer takes the same way. The
+//!   kernel encrypts; the tunnel knows only nodes. The device is bound to the tunnel, and the table
 //!   drops packets that take another way.
-//! - **A task has one address and no neighbours** (`/32`, with the gateway on the link). All its packets are routed, also to a task on the same bridge, so
-//!   translated addresses are always translated back.
-//! - **The kernel's state is computed** from a `Fabric` (own host, peers, networks, services). `Dataplane` sends the difference to the last state as one netlink
-//!   transaction. A restarted daemon continues from a snapshot, and every 30 s the kernel is compared. Nothing is removed when the daemon ends.
-//! - **Endpoints are computed, never stored** (`orchestrator::endpoints`): the tasks that can receive requests and are not being taken out.
+//! - **A task has one address and no neighbours** (`/32`, with the gateway on the link). All its
+//!   packets are routed, also to a task on the same bridge, so translated addresses are always
+//!   translated back.
+//! - **The kernel's state is computed** from a `Fabric` (own host, peers, networks, services).
+//!   `Dataplane` sends the difference to the last state as one netlink transaction. A restarted
+//!   daemon continues from a snapshot, and every 30 s the kernel is compared. Nothing is removed
+//!   when the daemon ends.
+//! - **Endpoints are computed, never stored** (`orchestrator::endpoints`): the tasks that can
+//!   receive requests and are not being taken out.
 //!
 //! # Where is it?
 //!

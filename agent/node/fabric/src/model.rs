@@ -1,4 +1,5 @@
-//! The desired state of the networks that this host shares with other hosts. Plain data, which other files turn into links, routes and rules.
+//! The desired state of the networks that this host shares with other hosts. Plain data, which
+//! other files turn into links, routes and rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -59,7 +60,8 @@ pub struct Overlay {
     /// Whether packets between hosts are encrypted.
     #[serde(default)]
     pub encrypted: bool,
-    /// The first 96 bits of its IPv6 addresses, which end in the IPv4 addresses; none if it has no IPv6.
+    /// The first 96 bits of its IPv6 addresses, which end in the IPv4 addresses; none if it has no
+    /// IPv6.
     #[serde(default)]
     pub ipv6: Option<Ipv6Addr>,
     /// Slices and the number of the host that each is routed to, this one included.

@@ -1,5 +1,6 @@
-//! Services that lost their last backend a moment ago: it has died, or gives way to others. New connections to them are not refused: their packets are
-//! dropped, so clients try again, and the next backend answers. Pure.
+//! Services that lost their last backend a moment ago: it has died, or gives way to others. New
+//! connections to them are not refused: their packets are dropped, so clients try again, and the
+//! next backend answers. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -7,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use crate::model::{Backend, Fabric};
 
-/// How long no connection is refused. Clients try again after 1 and 3 s, and it takes no longer to start a task whose image is there.
+/// How long no connection is refused. Clients try again after 1 and 3 s, and it takes no longer to
+/// start a task whose image is there.
 const GRACE_PERIOD: Duration = Duration::from_secs(4);
 
 /// Those services.
@@ -23,7 +25,8 @@ struct Outage {
 }
 
 impl Outages {
-    /// Adds the services that a change leaves without backends, and removes those that have some again.
+    /// Adds the services that a change leaves without backends, and removes those that have some
+    /// again.
     pub(crate) fn update(&mut self, before: &Fabric, after: &Fabric, now: Instant) {
         self.by_service.retain(|id, outage| {
             let service = after.services.get(id);
@@ -43,7 +46,8 @@ impl Outages {
         }
     }
 
-    /// Gives those services their last backends back. Returns the addresses of these: packets to them are to be dropped.
+    /// Gives those services their last backends back. Returns the addresses of these: packets to
+    /// them are to be dropped.
     pub(crate) fn restore_backends(&self, fabric: &mut Fabric, now: Instant) -> BTreeSet<Ipv4Addr> {
         let mut addresses = BTreeSet::new();
         for (id, outage) in self.by_service.iter().filter(|(_, it)| now < it.until) {

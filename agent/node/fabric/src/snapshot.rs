@@ -1,5 +1,5 @@
-//! What was programmed last, on disk until reboot. A restarted daemon knows from it what is in the kernel, and keeps it up
-//! before any manager has answered.
+//! What was programmed last, on disk until reboot. A restarted daemon knows from it what is in the
+//! kernel, and keeps it up before any manager has answered.
 
 use std::fs::{self, DirBuilder};
 use std::io;

@@ -1,4 +1,5 @@
-//! The fabric's nftables tables in the kernel. Tracks their content, and whether another program may have changed it.
+//! The fabric's nftables tables in the kernel. Tracks their content, and whether another program
+//! may have changed it.
 
 use std::time::{Duration, Instant};
 
@@ -20,14 +21,15 @@ pub(crate) struct Tables {
     nft: Nft,
     /// What they contain, if that is known.
     known: Option<DesiredTables>,
-    /// The generation of nftables after our last change: while it is the same, no other program has changed
-    /// anything.
+    /// The generation of nftables after our last change: while it is the same, no other program has
+    /// changed anything.
     generation: Option<u32>,
     /// What the kernel has refused of each table.
     refused: [RefusedElements; 2],
 }
 
-/// The pause before refused elements are tried again, doubled each time. Each try writes the whole table, and notifies every process that watches it.
+/// The pause before refused elements are tried again, doubled each time. Each try writes the whole
+/// table, and notifies every process that watches it.
 const FIRST_PAUSE: Duration = Duration::from_secs(30);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30 * 60);
 
@@ -113,8 +115,8 @@ impl Tables {
         Ok(())
     }
 
-    /// The same, after checking what the kernel has. Returns whether another program had changed the
-    /// tables.
+    /// The same, after checking what the kernel has. Returns whether another program had changed
+    /// the tables.
     pub(crate) fn reconcile(&mut self, wanted: DesiredTables) -> Result<bool> {
         let now = self.nft.generation()?;
         // After an error the state is unknown, and everything is written.
@@ -137,7 +139,8 @@ impl Tables {
         removed.and(self.remove_ip6().map(drop))
     }
 
-    /// Writes a table. Returns what the kernel has refused, which is removed from `wanted`. `pause` is the one before this try, if it is not the first.
+    /// Writes a table. Returns what the kernel has refused, which is removed from `wanted`. `pause`
+    /// is the one before this try, if it is not the first.
     fn write(
         &mut self,
         known: Option<&Table>,

@@ -1,4 +1,5 @@
-//! Configures the kernel's WireGuard over generic netlink (`linux/wireguard.h`, `linux/genetlink.h`).
+//! Configures the kernel's WireGuard over generic netlink (`linux/wireguard.h`,
+//! `linux/genetlink.h`).
 
 use std::collections::BTreeSet;
 use std::io;
@@ -94,7 +95,8 @@ impl Wireguard {
         })
     }
 
-    /// Gives the tunnel's link this key and exactly these peers. Peers that it has already keep their sessions.
+    /// Gives the tunnel's link this key and exactly these peers. Peers that it has already keep
+    /// their sessions.
     pub(crate) fn configure(&self, key: &PrivateKey, peers: &BTreeSet<Peer>) -> Result<()> {
         let failed = || Error::system("configure wireguard link", TUNNEL_LINK);
         let known = self.known_peers().map_err(failed())?;
@@ -128,7 +130,8 @@ fn keys(bytes: &[u8]) -> BTreeSet<PublicKey> {
     keys.collect()
 }
 
-/// The link's configuration, in as many messages as it takes. Peers are removed first: another one may get their address.
+/// The link's configuration, in as many messages as it takes. Peers are removed first: another one
+/// may get their address.
 fn device_messages(
     key: &PrivateKey,
     peers: &BTreeSet<Peer>,

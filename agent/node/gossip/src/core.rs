@@ -1,4 +1,5 @@
-//! The SWIM protocol without clock and sockets: messages and the time are inputs, messages to send and the state of nodes are outputs.
+//! The SWIM protocol without clock and sockets: messages and the time are inputs, messages to send
+//! and the state of nodes are outputs.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -70,8 +71,8 @@ impl Core {
         }
     }
 
-    /// Handles a message. Invalid ones are ignored, and so are those with a node whose life starts after `latest`, because no later life could replace
-    /// it.
+    /// Handles a message. Invalid ones are ignored, and so are those with a node whose life starts
+    /// after `latest`, because no later life could replace it.
     pub(crate) fn receive(&mut self, now: Duration, latest: u64, message: &[u8]) {
         let nodes = mentioned_nodes(message).unwrap_or_default();
         if nodes.is_empty() || nodes.iter().any(|node| node.life > latest) {
@@ -101,7 +102,8 @@ impl Core {
         self.schedule(now);
     }
 
-    /// Others may know a later life at this address, for example after the clock was set back. The latest life wins, so this node starts a later one.
+    /// Others may know a later life at this address, for example after the clock was set back. The
+    /// latest life wins, so this node starts a later one.
     fn refute<'a>(&mut self, known: impl Iterator<Item = &'a Node>) {
         let own = self.foca.identity().clone();
         let others = known.filter(|node| node.address == own.address && **node != own);
@@ -152,7 +154,8 @@ impl Core {
         self.timers.keys().next().map(|(due, _)| *due)
     }
 
-    /// Removes a suspicion from before this node's current life, because no node will confirm or refute it. The node counts as alive, and is probed like any other.
+    /// Removes a suspicion from before this node's current life, because no node will confirm or
+    /// refute it. The node counts as alive, and is probed like any other.
     fn clear_suspicion(&mut self, node: Node, incarnation: Incarnation) {
         let suspicion = Member::new(node.clone(), incarnation, State::Suspect);
         let stands = {
@@ -345,7 +348,8 @@ mod tests {
         world.until(2, Liveness::Alive, 15_000);
         world.run(Duration::from_secs(3));
         assert_eq!(world.seen(2, 2), None);
-        // It was frozen until the others counted it as down. It learns that and starts another life.
+        // It was frozen until the others counted it as down. It learns that and starts another
+        // life.
         world.silent.insert(address(3));
         world.until(3, Liveness::Down, 3000);
         let reported = world.nodes[&address(1)].state();

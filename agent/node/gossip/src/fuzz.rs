@@ -15,12 +15,12 @@ use crate::wire::{MAX_DATAGRAM, SEAL, pack, unpack};
 /// The latest start of a life that is accepted.
 const LATEST: u64 = 1 << 40;
 
-/// Handles a datagram twice: unencrypted, and encrypted like from a node. Then runs for three seconds. Returns whether the node knows others after
-/// that.
+/// Handles a datagram twice: unencrypted, and encrypted like from a node. Then runs for three
+/// seconds. Returns whether the node knows others after that.
 ///
 /// # Panics
-/// If the unencrypted datagram is accepted, if a life is accepted that no later one could replace, or if the node sends messages that are too large
-/// or invalid.
+/// If the unencrypted datagram is accepted, if a life is accepted that no later one could replace,
+/// or if the node sends messages that are too large or invalid.
 pub fn datagram(data: &[u8]) -> bool {
     let ring = Keyring::new(Keys::from_bytes(&[7; 32], &[]).expect("a key has 32 bytes"));
     let mut now = Duration::ZERO;

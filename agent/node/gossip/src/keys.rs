@@ -1,11 +1,13 @@
-//! The keys that encrypt the gossip. When a node is removed, the key is replaced. All nodes accept both keys before any node encrypts with the new
-//! one, and for a while afterwards, so no message is lost.
+//! The keys that encrypt the gossip. When a node is removed, the key is replaced. All nodes accept
+//! both keys before any node encrypts with the new one, and for a while afterwards, so no message
+//! is lost.
 
 use std::time::Duration;
 
 use identity::GossipKey;
 
-/// How long the previous key is accepted. All nodes get the new one at once, except those that are connecting to a manager.
+/// How long the previous key is accepted. All nodes get the new one at once, except those that are
+/// connecting to a manager.
 const PREVIOUS_KEY_TIME: Duration = Duration::from_secs(15);
 
 /// The gossip keys of a cluster, which the managers distribute.
@@ -18,7 +20,8 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// Reads the current and the next key, which may be empty. `None` if the current one does not have 32 bytes.
+    /// Reads the current and the next key, which may be empty. `None` if the current one does not
+    /// have 32 bytes.
     pub fn from_bytes(current: &[u8], next: &[u8]) -> Option<Self> {
         Some(Keys {
             current: GossipKey::from_bytes(current)?,

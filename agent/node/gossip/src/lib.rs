@@ -1,13 +1,16 @@
 #![forbid(unsafe_code)]
-//! Failure detection between nodes by gossip: each node probes the others in turn, and spreads what it learns (SWIM, by `foca`). All messages are
-//! encrypted with the cluster's key, so only nodes can take part.
+//! Failure detection between nodes by gossip: each node probes the others in turn, and spreads what
+//! it learns (SWIM, by `foca`). All messages are encrypted with the cluster's key, so only nodes
+//! can take part.
 //!
-//! The results are hints, earlier than a missed heartbeat. The leader checks suspected nodes itself, and decides.
+//! The results are hints, earlier than a missed heartbeat. The leader checks suspected nodes
+//! itself, and decides.
 //!
 //! - `core`: the protocol without clock and sockets;
 //! - `links`: the nodes that only others can reach;
 //! - `keys`: encryption, and the rotation of keys;
-//! - `serve`: a UDP socket, a TCP listener (to exchange the complete state, also if datagrams are blocked), and timers;
+//! - `serve`: a UDP socket, a TCP listener (to exchange the complete state, also if datagrams are
+//!   blocked), and timers;
 //! - `pending_connections`: connections to that listener that are not authenticated yet.
 
 mod core;

@@ -1,5 +1,5 @@
-//! Finds the nodes that this one can't reach itself. SWIM counts them as alive as long as a third node
-//! reaches them, but the packets of containers take no such detour.
+//! Finds the nodes that this one can't reach itself. SWIM counts them as alive as long as a third
+//! node reaches them, but the packets of containers take no such detour.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -10,7 +10,8 @@ pub(crate) struct Node {
     pub(crate) address: SocketAddr,
     /// Its ID in the cluster; empty if only the address is known.
     pub(crate) id: String,
-    /// When the node has started, in milliseconds since 1970 (UTC), or a little later. A later life replaces earlier ones.
+    /// When the node has started, in milliseconds since 1970 (UTC), or a little later. A later life
+    /// replaces earlier ones.
     pub(crate) life: u64,
 }
 

@@ -1,5 +1,6 @@
-//! Limits TCP connections that have not proved yet that they have the key. There is a maximum, and a smaller one for each address. A new connection
-//! replaces the oldest, so silent connections can't block others.
+//! Limits TCP connections that have not proved yet that they have the key. There is a maximum, and
+//! a smaller one for each address. A new connection replaces the oldest, so silent connections
+//! can't block others.
 
 use std::net::IpAddr;
 use std::sync::{Arc, Weak};
@@ -26,7 +27,8 @@ struct PendingConnection {
 }
 
 impl PendingConnections {
-    /// Adds a connection from an address. `task` handles it, and has to drop its argument when the connection is authenticated.
+    /// Adds a connection from an address. `task` handles it, and has to drop its argument when the
+    /// connection is authenticated.
     pub(crate) fn admit<T>(&mut self, from: IpAddr, task: impl FnOnce(Arc<()>) -> T)
     where
         T: Future<Output = ()> + Send + 'static,

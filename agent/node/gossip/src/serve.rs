@@ -33,7 +33,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many incoming exchanges run at once.
 const MAX_SYNCS: usize = 16;
-/// How far in the future the life of another node may start. Hosts with a larger clock skew have no valid certificate.
+/// How far in the future the life of another node may start. Hosts with a larger clock skew have no
+/// valid certificate.
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Options of the gossip.
@@ -236,7 +237,8 @@ async fn send(shared: Arc<Shared>) {
         };
         let sent = !messages.is_empty();
         for (to, message) in messages {
-            // Errors are ignored, because an unreachable node does not answer, which is detected anyway.
+            // Errors are ignored, because an unreachable node does not answer, which is detected
+            // anyway.
             let sealed = shared.ring().seal(&message);
             let _ = shared.udp.send_to(&sealed, to).await;
         }
@@ -305,7 +307,8 @@ async fn sync_with(shared: &Shared, address: SocketAddr) -> io::Result<()> {
     Ok(())
 }
 
-/// Handles an incoming exchange. `unknown` is dropped when the other side has proved that it has the key.
+/// Handles an incoming exchange. `unknown` is dropped when the other side has proved that it has
+/// the key.
 async fn serve_sync(shared: &Shared, mut stream: TcpStream, unknown: Arc<()>) -> io::Result<()> {
     let heard = read_state(shared, &mut stream).await?;
     drop(unknown);

@@ -17,9 +17,11 @@ use crate::config::{self, Protocol};
 use crate::stats::{BackendStats, Counters};
 use crate::upload::Upload;
 
-/// Idle connections are closed after this time, before the five-second timeout that many servers have.
+/// Idle connections are closed after this time, before the five-second timeout that many servers
+/// have.
 const LONGEST_IDLE_MS: u64 = 4_000;
-/// A request that can't be retried uses a new connection, or one that has been idle for at most this long.
+/// A request that can't be retried uses a new connection, or one that has been idle for at most
+/// this long.
 const FRESH_MS: u64 = 1_000;
 /// How long a task is tried last after a failed connect.
 const SUSPECT_MS: u64 = 1_000;
@@ -165,7 +167,8 @@ impl Backend {
         None
     }
 
-    /// Takes a connection back whose response has been read. `keep_ms` is the task's keep-alive timeout.
+    /// Takes a connection back whose response has been read. `keep_ms` is the task's keep-alive
+    /// timeout.
     pub(crate) fn put_idle(
         &self,
         thread: usize,
@@ -257,8 +260,8 @@ pub(crate) struct Target {
     pub(crate) counters: Arc<Counters>,
 }
 
-/// Picks the task for the next attempt. Prefers, in this order: untried, ready, no recent failed connect, fewest requests. Ties go to
-/// the first from `start` on.
+/// Picks the task for the next attempt. Prefers, in this order: untried, ready, no recent failed
+/// connect, fewest requests. Ties go to the first from `start` on.
 pub(crate) fn pick<'a>(
     backends: &'a [Arc<Backend>],
     tried: &[Arc<Backend>],

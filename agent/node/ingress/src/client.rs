@@ -43,8 +43,8 @@ pub enum Error {
 /// The result of a request to an ingress.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// A connection to an ingress. It is unusable after [`Error::Talk`]: get a new one from [`Client::ensure`], and apply the
-/// configuration again.
+/// A connection to an ingress. It is unusable after [`Error::Talk`]: get a new one from
+/// [`Client::ensure`], and apply the configuration again.
 #[derive(Debug)]
 pub struct Client {
     socket: PathBuf,
@@ -57,10 +57,11 @@ pub struct Client {
 const PATIENCE: Duration = Duration::from_secs(10);
 
 impl Client {
-    /// Connects to the ingress at this socket. If none runs, starts one in the background, in its own session, with the access log
-    /// `ingress.log` beside the socket. If `binary` was upgraded, a new process replaces the running one; no connection is refused or
-    /// lost. If that fails, the old one keeps serving, and [`Applied::problems`] says why. `launcher` is a command that is given the
-    /// program and its arguments; it may be empty.
+    /// Connects to the ingress at this socket. If none runs, starts one in the background, in its
+    /// own session, with the access log `ingress.log` beside the socket. If `binary` was upgraded,
+    /// a new process replaces the running one; no connection is refused or lost. If that fails, the
+    /// old one keeps serving, and [`Applied::problems`] says why. `launcher` is a command that is
+    /// given the program and its arguments; it may be empty.
     pub async fn ensure(launcher: &[OsString], binary: &Path, socket: &Path) -> Result<Self> {
         let running = match Self::connect(socket).await {
             Ok(mut client) => client.hello().await.ok().map(|identity| (client, identity)),
@@ -146,7 +147,8 @@ impl Client {
         }
     }
 
-    /// Stops the ingress. It accepts no more connections, and requests in flight get up to 30 seconds to finish.
+    /// Stops the ingress. It accepts no more connections, and requests in flight get up to 30
+    /// seconds to finish.
     pub async fn stop(mut self) -> Result<()> {
         match self.ask(&Request::Stop).await? {
             Reply::Stopping => Ok(()),

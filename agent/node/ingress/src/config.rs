@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 /// The full configuration of an ingress. It replaces the previous one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Config {
-    /// Comes back in [`Applied`](crate::Applied) and in [`Stats`](crate::Stats): the version that is served.
+    /// Comes back in [`Applied`](crate::Applied) and in [`Stats`](crate::Stats): the version that
+    /// is served.
     pub version: u64,
     /// One per port. A second listener on a port is a [`Problem`].
     pub listeners: Vec<Listener>,
@@ -31,8 +32,8 @@ pub struct Listener {
 /// The requests of a port that go to one service; see [`Route::of`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
-    /// Lower-case host names; `*.` matches subdomains. If empty, matches all names that no other route
-    /// has.
+    /// Lower-case host names; `*.` matches subdomains. If empty, matches all names that no other
+    /// route has.
     pub hosts: Vec<String>,
     /// The path, and all below it. Begins with `/`.
     pub path_prefix: String,

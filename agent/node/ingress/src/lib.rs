@@ -1,8 +1,10 @@
 #![forbid(unsafe_code)]
-//! The HTTP ingress of a node: a reverse proxy that spreads requests over the tasks of services. It is a process of its own
-//! (`mini-ingress`), so that it outlives the daemon. A [`Client`] configures it over a socket.
+//! The HTTP ingress of a node: a reverse proxy that spreads requests over the tasks of services. It
+//! is a process of its own (`mini-ingress`), so that it outlives the daemon. A [`Client`]
+//! configures it over a socket.
 //!
-//! - [`Client::ensure`] starts the process if none runs, and puts a new one in place of an older one without a connection lost.
+//! - [`Client::ensure`] starts the process if none runs, and puts a new one in place of an older
+//!   one without a connection lost.
 //! - [`Client::apply`] tells it what to serve, and returns when it is served.
 
 mod backend;

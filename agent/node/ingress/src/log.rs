@@ -1,5 +1,5 @@
-//! The access log: a line of JSON for each request. Each thread buffers its lines and a separate thread writes them, so that no
-//! request waits for a disk.
+//! The access log: a line of JSON for each request. Each thread buffers its lines and a separate
+//! thread writes them, so that no request waits for a disk.
 
 use std::cell::RefCell;
 use std::fs::File;

@@ -39,7 +39,8 @@ pub(crate) enum Reply {
     Stats(Box<Stats>),
     /// To `Stop` and `Serving`.
     Stopping,
-    /// To `TakeOver`: the configuration, and the ports whose sockets follow in batches of [`SOCKETS_PER_MESSAGE`].
+    /// To `TakeOver`: the configuration, and the ports whose sockets follow in batches of
+    /// [`SOCKETS_PER_MESSAGE`].
     Handed(Box<HandoverState>),
     /// The request is invalid, or not allowed now.
     Refused(String),
@@ -68,8 +69,8 @@ pub(crate) struct Identity {
 pub struct Applied {
     /// The version that is served now.
     pub version: u64,
-    /// The parts that failed, such as a port in use or a certificate that doesn't match its key. The rest is served. Ports are retried
-    /// every second; [`Stats::problems`] has what is left.
+    /// The parts that failed, such as a port in use or a certificate that doesn't match its key.
+    /// The rest is served. Ports are retried every second; [`Stats::problems`] has what is left.
     #[serde(rename = "troubles")]
     pub problems: Vec<Problem>,
 }

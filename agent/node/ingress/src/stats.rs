@@ -45,8 +45,8 @@ pub struct ServiceStats {
     pub errors: u64,
     /// The number of retries.
     pub retries: u64,
-    /// Requests per bucket of [`LATENCY_CLASSES`] (not cumulative), plus an overflow bucket. Latency is measured up to the response
-    /// head.
+    /// Requests per bucket of [`LATENCY_CLASSES`] (not cumulative), plus an overflow bucket.
+    /// Latency is measured up to the response head.
     pub latency: Vec<u64>,
     /// The sum of all latencies, in seconds.
     pub latency_sum: f64,

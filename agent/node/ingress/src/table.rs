@@ -26,7 +26,8 @@ impl<T> Default for Table<T> {
 }
 
 impl<T: Clone> Table<T> {
-    /// Adds a route under each of its names. Skips and returns the names that already have a route for this path.
+    /// Adds a route under each of its names. Skips and returns the names that already have a route
+    /// for this path.
     pub(crate) fn add(&mut self, hosts: &[String], path_prefix: &str, target: &T) -> Vec<String> {
         if hosts.is_empty() {
             let added = insert(&mut self.any, path_prefix, target);
@@ -93,7 +94,8 @@ fn longest<'a, T>(paths: &'a Paths<T>, path: &str) -> Option<&'a T> {
         .map(|(_, target)| target)
 }
 
-/// The name in a `Host` header or an authority: without port and last dot, in lower case. `None` if it is invalid.
+/// The name in a `Host` header or an authority: without port and last dot, in lower case. `None` if
+/// it is invalid.
 pub(crate) fn host_name(authority: &str) -> Option<Cow<'_, str>> {
     let (name, port) = match authority.strip_prefix('[') {
         Some(rest) => {

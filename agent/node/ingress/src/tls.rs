@@ -12,7 +12,8 @@ use rustls::sign::CertifiedKey;
 
 use crate::config::Certificate;
 
-/// Builds the TLS configuration, and lists the certificates' problems. `None` if no certificate is valid.
+/// Builds the TLS configuration, and lists the certificates' problems. `None` if no certificate is
+/// valid.
 pub(crate) fn server(certificates: &[Certificate]) -> (Option<Arc<ServerConfig>>, Vec<String>) {
     let mut usable = Certificates::default();
     let mut errors = Vec::new();

@@ -71,7 +71,8 @@ impl Progress {
 }
 
 impl Upload {
-    /// Takes what has already arrived of a body, without waiting for more. Fails if that is malformed.
+    /// Takes what has already arrived of a body, without waiting for more. Fails if that is
+    /// malformed.
     pub(crate) async fn new(body: Incoming) -> Result<Self, hyper::Error> {
         if body.is_end_stream() {
             return Ok(Self::Empty);
@@ -86,7 +87,8 @@ impl Upload {
         Ok(Self::Stream(stream))
     }
 
-    /// The progress of a body that the client has not sent completely, and the number of bytes that are held of it.
+    /// The progress of a body that the client has not sent completely, and the number of bytes that
+    /// are held of it.
     pub(crate) fn incomplete(&self) -> Option<(Arc<Progress>, usize)> {
         match self {
             Self::Stream(stream) if stream.rest.is_some() => {
@@ -180,7 +182,8 @@ impl Stream {
         let Some(rest) = &mut self.rest else {
             return Poll::Ready(None);
         };
-        // Trailers end the body and are dropped: they are not filtered, and some servers merge them into the headers.
+        // Trailers end the body and are dropped: they are not filtered, and some servers merge them
+        // into the headers.
         let data = ready!(Pin::new(&mut *rest).poll_frame(context))
             .and_then(|frame| frame.map(|frame| frame.into_data().ok()).transpose());
         if matches!(data, Some(Err(_))) {

@@ -44,7 +44,8 @@ pub(crate) fn local() -> Vec<Local> {
     found
 }
 
-/// The main address of an interface: the first one that has a subnet, or else the first. The kernel lists secondary addresses last.
+/// The main address of an interface: the first one that has a subnet, or else the first. The kernel
+/// lists secondary addresses last.
 fn main_of<'a>(interface: &str, local: &'a [Local]) -> Option<&'a Local> {
     let there = local.iter().filter(|one| one.interface == interface);
     there.min_by_key(|one| one.is_single)
@@ -72,7 +73,8 @@ fn listen(text: &str, port: u16) -> Result<SocketAddr, String> {
     })
 }
 
-/// The advertised address: the given address or interface, with or without a port, or the only address of the host.
+/// The advertised address: the given address or interface, with or without a port, or the only
+/// address of the host.
 fn advertise(text: &str, listen: SocketAddr, local: &[Local]) -> Result<String, String> {
     let named = |name: &str| main_of(name, local).map(|one| one.address);
     let chosen = if text.is_empty() {
@@ -116,9 +118,11 @@ fn advertise(text: &str, listen: SocketAddr, local: &[Local]) -> Result<String, 
     Ok(chosen.to_string())
 }
 
-/// The new address of a host that advertised `advertised`, and its interface; `None` if nothing has changed. An address that no interface
-/// ever had belongs to a NAT in front of this host, and stays. A lost address is replaced by another one of the same interface, or by the
-/// `source` address of packets to the managers. When the `first` address is available again, it is used again.
+/// The new address of a host that advertised `advertised`, and its interface; `None` if nothing has
+/// changed. An address that no interface ever had belongs to a NAT in front of this host, and
+/// stays. A lost address is replaced by another one of the same interface, or by the `source`
+/// address of packets to the managers. When the `first` address is available again, it is used
+/// again.
 pub(crate) fn current(
     advertised: SocketAddr,
     first: Option<IpAddr>,
@@ -259,7 +263,8 @@ mod tests {
         check(said, "", &moved, None);
         let renamed = [("ens1", "10.0.0.1"), ("ens2", "192.0.2.7")];
         check(said, "eth0", &renamed, Some("192.0.2.7:2377 ens2"));
-        // The address of a service that moves between hosts is the last choice, and is given up when the first one is back.
+        // The address of a service that moves between hosts is the last choice, and is given up
+        // when the first one is back.
         let shared = ("eth0", "192.0.2.200");
         let two = [shared, ("eth0", "192.0.2.9")];
         check(said, "eth0", &two, Some("192.0.2.9:2377 eth0"));

@@ -89,7 +89,8 @@ impl Daemon {
         Ok(member)
     }
 
-    /// Shuts the daemon down: hands over the leadership and stops the manager. Containers keep running.
+    /// Shuts the daemon down: hands over the leadership and stops the manager. Containers keep
+    /// running.
     pub(crate) async fn shutdown(&self, hand_over: Duration) {
         let _changing = self.lock().await;
         if let Phase::Member(member) = self.phase() {

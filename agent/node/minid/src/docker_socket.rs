@@ -31,7 +31,8 @@ pub(crate) fn keep_serving(options: &Options) {
     });
 }
 
-/// Links the socket to where the worker connects for the cluster view, or removes the link of an earlier start.
+/// Links the socket to where the worker connects for the cluster view, or removes the link of an
+/// earlier start.
 fn link_for_managers(options: &Options) -> io::Result<()> {
     let link = options.run_root.join(api::DOCKER_SOCKET);
     if link.is_symlink() {

@@ -1,5 +1,5 @@
-//! The files of a node: `<data root>/cluster/` with `node.json` (identity), `state.json` (addresses), `raft/` (a manager's log and
-//! snapshots).
+//! The files of a node: `<data root>/cluster/` with `node.json` (identity), `state.json`
+//! (addresses), `raft/` (a manager's log and snapshots).
 
 use std::fs;
 use std::io;
@@ -36,7 +36,8 @@ pub(crate) struct NodeState {
     pub(crate) heartbeat_ms: u32,
     /// The Raft election timeout.
     pub(crate) election_ms: u32,
-    /// The highest feature level that was in use. Earlier versions of this program can't read these files.
+    /// The highest feature level that was in use. Earlier versions of this program can't read these
+    /// files.
     pub(crate) feature_level: u32,
 }
 
@@ -114,7 +115,8 @@ impl Files {
         remove(&self.raft())
     }
 
-    /// Deletes everything, the identity first: after a crash in between, the host belongs to no cluster.
+    /// Deletes everything, the identity first: after a crash in between, the host belongs to no
+    /// cluster.
     pub(crate) fn forget(&self) -> Result<(), String> {
         self.vault().remove().map_err(|error| error.to_string())?;
         remove(&self.directory)

@@ -1,5 +1,5 @@
-//! Runs gossip once the managers have sent the key. Reports suspected nodes to the local manager, which checks them if it leads, and to the
-//! worker, which avoids them for new connections.
+//! Runs gossip once the managers have sent the key. Reports suspected nodes to the local manager,
+//! which checks them if it leads, and to the worker, which avoids them for new connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, ToSocketAddrs};
@@ -126,12 +126,14 @@ impl Suspicions {
     }
 }
 
-/// Where others reach this node: the address that it advertises, or the one from which it reaches the managers.
+/// Where others reach this node: the address that it advertises, or the one from which it reaches
+/// the managers.
 fn own_address(advertise: &str, managers: &[String]) -> Option<IpAddr> {
     ip_of(advertise).or_else(|| source_address(managers))
 }
 
-/// The initial contacts: the managers. On a manager also other nodes, because its own address may have changed.
+/// The initial contacts: the managers. On a manager also other nodes, because its own address may
+/// have changed.
 fn seeds_of(member: &Member) -> Vec<IpAddr> {
     let mut seeds = hosts(&member.state().managers);
     if let Some(manager) = member.manager() {

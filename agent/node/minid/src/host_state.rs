@@ -15,7 +15,8 @@ use crate::repair;
 
 /// How often a manager checks whether the others know its address.
 const LOOK: Duration = Duration::from_secs(2);
-/// Memory is reported again when it differs by more than this part of it: a balloon in a virtual machine moves all the time.
+/// Memory is reported again when it differs by more than this part of it: a balloon in a virtual
+/// machine moves all the time.
 const MEMORY: i64 = 32;
 
 /// What this host reports of itself to the managers.
@@ -99,7 +100,8 @@ pub(crate) fn update_address(member: &Member) {
     }
 }
 
-/// Restarts the manager after the host's address has changed, and reports the new address to the other managers.
+/// Restarts the manager after the host's address has changed, and reports the new address to the
+/// other managers.
 pub(crate) async fn keep_manager_address(daemon: Daemon, member: Member) {
     // The id of the running manager, and its listen address.
     let mut listens = (0, String::new());

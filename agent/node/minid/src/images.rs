@@ -1,4 +1,5 @@
-//! Connects the worker's image distribution to the network: the image port, and the connections to those of other nodes.
+//! Connects the worker's image distribution to the network: the image port, and the connections to
+//! those of other nodes.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::num::NonZeroU64;

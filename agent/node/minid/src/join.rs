@@ -67,7 +67,8 @@ pub(crate) async fn request_certificate(
     }
 }
 
-/// Asks one manager after the other. Returns the errors if none can be reached, or the first refusal.
+/// Asks one manager after the other. Returns the errors if none can be reached, or the first
+/// refusal.
 async fn try_managers(
     token: &JoinToken,
     addresses: &[String],

@@ -1,6 +1,7 @@
 #![forbid(unsafe_code)]
-//! `minid`: the daemon of a cluster node. It runs a worker, and a manager if the node has that role. Decisions are made by managers
-//! (`server`) and by users, over its socket. Containers are run by its `worker`, and keep running without the daemon.
+//! `minid`: the daemon of a cluster node. It runs a worker, and a manager if the node has that
+//! role. Decisions are made by managers (`server`) and by users, over its socket. Containers are
+//! run by its `worker`, and keep running without the daemon.
 //!
 //! # Where is it?
 //!

@@ -110,7 +110,8 @@ pub(crate) fn new_raft_id() -> u64 {
     rand::rng().random_range(1..=u64::MAX >> 1)
 }
 
-/// Saves the cluster settings that the node needs at its next start: the unlock key and the Raft timing.
+/// Saves the cluster settings that the node needs at its next start: the unlock key and the Raft
+/// timing.
 async fn keep_settings(member: Member, manager: Manager) {
     let mut version = manager.replica().version();
     loop {

@@ -211,7 +211,8 @@ impl Member {
 
     /// Uses another credential from now on, on disk first.
     pub(crate) fn replace_credential(&self, credential: Credential) -> Result<(), String> {
-        // Both writers of the identity hold this lock to the end, or each could overwrite the other's change.
+        // Both writers of the identity hold this lock to the end, or each could overwrite the
+        // other's change.
         let unlock_key = lock(&self.0.unlock_key);
         self.save_identity(credential.clone(), unlock_key.as_ref())?;
         self.0

@@ -1,5 +1,5 @@
-//! The metrics of a node, over HTTP in the format of Prometheus. Those of its manager (`server`'s `metrics`) come first, where there is
-//! one.
+//! The metrics of a node, over HTTP in the format of Prometheus. Those of its manager (`server`'s
+//! `metrics`) come first, where there is one.
 //!
 //! | name | kind | labels | what |
 //! |---|---|---|---|

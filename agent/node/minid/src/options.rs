@@ -1,4 +1,5 @@
-//! The daemon's options, from the command line and the configuration file. The command line takes precedence.
+//! The daemon's options, from the command line and the configuration file. The command line takes
+//! precedence.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -31,7 +32,8 @@ const MIN_IMAGE_BANDWIDTH: u64 = 64 << 10;
     after_help = HELP
 )]
 struct Flags {
-    /// Read settings from this TOML file: options without their dashes, such as `name = "node1"` [default: /etc/mini/minid.toml, if it exists]
+    /// Read settings from this TOML file: options without their dashes, such as `name = "node1"`
+    /// [default: /etc/mini/minid.toml, if it exists]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     #[command(flatten)]
@@ -73,17 +75,21 @@ struct Settings {
     #[arg(long = "label", value_name = "KEY=VALUE")]
     #[serde(default)]
     labels: Vec<String>,
-    /// Allow HTTP and unverified certificates for this registry: HOST[:PORT]; can be repeated; always allowed on loopback
+    /// Allow HTTP and unverified certificates for this registry: HOST[:PORT]; can be repeated;
+    /// always allowed on loopback
     #[arg(long = "insecure-registry", value_name = "HOST")]
     #[serde(default, rename = "insecure-registry", alias = "insecure-registries")]
     insecure_registries: Vec<String>,
-    /// Let this group use the socket, which gives it root access [default: mini, if the group exists]
+    /// Let this group use the socket, which gives it root access [default: mini, if the group
+    /// exists]
     #[arg(long, value_name = "GROUP")]
     socket_group: Option<String>,
-    /// Serve Docker's API on this socket, such as /run/docker.sock, for the same group [default: not served]
+    /// Serve Docker's API on this socket, such as /run/docker.sock, for the same group [default:
+    /// not served]
     #[arg(long, value_name = "PATH")]
     docker_socket: Option<PathBuf>,
-    /// Choose the containers that Docker's API shows: those of this host, or of all nodes [default: host]
+    /// Choose the containers that Docker's API shows: those of this host, or of all nodes [default:
+    /// host]
     #[arg(long, value_name = "VIEW", value_parser = ["host", "cluster"])]
     docker_view: Option<String>,
     /// Serve metrics on this address, HOST:PORT, at /metrics without TLS [default: no metrics]
@@ -92,17 +98,19 @@ struct Settings {
     /// Listen for other nodes on this port when this node is a manager [default: 2377]
     #[arg(long, value_name = "PORT")]
     cluster_port: Option<u16>,
-    /// Send at most this many bytes of images per second to other nodes, such as 20m; 0 for no limit [default: 100m]
+    /// Send at most this many bytes of images per second to other nodes, such as 20m; 0 for no
+    /// limit [default: 100m]
     #[arg(long, value_name = "SIZE")]
     image_bandwidth: Option<String>,
     /// Take a snapshot after this many entries of the managers' log [default: 10000]
     #[arg(long, value_name = "N")]
     snapshot_every: Option<u64>,
-    /// Set the log level: error, warn, info, debug or trace, also for single modules: `info,server=debug`
-    /// [default: info,openraft=error,h2=error]
+    /// Set the log level: error, warn, info, debug or trace, also for single modules:
+    /// `info,server=debug` [default: info,openraft=error,h2=error]
     #[arg(long, env = "MINID_LOG", value_name = "FILTER")]
     log: Option<String>,
-    /// Serve the dashboard on this address, IP:PORT; log in with `minictl ui token` [default: not served]
+    /// Serve the dashboard on this address, IP:PORT; log in with `minictl ui token` [default: not
+    /// served]
     #[arg(long, value_name = "ADDR", help_heading = DASHBOARD)]
     ui: Option<SocketAddr>,
     /// Let its viewers run actions and open shells [default: read-only]
@@ -231,7 +239,8 @@ impl Options {
     }
 }
 
-/// The name and the labels from the options. The file is read each time, so that a new label needs no restart.
+/// The name and the labels from the options. The file is read each time, so that a new label needs
+/// no restart.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeSettings {
     /// Flags, and the file; none in tests.

@@ -1,4 +1,5 @@
-//! A manager that had to stop (a full disk, a port in use, an entry of a later version) is restarted until it runs.
+//! A manager that had to stop (a full disk, a port in use, an entry of a later version) is
+//! restarted until it runs.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The node's session with the managers: it registers, sends heartbeats, and changes its certificate or role when they ask.
+//! The node's session with the managers: it registers, sends heartbeats, and changes its
+//! certificate or role when they ask.
 
 use std::time::Duration;
 
@@ -25,13 +26,14 @@ use crate::member::{Admission, Member};
 use crate::storage::StorageScanner;
 use crate::work::WorkerStreams;
 
-/// The maximum pause before the next attempt, doubled each time. Usually an election takes less. Random, so that thousands of nodes don't
-/// reconnect at the same time.
+/// The maximum pause before the next attempt, doubled each time. Usually an election takes less.
+/// Random, so that thousands of nodes don't reconnect at the same time.
 const FIRST_PAUSE: Duration = Duration::from_millis(400);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 /// How long a manager may take to begin a session: it may be waiting for a leader itself.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often to check at least whether the certificate needs renewal: the clock may be changed meanwhile.
+/// How often to check at least whether the certificate needs renewal: the clock may be changed
+/// meanwhile.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(3600);
 /// How long a manager tries to join the group.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -86,7 +88,8 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
                 member.set_admission(Admission::Removed);
                 member.set_gossip_keys(None);
                 if member.manager().is_some() {
-                    // It was demoted before, but didn't learn that. Its data stays on disk until the node leaves.
+                    // It was demoted before, but didn't learn that. Its data stays on disk until
+                    // the node leaves.
                     let _changing = daemon.lock().await;
                     daemon.stop_manager(&member).await;
                 }
@@ -109,8 +112,8 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
     }
 }
 
-/// The last known managers. If none of them answers, their addresses may have changed: then also other nodes, because one of them may be a
-/// manager. Its certificate proves that.
+/// The last known managers. If none of them answers, their addresses may have changed: then also
+/// other nodes, because one of them may be a manager. Its certificate proves that.
 fn candidates(member: &Member, is_lost: bool) -> Vec<String> {
     let mut managers = member.state().managers;
     if is_lost {
@@ -132,8 +135,9 @@ fn certificate_ended(member: &Member) -> Option<String> {
     })
 }
 
-/// A manager and the channel to it. If it still answers after a session has ended, it is tried first: when a leader is lost, thousands of
-/// nodes reconnect, and new connections are the most expensive part.
+/// A manager and the channel to it. If it still answers after a session has ended, it is tried
+/// first: when a leader is lost, thousands of nodes reconnect, and new connections are the most
+/// expensive part.
 struct ManagerConnection {
     address: String,
     channel: Channel,
@@ -153,7 +157,8 @@ impl ManagerConnection {
         }
     }
 
-    /// Reconnects after a renewal, because a connection is only valid as long as its original certificate.
+    /// Reconnects after a renewal, because a connection is only valid as long as its original
+    /// certificate.
     fn renew(&mut self, member: &Member) {
         let serial = member.peer().serial;
         if self.serial != serial {
@@ -235,7 +240,8 @@ async fn run_one(
                     member.set_gossip_keys(keys);
                     let began_at = *level.get_or_insert(message.feature_level);
                     if began_at < message.feature_level {
-                        // The managers have kept only what they all understood when this node registered.
+                        // The managers have kept only what they all understood when this node
+                        // registered.
                         return Status::unavailable("the cluster's feature level was raised");
                     }
                     storage.ask(message.storage_query.clone());
@@ -302,8 +308,8 @@ async fn run_one(
     }
 }
 
-/// Ends the session after the host's address has changed, because messages would go to the old one. Counts as a timeout, so that the
-/// connection isn't reused.
+/// Ends the session after the host's address has changed, because messages would go to the old one.
+/// Counts as a timeout, so that the connection isn't reused.
 fn address_changed() -> Status {
     Status::deadline_exceeded("this host has another address")
 }
@@ -386,7 +392,8 @@ async fn apply(
     };
     let mut address = address;
     if role == Role::Worker && member.manager().is_some() {
-        // It isn't a member of the group any more. Stop the manager first, because the renewal may fail.
+        // It isn't a member of the group any more. Stop the manager first, because the renewal may
+        // fail.
         let _changing = daemon.lock().await;
         tracing::info!("this node is no longer a manager");
         daemon.remove_manager(member).await?;

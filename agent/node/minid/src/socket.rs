@@ -1,4 +1,5 @@
-//! The daemon's socket. Requests about the host are answered here, requests about the cluster by the local manager.
+//! The daemon's socket. Requests about the host are answered here, requests about the cluster by
+//! the local manager.
 
 use std::convert::Infallible;
 use std::fs::{self, DirBuilder};

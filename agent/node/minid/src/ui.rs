@@ -16,7 +16,8 @@ use tonic::Status;
 use crate::options::Options;
 use crate::work;
 
-/// The file in the data root. The key is stored so that viewers stay logged in when the daemon restarts.
+/// The file in the data root. The key is stored so that viewers stay logged in when the daemon
+/// restarts.
 const KEY_FILE: &str = "ui-token-key";
 
 /// A dashboard that is being served.
@@ -81,7 +82,8 @@ impl Ui {
         })
     }
 
-    /// Replaces the key. If it can't be stored, the old tokens are still refused until the daemon restarts.
+    /// Replaces the key. If it can't be stored, the old tokens are still refused until the daemon
+    /// restarts.
     pub(crate) fn revoke_tokens(&self) -> Result<(), Status> {
         let path = self
             .key_file
@@ -90,7 +92,8 @@ impl Ui {
         let key = TokenKey::random()?;
         self.key.send_replace(key.clone());
         tracing::info!("the tokens of the dashboard were revoked");
-        // Without the file, the next daemon draws another key. Removing it works on a full disk too.
+        // Without the file, the next daemon draws another key. Removing it works on a full disk
+        // too.
         let stored = files::replace(&path, &key.0, Durable::Yes).or_else(|_| files::remove(&path));
         stored.map_err(|error| {
             Status::internal(format!(

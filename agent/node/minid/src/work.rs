@@ -33,7 +33,8 @@ pub(crate) fn config(options: &Options) -> Config {
     }
 }
 
-/// Warns when tasks of a cluster run on a host that belongs to none any more: others have taken their place.
+/// Warns when tasks of a cluster run on a host that belongs to none any more: others have taken
+/// their place.
 pub(crate) fn warn_of_stray_tasks(options: &Options) {
     match worker::running_tasks(config(options)) {
         Ok(names) if !names.is_empty() => tracing::warn!(
@@ -65,7 +66,8 @@ pub(crate) fn executor(options: &Options, node_id: &str) -> Arc<dyn Executor> {
     }
 }
 
-/// Stops and removes all containers of the cluster. Returns the ids of those that still run after the timeout.
+/// Stops and removes all containers of the cluster. Returns the ids of those that still run after
+/// the timeout.
 pub(crate) async fn remove_tasks(worker: &Worker) -> Vec<String> {
     if tokio::time::timeout(LEAVE_TIMEOUT, worker.leave())
         .await

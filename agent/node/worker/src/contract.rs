@@ -1,5 +1,5 @@
-//! The contract of all executors. Run against the fake here, and against the engine's where there is root and a
-//! runtime.
+//! The contract of all executors. Run against the fake here, and against the engine's where there
+//! is root and a runtime.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +52,8 @@ pub(crate) fn assigned_task(
     }
 }
 
-/// Checks an executor's contract. `change` makes a task one that it can run, `spoil` one that it cannot prepare.
+/// Checks an executor's contract. `change` makes a task one that it can run, `spoil` one that it
+/// cannot prepare.
 pub(crate) async fn check(
     executor: &dyn Executor,
     change: &dyn Fn(&mut Revision),

@@ -13,8 +13,9 @@ use crate::failure::Failure;
 /// The most bytes in one message.
 const CHUNK_BYTES: usize = 32 << 10;
 
-/// Copies both directions until the server closes the connection. The first output is empty, and says that the socket is connected.
-/// The last one has an exit code, by which the manager knows that nothing was lost.
+/// Copies both directions until the server closes the connection. The first output is empty, and
+/// says that the socket is connected. The last one has an exit code, by which the manager knows
+/// that nothing was lost.
 pub(crate) async fn relay(
     socket: Option<PathBuf>,
     mut input: mpsc::Receiver<ExecInput>,

@@ -14,7 +14,8 @@ use crate::executor::Executor;
 /// The minimum interval between connection counts. It grows if counting is slow.
 const LOOK: Duration = Duration::from_millis(200);
 const PART: u32 = 10;
-/// How often the number of connections is reported, at most: the managers keep each report on their disks.
+/// How often the number of connections is reported, at most: the managers keep each report on their
+/// disks.
 const REPORT: Duration = Duration::from_secs(2);
 
 /// The status message of a draining task with `flows` open connections.

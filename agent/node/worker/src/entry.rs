@@ -111,12 +111,14 @@ impl Entry {
         true
     }
 
-    /// Whether it gets no new connections and is about to stop. Its last bytes may still be in flight.
+    /// Whether it gets no new connections and is about to stop. Its last bytes may still be in
+    /// flight.
     pub(crate) fn was_taken_out(&self) -> bool {
         self.wanted.draining && self.wanted.desired > TaskState::Running
     }
 
-    /// The drain to wait for before stopping it; `None` if it no longer works or isn't being drained.
+    /// The drain to wait for before stopping it; `None` if it no longer works or isn't being
+    /// drained.
     pub(crate) fn drain(
         &self,
         task: &str,

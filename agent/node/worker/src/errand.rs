@@ -1,4 +1,5 @@
-//! One-off requests from a manager: read a log or health results, run a process in a container, or dial the Docker Engine API.
+//! One-off requests from a manager: read a log or health results, run a process in a container, or
+//! dial the Docker Engine API.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

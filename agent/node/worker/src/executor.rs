@@ -46,8 +46,8 @@ impl Container {
     }
 }
 
-/// Runs the containers of tasks. Every method may be called again after it failed, or after the daemon was killed in the middle of
-/// it. A container goes on when the executor is dropped.
+/// Runs the containers of tasks. Every method may be called again after it failed, or after the
+/// daemon was killed in the middle of it. A container goes on when the executor is dropped.
 #[tonic::async_trait]
 pub trait Executor: Send + Sync + 'static {
     /// All task containers on this node, by task, including those of an earlier daemon.
@@ -58,18 +58,20 @@ pub trait Executor: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Creates networks, files and the container, without starting it. If the task already has a container,
-    /// returns that.
+    /// Creates networks, files and the container, without starting it. If the task already has a
+    /// container, returns that.
     async fn prepare(&self, assigned: &AssignedTask) -> Result<Container, Failure>;
 
-    /// Starts a created container, and returns after the exec. Does nothing if it is already running.
+    /// Starts a created container, and returns after the exec. Does nothing if it is already
+    /// running.
     async fn start(&self, assigned: &AssignedTask, container: &str) -> Result<Container, Failure>;
 
-    /// Waits until a container's state differs from `observed`, and returns it. A removed container is [`Observed::Missing`].
+    /// Waits until a container's state differs from `observed`, and returns it. A removed container
+    /// is [`Observed::Missing`].
     async fn next(&self, container: &str, observed: &Observed) -> Result<Container, Failure>;
 
-    /// Sends the stop signal, then SIGKILL after `grace` (`None`: the container's default). Returns when the container
-    /// has exited.
+    /// Sends the stop signal, then SIGKILL after `grace` (`None`: the container's default). Returns
+    /// when the container has exited.
     async fn stop(&self, container: &str, grace: Option<Duration>) -> Result<Container, Failure>;
 
     /// Removes a task's container (in any state), its files, and networks that are now unused.
@@ -115,14 +117,15 @@ pub trait Executor: Send + Sync + 'static {
         output: mpsc::Sender<ExecOutput>,
     ) -> Result<(), Failure>;
 
-    /// Replaces the state of this node's kernel, resolver and proxy, and returns when it is applied. Withdrawn tasks stay
-    /// withdrawn.
+    /// Replaces the state of this node's kernel, resolver and proxy, and returns when it is
+    /// applied. Withdrawn tasks stay withdrawn.
     async fn program(
         &self,
         network_state: Arc<DesiredNetworkState>,
     ) -> Result<NetworkReport, Failure>;
 
-    /// Checks them against the last programmed state, even from before a restart, and repairs external changes.
+    /// Checks them against the last programmed state, even from before a restart, and repairs
+    /// external changes.
     async fn resync(&self) -> Result<NetworkReport, Failure>;
 
     /// Returns when the state may have been changed externally; never, if that can't be detected.

@@ -1,22 +1,27 @@
 #![forbid(unsafe_code)]
-//! The worker of a node: it runs the tasks that the managers assign to it, and reports their status.
+//! The worker of a node: it runs the tasks that the managers assign to it, and reports their
+//! status.
 //!
-//! [`step`](mod@step) is a pure function that decides what a task does next. [`Worker`] tracks the tasks of this node, has an
-//! [`Executor`] carry out each step, and queues reports. [`Worker::serve`] talks to a manager. [`EngineExecutor`] is the
-//! executor that runs containers. Its [`Distribution`] exchanges images with other nodes.
+//! [`step`](mod@step) is a pure function that decides what a task does next. [`Worker`] tracks the
+//! tasks of this node, has an [`Executor`] carry out each step, and queues reports.
+//! [`Worker::serve`] talks to a manager. [`EngineExecutor`] is the executor that runs containers.
+//! Its [`Distribution`] exchanges images with other nodes.
 //!
-//! A worker decides nothing about which tasks there are. It never ends a container because a session, a manager or the daemon was
-//! lost: only because the managers said so, the container is unhealthy, or the node leaves the cluster. Secrets are in memory, here and in
-//! the files that containers are given, and nowhere else.
+//! A worker decides nothing about which tasks there are. It never ends a container because a
+//! session, a manager or the daemon was lost: only because the managers said so, the container is
+//! unhealthy, or the node leaves the cluster. Secrets are in memory, here and in the files that
+//! containers are given, and nowhere else.
 //!
-//! After a restart it finds its containers by their label, and waits for the managers before it changes anything.
+//! After a restart it finds its containers by their label, and waits for the managers before it
+//! changes anything.
 //!
-//! - **Health** is checked by the container's monitor. It replaces a file with the status and the last results, and the worker watches the directory. Nothing
-//!   polls.
-//! - **Secrets** are in the managers' encrypted log and snapshots, and in memory. A node gets only those that its tasks name, as files in a tmpfs, and loses them
-//!   with the task. No answer to a person contains them.
-//! - **Logs and exec** are errands: the leader asks the node, and the node calls back. Both streams are connected by channels of limited size, so a slow reader
-//!   slows down the writer.
+//! - **Health** is checked by the container's monitor. It replaces a file with the status and the
+//!   last results, and the worker watches the directory. Nothing polls.
+//! - **Secrets** are in the managers' encrypted log and snapshots, and in memory. A node gets only
+//!   those that its tasks name, as files in a tmpfs, and loses them with the task. No answer to a
+//!   person contains them.
+//! - **Logs and exec** are errands: the leader asks the node, and the node calls back. Both streams
+//!   are connected by channels of limited size, so a slow reader slows down the writer.
 
 mod actor;
 mod assigned_task;

@@ -1,4 +1,5 @@
-//! Programs this node's kernel, resolver and proxy, one change at a time. If several are waiting, only the newest is applied.
+//! Programs this node's kernel, resolver and proxy, one change at a time. If several are waiting,
+//! only the newest is applied.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -34,7 +35,8 @@ struct AssignedVersion {
     assigned_state: Arc<AssignedState>,
 }
 
-/// The task that programs the network of a node. It ends when this is dropped; what was programmed stays.
+/// The task that programs the network of a node. It ends when this is dropped; what was programmed
+/// stays.
 pub(crate) struct NetworkUpdater {
     assigned: watch::Sender<AssignedVersion>,
     running: JoinHandle<()>,
@@ -62,8 +64,8 @@ impl NetworkUpdater {
         }
     }
 
-    /// The managers have sent assignments: `assigned_state` is none where nothing has changed for the network. A manager of a version that programs
-    /// nothing sends no version.
+    /// The managers have sent assignments: `assigned_state` is none where nothing has changed for
+    /// the network. A manager of a version that programs nothing sends no version.
     pub(crate) fn update(&self, version: u64, assigned_state: Option<AssignedState>) {
         self.assigned.send_modify(|assigned| {
             if let Some(assigned_state) = assigned_state {
@@ -79,7 +81,8 @@ impl NetworkUpdater {
         });
     }
 
-    /// These nodes are suspected, and no others. Changes nothing before the managers have sent assignments.
+    /// These nodes are suspected, and no others. Changes nothing before the managers have sent
+    /// assignments.
     pub(crate) fn avoid(&self, silent: AvoidedNodes) {
         self.assigned.send_if_modified(|assigned| {
             let has_changed = assigned.assigned_state.silent != silent;

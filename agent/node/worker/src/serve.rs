@@ -1,4 +1,5 @@
-//! A worker's streams with a manager, beside a session: it receives assignments, reports task statuses, and does errands.
+//! A worker's streams with a manager, beside a session: it receives assignments, reports task
+//! statuses, and does errands.
 
 use std::time::Duration;
 
@@ -16,11 +17,13 @@ use crate::worker::Worker;
 
 /// How long a manager may take to answer.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Acknowledgements and problems are sent at once, as long as no more calls than this are under way.
+/// Acknowledgements and problems are sent at once, as long as no more calls than this are under
+/// way.
 const AT_ONCE: usize = 4;
 
 impl Worker {
-    /// Serves the session of this id until it is over, and returns why. What was not acknowledged before is reported again.
+    /// Serves the session of this id until it is over, and returns why. What was not acknowledged
+    /// before is reported again.
     pub async fn serve(&self, dispatcher: DispatcherClient<Channel>, session_id: &str) -> Status {
         let mut dispatcher = dispatcher.max_decoding_message_size(api::MAX_REPLY_BYTES);
         let request = AssignmentsRequest {

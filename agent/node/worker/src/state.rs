@@ -1,4 +1,5 @@
-//! The shared state of a worker: pending reports, containers, usage, and how far the network is programmed.
+//! The shared state of a worker: pending reports, containers, usage, and how far the network is
+//! programmed.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -126,7 +127,8 @@ impl WorkerState {
         self.network.ports_taken.store(count, Ordering::Relaxed);
     }
 
-    /// The version that is programmed, how often something could not be, and how many published ports something else holds.
+    /// The version that is programmed, how often something could not be, and how many published
+    /// ports something else holds.
     pub(crate) fn network_counts(&self) -> (u64, u64, u64) {
         let NetworkStatus {
             programmed,

@@ -1,4 +1,5 @@
-//! The executor of a node that cannot run containers: it takes part in the cluster, and says why it rejects tasks.
+//! The executor of a node that cannot run containers: it takes part in the cluster, and says why it
+//! rejects tasks.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,4 +1,5 @@
-//! What running tasks use, from two readings of each, and the requests that this node's proxy gives to tasks anywhere. Pure.
+//! What running tasks use, from two readings of each, and the requests that this node's proxy gives
+//! to tasks anywhere. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,9 +28,9 @@ pub(crate) struct Meter {
 }
 
 impl Meter {
-    /// Takes readings of local tasks and this proxy's request rate per task; returns the usage since the last call. A task is
-    /// reported from its second reading on, and forgotten when it has none. Remote tasks are reported while they get requests, and
-    /// once more.
+    /// Takes readings of local tasks and this proxy's request rate per task; returns the usage
+    /// since the last call. A task is reported from its second reading on, and forgotten when it
+    /// has none. Remote tasks are reported while they get requests, and once more.
     pub(crate) fn read(
         &mut self,
         now: &BTreeMap<String, Reading>,

@@ -20,7 +20,8 @@ use crate::usage::{Measurement, Meter};
 /// The timeout for counting tasks.
 const COUNTING: Duration = Duration::from_secs(1);
 
-/// A worker; clones share its state. It stops when the last one is dropped, but containers keep running.
+/// A worker; clones share its state. It stops when the last one is dropped, but containers keep
+/// running.
 #[derive(Clone)]
 pub struct Worker(Arc<Inner>);
 
@@ -40,7 +41,8 @@ impl Drop for Inner {
 }
 
 impl Worker {
-    /// Starts a node's worker. It finds existing task containers, and stops none before assignments arrive.
+    /// Starts a node's worker. It finds existing task containers, and stops none before assignments
+    /// arrive.
     pub fn start(executor: Arc<dyn Executor>, node_id: &str) -> Worker {
         let (events, received) = mpsc::unbounded_channel();
         let state = Arc::<WorkerState>::default();
@@ -59,7 +61,8 @@ impl Worker {
         self.send(Event::Assigned(message));
     }
 
-    /// Returns the last measured usage of running tasks, and starts a new measurement. Never blocks.
+    /// Returns the last measured usage of running tasks, and starts a new measurement. Never
+    /// blocks.
     pub fn usage(&self) -> Measurement {
         let (executor, state) = (self.0.executor.clone(), self.0.state.clone());
         if let Ok(mut meter) = self.0.meter.clone().try_lock_owned() {
@@ -122,7 +125,8 @@ impl Worker {
         self.0.state.living()
     }
 
-    /// Stops and removes all tasks and the network state when the node leaves its cluster. Returns when done.
+    /// Stops and removes all tasks and the network state when the node leaves its cluster. Returns
+    /// when done.
     pub async fn leave(&self) {
         let (done, all) = oneshot::channel();
         self.send(Event::Leave(done));
@@ -130,13 +134,14 @@ impl Worker {
         let _ = all.await;
     }
 
-    /// The managers have removed this node: all tasks that are here end, and it shares no networks any more, unless they readmit it.
+    /// The managers have removed this node: all tasks that are here end, and it shares no networks
+    /// any more, unless they readmit it.
     pub fn removed(&self) {
         self.send(Event::Removed);
     }
 
-    /// Replaces the set of nodes that gossip suspects. New connections go to tasks on other nodes if there are any, whatever the
-    /// managers say.
+    /// Replaces the set of nodes that gossip suspects. New connections go to tasks on other nodes
+    /// if there are any, whatever the managers say.
     pub fn avoid(&self, silent: AvoidedNodes) {
         self.send(Event::Suspected(silent));
     }

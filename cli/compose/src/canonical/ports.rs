@@ -6,7 +6,8 @@ use crate::error::{Fault, Result};
 use crate::location::Path;
 use crate::tree::{Map, Node, Value};
 
-/// On one host, a range for one container port stays a range: each container takes a free port of it.
+/// On one host, a range for one container port stays a range: each container takes a free port of
+/// it.
 pub(super) fn long(node: &mut Node, path: &Path, on_host: bool) -> Result<()> {
     let Value::List(items) = &mut node.value else {
         let why = format!("must be a list, but is {}", node.kind());

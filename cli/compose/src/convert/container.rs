@@ -84,7 +84,8 @@ pub(super) fn words(view: &View<'_>) -> Result<CommandLine> {
     Ok(CommandLine { words })
 }
 
-/// `NAME=VALUE`, or `NAME` for a variable that is set nowhere: the container does not get it from its image either.
+/// `NAME=VALUE`, or `NAME` for a variable that is set nowhere: the container does not get it from
+/// its image either.
 pub(super) fn environment(view: &View<'_>) -> Result<Vec<String>> {
     let entry = |(key, value): (&Key, View<'_>)| match value.node.is_null() {
         true => Ok(key.text.clone()),

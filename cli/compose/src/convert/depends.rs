@@ -80,7 +80,8 @@ pub(super) fn read(fields: &Fields<'_>) -> Result<Vec<ServiceDependency>> {
     Ok(dependencies)
 }
 
-/// Checks the dependencies of all services, and gives them full names. In the order of names, whatever that of the file.
+/// Checks the dependencies of all services, and gives them full names. In the order of names,
+/// whatever that of the file.
 pub(super) fn connect(
     stack: &str,
     mut services: Vec<Service>,
@@ -155,7 +156,8 @@ fn known(
     Ok(known)
 }
 
-/// Checks a dependency. Returns whether the other service must only restart on failure, which the file doesn't say.
+/// Checks a dependency. Returns whether the other service must only restart on failure, which the
+/// file doesn't say.
 fn check(dependency: &ServiceDependency, other: &Service, notes: &Notes) -> Result<bool> {
     let name = &dependency.name;
     let fault = |why: String| Err(Fault::new(dependency.at, &dependency.path, why));

@@ -1,4 +1,5 @@
-//! What compose files have no words for: gates, automatic scaling, schedules, canaries, how tasks are taken out.
+//! What compose files have no words for: gates, automatic scaling, schedules, canaries, how tasks
+//! are taken out.
 
 use model::{Autoscale, Canary, GateSpec, ServiceMode};
 use spec::schedule::Schedule;

@@ -1,7 +1,7 @@
 //! Secrets and configs: what they hold, what they are called, and where a service finds them.
 //!
-//! One that the stack makes is named after its content, so that another content is another secret, and services that use it
-//! are updated in the usual way.
+//! One that the stack makes is named after its content, so that another content is another secret,
+//! and services that use it are updated in the usual way.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;

@@ -1,4 +1,5 @@
-//! Commands that run in the containers of a service: `post_start`, `pre_stop`, and `exec` of `develop.watch`.
+//! Commands that run in the containers of a service: `post_start`, `pre_stop`, and `exec` of
+//! `develop.watch`.
 
 use super::container;
 use crate::error::Result;

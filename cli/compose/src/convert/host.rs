@@ -1,4 +1,5 @@
-//! The keys of a service that only one host can follow, and warnings about those that only a cluster can.
+//! The keys of a service that only one host can follow, and warnings about those that only a
+//! cluster can.
 
 use model::{RestartCondition, ServiceMode, ServiceSpec};
 use spec::limit::DeviceRate;
@@ -88,7 +89,8 @@ pub(super) fn options(
     })
 }
 
-/// Completes the options with what has been converted for a cluster, and warns about the keys that only a cluster follows.
+/// Completes the options with what has been converted for a cluster, and warns about the keys that
+/// only a cluster follows.
 pub(super) fn adapt(
     host: &mut HostOptions,
     spec: &mut ServiceSpec,

@@ -1,5 +1,5 @@
-//! `links` and `container_name`: additional names of services. On a network of the cluster, every service sees the same names, so that a
-//! name can only belong to one service.
+//! `links` and `container_name`: additional names of services. On a network of the cluster, every
+//! service sees the same names, so that a name can only belong to one service.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +34,8 @@ impl ServiceNames {
     }
 }
 
-/// Reads them. `links` without an alias change nothing, because services find each other by name anyway.
+/// Reads them. `links` without an alias change nothing, because services find each other by name
+/// anyway.
 pub(super) fn names(fields: &Fields<'_>) -> Result<ServiceNames> {
     let mut names = ServiceNames::default();
     if let Some(links) = fields.get("links") {
@@ -52,7 +53,8 @@ pub(super) fn names(fields: &Fields<'_>) -> Result<ServiceNames> {
     Ok(names)
 }
 
-/// Adds the aliases to the services, on the networks that they share with the service that uses them.
+/// Adds the aliases to the services, on the networks that they share with the service that uses
+/// them.
 pub(super) fn connect(services: &mut [Service]) -> Result<()> {
     let indexes: BTreeMap<String, usize> = services
         .iter()

@@ -34,7 +34,8 @@ use mounts::Volumes;
 use networks::Networks;
 use tables::Tables;
 
-/// Everything of a document, named after the stack. The services are also returned with their `build`.
+/// Everything of a document, named after the stack. The services are also returned with their
+/// `build`.
 pub(crate) fn convert(
     stack: &str,
     root: &Node,
@@ -133,7 +134,8 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
     Ok((depends::connect(stack, made, notes)?, tables))
 }
 
-/// Checks that no two services publish the same port. In mode http they may: hosts and paths distinguish them.
+/// Checks that no two services publish the same port. In mode http they may: hosts and paths
+/// distinguish them.
 fn claim_ports(
     name: &str,
     endpoint: &EndpointSpec,

@@ -143,7 +143,8 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     })
 }
 
-/// Labels that name secrets name them as the file does; the cluster knows them by their whole names.
+/// Labels that name secrets name them as the file does; the cluster knows them by their whole
+/// names.
 fn name_secrets(
     view: &View<'_>,
     labels: &mut BTreeMap<String, String>,

@@ -1,5 +1,5 @@
-//! Keys that are known but not supported. They are errors if the service would otherwise use other data, reach other services, or be less
-//! protected; otherwise warnings.
+//! Keys that are known but not supported. They are errors if the service would otherwise use other
+//! data, reach other services, or be less protected; otherwise warnings.
 
 use crate::error::Result;
 use crate::view::{Fields, View};

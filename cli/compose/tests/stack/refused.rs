@@ -1,5 +1,5 @@
-//! Known settings that are refused because a service would have other data, reach something else or be less protected than its file
-//! says.
+//! Known settings that are refused because a service would have other data, reach something else or
+//! be less protected than its file says.
 
 use compose::load;
 

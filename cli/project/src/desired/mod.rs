@@ -19,7 +19,8 @@ use spec::volume::VolumeSpec;
 use crate::error::{Error, Result};
 use crate::{hooks, labels};
 
-/// The services with these names, or all if there are no names. With `dependencies`, also those that they depend on.
+/// The services with these names, or all if there are no names. With `dependencies`, also those
+/// that they depend on.
 pub fn select<'a>(
     project: &'a Project,
     names: &[String],
@@ -44,8 +45,9 @@ pub fn select<'a>(
     Ok(project.services.iter().filter(is_chosen).collect())
 }
 
-/// The order in which to build the images of `services`: each after those that it depends on, because its Dockerfile may begin with
-/// their image. Services that it names as contexts (`service:NAME`) are added.
+/// The order in which to build the images of `services`: each after those that it depends on,
+/// because its Dockerfile may begin with their image. Services that it names as contexts
+/// (`service:NAME`) are added.
 pub fn build_order<'a>(project: &'a Project, services: &[&'a Service]) -> Result<Vec<&'a Service>> {
     let contexts = |service: &Service| -> Vec<String> {
         let all = service
@@ -344,7 +346,8 @@ pub(crate) fn digest(bytes: &[u8]) -> String {
     digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Settings with their default value don't count, so a new version with more settings doesn't replace all containers.
+/// Settings with their default value don't count, so a new version with more settings doesn't
+/// replace all containers.
 fn hash(spec: &RunSpec) -> String {
     // A named volume is created once, so a new container would not apply its changed settings.
     let mut spec = spec.clone();
@@ -385,8 +388,8 @@ fn without_defaults(value: Value, defaults: &Value) -> Value {
     }
 }
 
-/// Why the old container of a service must stop before the new one starts; `None` if both may run for a while.
-/// `has_anonymous_volumes` says whether the new one inherits any.
+/// Why the old container of a service must stop before the new one starts; `None` if both may run
+/// for a while. `has_anonymous_volumes` says whether the new one inherits any.
 pub(crate) fn why_stop_first(
     project: &Project,
     service: &Service,

@@ -107,7 +107,8 @@ pub(crate) struct Scope<'a> {
 }
 
 impl<'a> Scope<'a> {
-    /// `members` are all containers of the project. It is an error if the files lack a named service.
+    /// `members` are all containers of the project. It is an error if the files lack a named
+    /// service.
     pub(crate) fn new(
         verb: Verb,
         selection: &'a Selection,

@@ -170,7 +170,8 @@ fn any_entry() -> impl Strategy<Value = E> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Whatever a layer says, the directory around the staging area stays as it was, and names without links land where clamping says.
+    /// Whatever a layer says, the directory around the staging area stays as it was, and names
+    /// without links land where clamping says.
     #[test]
     fn nothing_leaves_the_staging_directory(entries in proptest::collection::vec(any_entry(), 1..12)) {
         let temporary = tempfile::tempdir().unwrap();
@@ -184,7 +185,8 @@ proptest! {
             let path = |entry| PathBuf::from(String::from_utf8(clamped(entry)).unwrap());
             let paths: Vec<PathBuf> = entries.iter().map(path).collect();
             for (at, path) in paths.iter().enumerate() {
-                // A file that comes later may take the place of a directory with all in it, and the other way round.
+                // A file that comes later may take the place of a directory with all in it, and the
+                // other way round.
                 let replaces = |later: &PathBuf| path.starts_with(later) || later.starts_with(path);
                 if !paths[at + 1..].iter().any(replaces) {
                     prop_assert!(staging.path().join("fs").join(path).is_file(), "{}", path.display());

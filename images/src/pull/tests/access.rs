@@ -60,7 +60,8 @@ fn basic_credentials_are_sent_when_asked_for() {
     }
 }
 
-/// A registry with its own token server. A token is valid for `life` requests, and `may` decides which requests get one.
+/// A registry with its own token server. A token is valid for `life` requests, and `may` decides
+/// which requests get one.
 fn registry_with_tokens(
     sample: &SampleImage,
     life: usize,

@@ -37,7 +37,8 @@ fn nothing_is_downloaded_twice() {
         6,
         "a digest that is here needs no question"
     );
-    // Another name of the same repository, whose index leads to what is here: only the index is new.
+    // Another name of the same repository, whose index leads to what is here: only the index is
+    // new.
     let options = PullOptions {
         platform: "linux/riscv64".parse().unwrap(),
         ..test.options.clone()

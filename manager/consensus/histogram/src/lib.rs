@@ -1,10 +1,11 @@
 #![forbid(unsafe_code)]
 //! A stub for the crate `base2histogram`, which openraft uses to record batch sizes.
 //!
-//! The counts are only shown with openraft's feature `runtime-stats`, which we don't turn on. The crate itself computes tables of 25
-//! MB when the first histogram is made, three times what the rest of a manager needs. This one has the same names, as far as openraft
-//! uses them, and keeps nothing (`[patch.crates-io]` in the workspace's Cargo.toml). An openraft that uses more of them does not
-//! compile.
+//! The counts are only shown with openraft's feature `runtime-stats`, which we don't turn on. The
+//! crate itself computes tables of 25 MB when the first histogram is made, three times what the
+//! rest of a manager needs. This one has the same names, as far as openraft uses them, and keeps
+//! nothing (`[patch.crates-io]` in the workspace's Cargo.toml). An openraft that uses more of them
+//! does not compile.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -36,7 +36,8 @@ type WriteResult = Result<ClientWriteResponse<Group>, RaftError<Group, ClientWri
 
 /// How long a membership change waits for the previous one.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often it tries again. Waiting for new metrics would spin, because each refused change publishes some.
+/// How often it tries again. Waiting for new metrics would spin, because each refused change
+/// publishes some.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The configuration of a member.
@@ -90,7 +91,8 @@ pub enum ProposeError {
     /// Another member leads, and nothing was done.
     #[error("this manager does not lead{}", led_by(.0))]
     NotLeader(Option<Member>),
-    /// It may have been applied, or still be applied later: the leader changed or this member stopped before it was committed.
+    /// It may have been applied, or still be applied later: the leader changed or this member
+    /// stopped before it was committed.
     #[error("it is unknown whether the change was made: {0}; look before you try again")]
     Unknown(String),
 }
@@ -164,7 +166,8 @@ impl<S: StateMachine, D: Disk> Clone for Consensus<S, D> {
 }
 
 impl<S: StateMachine, D: Disk> Consensus<S, D> {
-    /// Starts a member from its disk. A new one waits until it is added, or for [`Consensus::bootstrap`].
+    /// Starts a member from its disk. A new one waits until it is added, or for
+    /// [`Consensus::bootstrap`].
     pub async fn start<T: Transport>(setup: Setup<D, T>, state: S) -> Result<Self, StartError> {
         setup.timings.check()?;
         let snapshots = SnapshotStore::new(setup.snapshots, setup.cipher, &setup.group);
@@ -237,12 +240,14 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
         }
     }
 
-    /// Returns when everything that any member had acknowledged before this call is applied here. Only works on the leader.
+    /// Returns when everything that any member had acknowledged before this call is applied here.
+    /// Only works on the leader.
     pub async fn read_barrier(&self) -> Result<(), ReadError> {
         self.barrier.wait().await
     }
 
-    /// Like [`Consensus::read_barrier`], but uses the leader's lease instead of asking the others. This is correct if clocks run at the same speed.
+    /// Like [`Consensus::read_barrier`], but uses the leader's lease instead of asking the others.
+    /// This is correct if clocks run at the same speed.
     pub async fn lease_barrier(&self) -> Result<(), ReadError> {
         self.raft
             .ensure_linearizable(ReadPolicy::LeaseRead)
@@ -306,7 +311,8 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
         self.change(change, false).await
     }
 
-    /// Changes the membership after the current change has finished. With `retain`, removed voters stay as learners.
+    /// Changes the membership after the current change has finished. With `retain`, removed voters
+    /// stay as learners.
     async fn change(
         &self,
         change: ChangeMembers<u64, Member>,
@@ -323,7 +329,8 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
         }
     }
 
-    /// Transfers the leadership to `to`, or to the most up-to-date voter. Returns when another member leads.
+    /// Transfers the leadership to `to`, or to the most up-to-date voter. Returns when another
+    /// member leads.
     pub async fn transfer_leadership(
         &self,
         to: Option<u64>,
@@ -385,8 +392,8 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
     }
 }
 
-/// Watches the leadership and the end of this member. openraft publishes metrics a hundred times a second, and other threads should only wake up
-/// for these two.
+/// Watches the leadership and the end of this member. openraft publishes metrics a hundred times a
+/// second, and other threads should only wake up for these two.
 fn watch<S: StateMachine, D: Disk>(
     raft: &Engine<S, D>,
 ) -> (

@@ -28,7 +28,8 @@ pub enum ContainerError {
 }
 
 impl ContainerSpec {
-    /// The container as nodes will run it, or why they can't. Placeholders such as `{{.Task.Slot}}` are kept.
+    /// The container as nodes will run it, or why they can't. Placeholders such as `{{.Task.Slot}}`
+    /// are kept.
     pub fn config(&self, limits: &ResourceSpec) -> Result<ContainerConfig, ContainerError> {
         let ContainerSpec {
             image,

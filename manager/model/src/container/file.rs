@@ -71,7 +71,8 @@ impl FileReference {
         !self.uid.is_empty() || !self.gid.is_empty() || self.mode.is_some()
     }
 
-    /// Fills in the defaults. Fails if the target is not the path of a file, or the owner or group is not a number.
+    /// Fills in the defaults. Fails if the target is not the path of a file, or the owner or group
+    /// is not a number.
     pub fn mounted(&self, kind: FileKind) -> Result<MountedFile, FileError> {
         let name = &self.source;
         let wanted = match self.target.as_str() {

@@ -26,7 +26,8 @@ pub struct ContainerSpec {
     /// Replaces the image's command.
     #[prost(message, optional, tag = "3")]
     pub command: Option<CommandLine>,
-    /// `NAME=VALUE`, or `NAME` to remove a variable of the image. Values may hold `{{.Service.Name}}`, `{{.Task.Slot}}` and the like, as in Docker.
+    /// `NAME=VALUE`, or `NAME` to remove a variable of the image. Values may hold
+    /// `{{.Service.Name}}`, `{{.Task.Slot}}` and the like, as in Docker.
     #[prost(string, repeated, tag = "4")]
     pub env: Vec<String>,
     /// Host name; may hold the same.
@@ -101,7 +102,8 @@ pub struct ContainerSpec {
     /// `seccomp=unconfined`, `apparmor=PROFILE`, `no-new-privileges`.
     #[prost(string, repeated, tag = "28")]
     pub security_opt: Vec<String>,
-    /// Devices of the node: `/dev/X[:/dev/Y[:rwm]]`, or by the name that their vendor has given them: `nvidia.com/gpu=all`.
+    /// Devices of the node: `/dev/X[:/dev/Y[:rwm]]`, or by the name that their vendor has given
+    /// them: `nvidia.com/gpu=all`.
     #[prost(string, repeated, tag = "29")]
     pub devices: Vec<String>,
     /// Process namespace: `host`.
@@ -143,7 +145,8 @@ pub struct ContainerSpec {
 }
 
 impl ContainerSpec {
-    /// A mount of data that the container writes and that outlives it. Two containers that have it should not run at the same time.
+    /// A mount of data that the container writes and that outlives it. Two containers that have it
+    /// should not run at the same time.
     pub fn written_data(&self) -> Option<&MountSpec> {
         self.mounts.iter().find(|mount| match mount.kind() {
             MountKind::Bind => !mount.read_only && !mount.source.ends_with(".sock"),
@@ -182,7 +185,8 @@ pub struct MountSpec {
     /// What kind.
     #[prost(enumeration = "MountKind", tag = "1")]
     pub kind: i32,
-    /// A path of the node, or the name of a volume. The name may contain `{{.Task.Slot}}`, for one volume per slot.
+    /// A path of the node, or the name of a volume. The name may contain `{{.Task.Slot}}`, for one
+    /// volume per slot.
     #[prost(string, tag = "2")]
     pub source: String,
     /// Path in the container.
@@ -206,8 +210,8 @@ pub struct MountSpec {
     /// Labels of a new volume.
     #[prost(btree_map = "string, string", tag = "9")]
     pub labels: BTreeMap<String, String>,
-    /// Options of a new volume: what is mounted in place of a directory. `type`, `device` and `o`; their values may hold
-    /// `{{.Task.Slot}}` and the like.
+    /// Options of a new volume: what is mounted in place of a directory. `type`, `device` and `o`;
+    /// their values may hold `{{.Task.Slot}}` and the like.
     #[prost(btree_map = "string, string", tag = "10")]
     pub driver_options: BTreeMap<String, String>,
     /// Create a missing path of the node as an empty directory.

@@ -1,5 +1,5 @@
-//! Address ranges that the nodes' hosts use themselves. If a network of the cluster used such a range, the host could no longer reach it,
-//! because its route would lead into the network.
+//! Address ranges that the nodes' hosts use themselves. If a network of the cluster used such a
+//! range, the host could no longer reach it, because its route would lead into the network.
 
 use std::net::Ipv4Addr;
 
@@ -7,8 +7,8 @@ use ipnet::Ipv4Net;
 use model::Node;
 use store::View;
 
-/// The prefix length of the range around a node's address that is used last. Other hosts of a private cloud often have addresses there, and
-/// the node only has its default route to them.
+/// The prefix length of the range around a node's address that is used last. Other hosts of a
+/// private cloud often have addresses there, and the node only has its default route to them.
 const NEARBY_PREFIX: u8 = 16;
 /// Most nodes that a line names.
 const MAX_NAMED: usize = 3;
@@ -67,7 +67,8 @@ impl<'a> HostRanges<'a> {
         find_range(&self.around, range)
     }
 
-    /// Which nodes use addresses of a range, for messages: `10.0.0.0/16 on node4`. `None` if no node does.
+    /// Which nodes use addresses of a range, for messages: `10.0.0.0/16 on node4`. `None` if no
+    /// node does.
     pub(super) fn users_of(&self, range: Ipv4Net) -> Option<String> {
         let first = self.overlapping(range)?;
         let users = self.used.iter().filter(|(used, _)| overlaps(*used, range));

@@ -9,7 +9,8 @@ use store::View;
 /// Networks of the node itself, not of the cluster.
 const NODE_NETWORKS: [&str; 2] = ["host", "none"];
 
-/// Returns the specification with its tasks attached to the network `ingress` if published ports need it, and not attached otherwise.
+/// Returns the specification with its tasks attached to the network `ingress` if published ports
+/// need it, and not attached otherwise.
 pub fn attach_ingress(view: &View, mut spec: ServiceSpec) -> ServiceSpec {
     spec.task
         .networks
@@ -29,7 +30,8 @@ pub fn attach_ingress(view: &View, mut spec: ServiceSpec) -> ServiceSpec {
     spec
 }
 
-/// The network through which published ports reach tasks: the first attached one that isn't internal.
+/// The network through which published ports reach tasks: the first attached one that isn't
+/// internal.
 pub fn ingress_network<'a>(view: &'a View, task: &TaskSpec) -> Option<&'a Arc<Network>> {
     attached_networks(task)
         .filter_map(|name| find_network(view, name))

@@ -1,10 +1,11 @@
-//! Allocates ranges to networks, slices of them to nodes, and addresses and ports to services. The result depends only on the store, so a
-//! new leader continues where the old one stopped. Objects keep what they have. What is free goes to the oldest object first, lowest number
-//! first. Ranges that hosts use are skipped.
+//! Allocates ranges to networks, slices of them to nodes, and addresses and ports to services. The
+//! result depends only on the store, so a new leader continues where the old one stopped. Objects
+//! keep what they have. What is free goes to the oldest object first, lowest number first. Ranges
+//! that hosts use are skipped.
 //!
-//! In the range of a network, services get single addresses from the beginning, and nodes get slices from the end, from which they give
-//! addresses to their tasks. If something can't be allocated, the object's `trouble` says why, and it is allocated as soon as something is
-//! free.
+//! In the range of a network, services get single addresses from the beginning, and nodes get
+//! slices from the end, from which they give addresses to their tasks. If something can't be
+//! allocated, the object's `trouble` says why, and it is allocated as soon as something is free.
 
 mod hosts;
 mod ingress;
@@ -30,8 +31,9 @@ pub use ingress::{
 pub use networks::{RangeError, check_pools};
 pub(crate) use ports::{is_shareable, kept_ports, port_taken_error};
 
-/// Allocates what networks, nodes and services lack, and frees what they no longer need. Call it again when a network, a node or a service
-/// that is not [allocated](is_allocated) was added or removed, and when a task with a network was assigned to a node or has ended.
+/// Allocates what networks, nodes and services lack, and frees what they no longer need. Call it
+/// again when a network, a node or a service that is not [allocated](is_allocated) was added or
+/// removed, and when a task with a network was assigned to a node or has ended.
 pub fn allocate(view: &View, now_ms: i64) -> Plan {
     let mut plan = Plan::default();
     let hosts = HostRanges::of(view);
@@ -57,7 +59,8 @@ pub fn is_allocated(view: &View, service: &Service) -> bool {
     services::is_allocated(view, service)
 }
 
-/// Whether a change of a task may change which nodes need slices: it was assigned to a node, has ended, or was removed.
+/// Whether a change of a task may change which nodes need slices: it was assigned to a node, has
+/// ended, or was removed.
 pub fn may_need_addresses(view: &View, task: &Task, removed: bool) -> bool {
     let state = task.status.state();
     let changes = removed || state == TaskState::Assigned || state.is_final();

@@ -38,7 +38,8 @@ pub enum RangeError {
 
 /// A smaller range has no room for a gateway, a service and a task.
 const MAX_PREFIX: u8 = 29;
-/// Ranges that no network may use: "this network", loopback, link-local, and multicast with all above it (RFC 6890).
+/// Ranges that no network may use: "this network", loopback, link-local, and multicast with all
+/// above it (RFC 6890).
 const RESERVED: [Ipv4Net; 4] = [
     Ipv4Net::new_assert(Ipv4Addr::UNSPECIFIED, 8),
     Ipv4Net::new_assert(Ipv4Addr::new(127, 0, 0, 0), 8),
@@ -94,7 +95,8 @@ pub(super) fn allocate(view: &View, hosts: &HostRanges<'_>) -> Networks {
     all
 }
 
-/// Reports networks whose ranges overlap with what hosts use. This happens if a host joined later, or if the range was requested.
+/// Reports networks whose ranges overlap with what hosts use. This happens if a host joined later,
+/// or if the range was requested.
 pub(super) fn report_overlaps(networks: &mut Networks, hosts: &HostRanges<'_>) {
     let untroubled = networks
         .values_mut()

@@ -7,7 +7,8 @@ use store::{Change, View};
 
 use crate::Plan;
 
-/// The maximum number of nodes that get a number in one plan. Nodes often change, and each change in between makes the plan void.
+/// The maximum number of nodes that get a number in one plan. Nodes often change, and each change
+/// in between makes the plan void.
 const MAX_PER_PLAN: usize = 200;
 
 /// Gives the lowest free numbers to nodes without one, oldest first.

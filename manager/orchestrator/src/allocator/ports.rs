@@ -1,5 +1,5 @@
-//! Ports that are published on every node. Each belongs to one service, except HTTP ports, where the host and path of a request select the
-//! service.
+//! Ports that are published on every node. Each belongs to one service, except HTTP ports, where
+//! the host and path of a request select the service.
 
 use std::collections::BTreeMap;
 

@@ -14,7 +14,8 @@ use super::slices::{self, Shortages};
 use super::{attach_ingress, attached_networks, find_network, is_published, publishes};
 use crate::Plan;
 
-/// Allocates addresses and ports to services. The plan contains those whose allocation or `trouble` changes.
+/// Allocates addresses and ports to services. The plan contains those whose allocation or `trouble`
+/// changes.
 pub(super) fn allocate(view: &View, networks: &Networks, shortages: &Shortages, plan: &mut Plan) {
     let mut services: Vec<&Arc<Service>> = view
         .services()

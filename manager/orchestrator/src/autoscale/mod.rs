@@ -26,10 +26,11 @@ pub struct Usage {
     pub requests_per_second: f64,
 }
 
-/// The number of replicas that a service should have from now on, and why. `None` if it should stay as it is.
+/// The number of replicas that a service should have from now on, and why. `None` if it should stay
+/// as it is.
 ///
-/// `usage` is by task ID. Nothing changes during a rollout, or while the service waits at its gate. Usage only counts while every replica
-/// runs.
+/// `usage` is by task ID. Nothing changes during a rollout, or while the service waits at its gate.
+/// Usage only counts while every replica runs.
 pub fn decide(
     view: &View,
     service: &Service,

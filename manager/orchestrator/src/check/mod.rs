@@ -1,5 +1,5 @@
-//! Checks services before they are stored. An error says what to write instead. Settings that probably don't do what is expected cause a
-//! warning.
+//! Checks services before they are stored. An error says what to write instead. Settings that
+//! probably don't do what is expected cause a warning.
 
 mod container;
 mod http;
@@ -32,12 +32,14 @@ pub struct InvalidService {
 
 spec::into_message!(InvalidService);
 
-/// The name of a stack, a separator, and the name of a service. DNS labels have at most 63 characters.
+/// The name of a stack, a separator, and the name of a service. DNS labels have at most 63
+/// characters.
 const MAX_NAME_LENGTH: usize = 63 + 1 + 63;
 /// More tasks than any cluster runs, so probably a mistake.
 const MAX_REPLICAS: u64 = 1_000_000;
 
-/// Returns warnings about a service. The error says what to change. Networks, secrets and configs are looked up in the view.
+/// Returns warnings about a service. The error says what to change. Networks, secrets and configs
+/// are looked up in the view.
 pub fn service(view: &View, spec: &ServiceSpec) -> Result<Vec<String>, InvalidService> {
     let mut warnings = Vec::new();
     check_all(view, spec, &mut warnings).map_err(|why| InvalidService {

@@ -58,8 +58,8 @@ fn missing_sources(
     Ok(())
 }
 
-/// Refuses the two cases in which no claim can make a task wait: the constraints of a global service
-/// exclude all nodes with its data, or a node that may have a new path can't be asked.
+/// Refuses the two cases in which no claim can make a task wait: the constraints of a global
+/// service exclude all nodes with its data, or a node that may have a new path can't be asked.
 fn doubtful_start(view: &View, service: &Service) -> Result<(), String> {
     let task = &service.spec.task;
     let known = view.services().named(&service.spec.name);

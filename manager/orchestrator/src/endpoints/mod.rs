@@ -102,7 +102,8 @@ fn networks(view: &View, service: &Service) -> Vec<ServiceNetwork> {
         let vip = vips.filter(|vip| vip.network_id == network.id);
         let vip = vip.map(|vip| vip.address.clone()).next();
         let mut names: Vec<String> = Vec::new();
-        // Services share this network only for published ports, so they don't find each other by name there.
+        // Services share this network only for published ports, so they don't find each other by
+        // name there.
         if attachment.network != INGRESS {
             let all = std::iter::once(name.as_str()).chain(within);
             for name in all.chain(attachment.aliases.iter().map(String::as_str)) {
@@ -179,8 +180,9 @@ fn hostname(view: &View, service: &Service, task: &Task) -> Option<String> {
     values.expand(template).ok()
 }
 
-/// The network through which published ports reach tasks; `None` if nothing is published or no network leads there. While no task is ready
-/// on the new network, it is the one that the existing tasks use.
+/// The network through which published ports reach tasks; `None` if nothing is published or no
+/// network leads there. While no task is ready on the new network, it is the one that the existing
+/// tasks use.
 fn published_by<'a>(
     view: &'a View,
     service: &Service,

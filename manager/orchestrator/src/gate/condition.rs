@@ -310,7 +310,8 @@ fn rollout(on: &Service, since_ms: i64) -> (Option<&'static str>, bool) {
     }
 }
 
-/// Whether a dependency, or one of its own dependencies, is pulling its image. This may take any time, unless it has failed before.
+/// Whether a dependency, or one of its own dependencies, is pulling its image. This may take any
+/// time, unless it has failed before.
 pub(super) fn pulls(view: &View, service: &Service) -> bool {
     let dependencies = service.spec.depends_on.iter();
     let mut found = dependencies.filter_map(|dependency| find(view, &dependency.service));
@@ -323,7 +324,8 @@ pub(super) fn pulls(view: &View, service: &Service) -> bool {
     })
 }
 
-/// Whether a dependency can't recover by itself: a slot was given up, or it has stopped waiting for its own dependencies.
+/// Whether a dependency can't recover by itself: a slot was given up, or it has stopped waiting for
+/// its own dependencies.
 fn has_failed(view: &View, on: &Service, tasks: &Slots<'_>) -> bool {
     on.waiting.as_ref().is_some_and(|wait| wait.expired)
         || tasks.iter().any(|slot| {

@@ -1,8 +1,9 @@
 //! Gates: what a service waits for before its tasks start.
 //!
-//! A gate opens when all dependencies of the service meet their conditions at the same moment, each at its current revision and without a
-//! rollout in progress. This is latched: for that revision of the service, the gate stays open, whatever happens to the dependencies. Waits
-//! and latches are stored in the service, so that a new leader continues where the old one stopped.
+//! A gate opens when all dependencies of the service meet their conditions at the same moment, each
+//! at its current revision and without a rollout in progress. This is latched: for that revision of
+//! the service, the gate stays open, whatever happens to the dependencies. Waits and latches are
+//! stored in the service, so that a new leader continues where the old one stopped.
 
 use std::time::Duration;
 
@@ -28,7 +29,8 @@ pub use condition::{condition_name, required};
 pub const DEFAULT_TIMEOUT_MS: i64 = 300_000;
 /// How often the time waited is stored, in milliseconds.
 pub const COUNT_INTERVAL_MS: i64 = 5_000;
-/// A longer time between two checks doesn't count as waiting, because there was no leader, in milliseconds.
+/// A longer time between two checks doesn't count as waiting, because there was no leader, in
+/// milliseconds.
 pub const MAX_COUNT_GAP_MS: i64 = 10_000;
 
 /// The state of a service's gate. `latches` and `waiting` are to be stored in the service.
@@ -92,7 +94,8 @@ pub fn status(view: &View, service: &Service, now_ms: i64) -> GateStatus {
     }
 }
 
-/// Dependencies that were fine when the service started and no longer are: `db service_healthy 1/2`.
+/// Dependencies that were fine when the service started and no longer are:
+/// `db service_healthy 1/2`.
 pub fn degraded(view: &View, service: &Service) -> Vec<String> {
     let latched = service.spec.depends_on.iter().filter(|dependency| {
         dependency.condition() != DependencyCondition::CompletedSuccessfully
@@ -121,7 +124,8 @@ pub fn clock(ms: i64) -> String {
     }
 }
 
-/// The latches that are still needed: for current dependencies, and for revisions to which the service can return.
+/// The latches that are still needed: for current dependencies, and for revisions to which the
+/// service can return.
 fn kept(service: &Service) -> Vec<Latch> {
     let rollout = service.rollout.as_ref();
     let revisions = [
@@ -159,7 +163,8 @@ fn is_latched(service: &Service) -> bool {
     depends_on.all(|dependency| latch_of(service, &dependency.service).is_some())
 }
 
-/// Adds missing latches. Existing ones stay, because they record the dependency's revision at that time.
+/// Adds missing latches. Existing ones stay, because they record the dependency's revision at that
+/// time.
 fn latch(
     view: &View,
     service: &Service,
@@ -224,7 +229,8 @@ fn count(view: &View, service: &Service, now_ms: i64) -> GateWait {
     let gap_ms = now_ms.saturating_sub(wait.counted_ms);
     let is_due = gap_ms >= COUNT_INTERVAL_MS || now_ms >= wait.deadline_ms;
     if gap_ms.saturating_abs() > MAX_COUNT_GAP_MS || (is_due && condition::pulls(view, service)) {
-        // This also works backwards: the clock of a new leader may differ, but the remaining time stays the same.
+        // This also works backwards: the clock of a new leader may differ, but the remaining time
+        // stays the same.
         wait.deadline_ms = wait.deadline_ms.saturating_add(gap_ms);
         wait.counted_ms = now_ms;
     } else if gap_ms >= COUNT_INTERVAL_MS {

@@ -1,5 +1,5 @@
-//! The rules of "Gates" in `docs/guides/services.md`, by number; those that a plan decides are beside [`crate::stack`], the one that people
-//! see beside [`crate::status`].
+//! The rules of "Gates" in `docs/guides/services.md`, by number; those that a plan decides are
+//! beside [`crate::stack`], the one that people see beside [`crate::status`].
 
 use model::DependencyCondition::{CompletedSuccessfully, Healthy, Started};
 use model::{GateSpec, NodeState, RestartCondition, RolloutState, TaskState};

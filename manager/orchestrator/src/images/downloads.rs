@@ -1,7 +1,8 @@
 //! Decides who downloads a blob from whom.
 //!
-//! A blob comes from its [`Origin`] once. Nodes that have it pass it on to a few others at a time, so the number of copies multiplies with
-//! each round. The origin is used again only if no node can provide the blob.
+//! A blob comes from its [`Origin`] once. Nodes that have it pass it on to a few others at a time,
+//! so the number of copies multiplies with each round. The origin is used again only if no node can
+//! provide the blob.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,9 +12,11 @@ use store::View;
 
 /// To how many nodes a node sends the same blob at once.
 const MAX_UPLOADS: usize = 3;
-/// After this many sources have failed, a node gets the origin at once: it probably can't reach other nodes.
+/// After this many sources have failed, a node gets the origin at once: it probably can't reach
+/// other nodes.
 const MAX_FAILURES: usize = 2;
-/// How long a node waits for a source at least, and the rate in bytes per second that is added for the size of the blob.
+/// How long a node waits for a source at least, and the rate in bytes per second that is added for
+/// the size of the blob.
 const MIN_PATIENCE: Duration = Duration::from_secs(60);
 const SLOWEST_RATE: u64 = 256 << 10;
 
@@ -77,7 +80,8 @@ impl Downloads {
         }
     }
 
-    /// Adds a node that wants the blob, and nodes that are known to have it. Returns the number of the download.
+    /// Adds a node that wants the blob, and nodes that are known to have it. Returns the number of
+    /// the download.
     pub fn begin(&mut self, node: &str, origin: Origin, holders: Vec<String>) -> u64 {
         self.origin = origin;
         self.holders.extend(holders);
@@ -120,7 +124,8 @@ impl Downloads {
         }
     }
 
-    /// Records that a download has waited for longer than its [`patience`]. Slow nodes no longer hold it up.
+    /// Records that a download has waited for longer than its [`patience`]. Slow nodes no longer
+    /// hold it up.
     pub fn set_overdue(&mut self, number: u64) {
         if let Some(download) = self.downloads.get_mut(&number) {
             download.is_overdue = true;
@@ -150,7 +155,8 @@ impl Downloads {
         for download in self.downloads.values() {
             sources.count(download);
         }
-        // Downloads without a history get the same answer, so the first one that has to wait stands for all.
+        // Downloads without a history get the same answer, so the first one that has to wait stands
+        // for all.
         let mut must_wait = false;
         for download in self.downloads.values_mut() {
             let is_plain = download.failed.is_empty() && !download.is_overdue;
@@ -214,7 +220,8 @@ pub fn known_sources(view: &View, reference: &str, asker: &Node) -> (Origin, Vec
     if let Some(image) = super::find(view, reference) {
         return (Origin::Node(image.origin.clone()), image.nodes.clone());
     }
-    // A tag may have moved since other nodes pulled it, and an index has other layers for other platforms.
+    // A tag may have moved since other nodes pulled it, and an index has other layers for other
+    // platforms.
     let revisions = view.revisions().iter();
     let holders = revisions
         .filter(|revision| reference.contains('@') && revision.task.container.image == reference)

@@ -1,8 +1,9 @@
 //! Which nodes keep the images that were pushed to the cluster, and for how long.
 //!
-//! Every manager keeps every image. Another node gets an image when one of its tasks names it, or when a rollout is about to replace one
-//! of its tasks with such a task. Nodes report what they have ([`Inventory`]), and are told what to fetch or remove ([`next_for`]).
-//! [`downloads`] decides where each layer comes from, also for images of registries.
+//! Every manager keeps every image. Another node gets an image when one of its tasks names it, or
+//! when a rollout is about to replace one of its tasks with such a task. Nodes report what they
+//! have ([`Inventory`]), and are told what to fetch or remove ([`next_for`]). [`downloads`] decides
+//! where each layer comes from, also for images of registries.
 
 pub mod downloads;
 #[cfg(test)]
@@ -29,9 +30,11 @@ pub struct ImageInUse {
     pub service: String,
 }
 
-/// How long an unused image stays after its name was pushed again, in milliseconds. Somebody may be about to deploy it.
+/// How long an unused image stays after its name was pushed again, in milliseconds. Somebody may be
+/// about to deploy it.
 const SUPERSEDED_GRACE_MS: i64 = 3_600_000;
-/// [`ClusterImage::superseded_ms`] of an image that a person has removed, so that its grace period is over.
+/// [`ClusterImage::superseded_ms`] of an image that a person has removed, so that its grace period
+/// is over.
 const REMOVED_MS: i64 = 1;
 /// How many characters of a node's error are stored.
 const MAX_FAILURE_CHARS: usize = 500;
@@ -126,7 +129,8 @@ pub fn versions<'v>(
     images.filter(move |image| image.has_name(reference) || image.is_meant_by(reference))
 }
 
-/// Removes the [`versions`] of a name. Those that a service can roll back to only lose the name, and are removed later.
+/// Removes the [`versions`] of a name. Those that a service can roll back to only lose the name,
+/// and are removed later.
 ///
 /// # Errors
 /// A message for people if a service runs one of them.
@@ -151,8 +155,8 @@ pub fn remove(view: &View, reference: &str) -> Result<Vec<Change>, ImageInUse> {
     Ok(changes)
 }
 
-/// Records which nodes have each image, and removes the images that nothing refers to any more. For a node that is not in `inventories`,
-/// the last record stays.
+/// Records which nodes have each image, and removes the images that nothing refers to any more. For
+/// a node that is not in `inventories`, the last record stays.
 pub fn reconcile(
     view: &View,
     inventories: &BTreeMap<String, Inventory>,
@@ -209,7 +213,8 @@ fn is_referenced(view: &View, image: &ClusterImage) -> bool {
     tasks.any(|task| image.is_meant_by(&task.container.image))
 }
 
-/// Decides what a node fetches and removes next. Images of rollouts come first, because those wait for them.
+/// Decides what a node fetches and removes next. Images of rollouts come first, because those wait
+/// for them.
 pub fn next_for(view: &View, node: &Node, inventory: &Inventory) -> NodeWork {
     let has_failed = |id: &str| inventory.failures.contains_key(id);
     let all = view.images().iter().filter(|_| node.member.is_some());
@@ -262,8 +267,9 @@ pub fn rollout_image<'v>(view: &'v View, service: &Service) -> Option<&'v Arc<Cl
     find(view, &service.spec.task.container.image)
 }
 
-/// What a service's rollout waits for before it begins: `the image on node2, node3`. `None` if every node that runs the service has the
-/// new image. A node that has failed to fetch it is not waited for: its task will fail with the reason.
+/// What a service's rollout waits for before it begins: `the image on node2, node3`. `None` if
+/// every node that runs the service has the new image. A node that has failed to fetch it is not
+/// waited for: its task will fail with the reason.
 pub(crate) fn awaited(view: &View, service: &Service) -> Option<String> {
     let image = rollout_image(view, service)?;
     let live = view.tasks_of(&service.id).filter(|task| task.is_live());

@@ -18,7 +18,8 @@ fn commit(state: &mut State, changes: Vec<Change>) {
     assert_eq!(applied.reply.refusal, None);
 }
 
-/// The managers `m1` and `m2`, and the workers `w1` and `w2`. [`OLD`] and then [`NEW`] were pushed to `m1`.
+/// The managers `m1` and `m2`, and the workers `w1` and `w2`. [`OLD`] and then [`NEW`] were pushed
+/// to `m1`.
 fn cluster() -> State {
     let mut state = State::default();
     let nodes = ["m1", "m2", "w1", "w2"].map(|id| {

@@ -217,7 +217,8 @@ impl Planner {
             }
         }
         if speculate(view, &shared.changes, now_ms).is_none() {
-            // Both change the same object, so the stack is planned after the allocation is committed.
+            // Both change the same object, so the stack is planned after the allocation is
+            // committed.
             let allocation = shared.keys.contains(&Key::Allocation);
             for key in std::mem::take(&mut shared.keys) {
                 self.mark_dirty(key);
@@ -307,7 +308,8 @@ struct SharedChanges {
     changes: Vec<Change>,
 }
 
-/// Adds the plans of services that the shared changes concern to these, and combines everything into transactions.
+/// Adds the plans of services that the shared changes concern to these, and combines everything
+/// into transactions.
 fn gather(
     view: &View,
     mut shared: SharedChanges,

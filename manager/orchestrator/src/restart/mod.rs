@@ -1,9 +1,11 @@
 //! When a task that has ended is restarted, and when it isn't.
 //!
-//! - The first restart waits for the policy's delay. The default is 5 s, but a task that ran for at least 10 s is restarted at once.
-//! - If a task ended sooner, the delay doubles each time, up to 5 minutes. The last delay is the time from the task's creation to its
-//!   `not_before_ms`, so nothing else has to be stored.
-//! - Restarts are counted within the policy's window. The first restart after the window starts a new one.
+//! - The first restart waits for the policy's delay. The default is 5 s, but a task that ran for at
+//!   least 10 s is restarted at once.
+//! - If a task ended sooner, the delay doubles each time, up to 5 minutes. The last delay is the
+//!   time from the task's creation to its `not_before_ms`, so nothing else has to be stored.
+//! - Restarts are counted within the policy's window. The first restart after the window starts a
+//!   new one.
 
 #[cfg(test)]
 mod tests;
@@ -104,7 +106,8 @@ fn pause_ms(policy: &RestartPolicy, task: &Task) -> i64 {
     }
     let before_ms = (task.not_before_ms - task.meta.created_ms).max(0);
     let mut pause_ms = delay_ms;
-    // A task is created a moment after its delay was computed, so the rest of the delay is a little shorter.
+    // A task is created a moment after its delay was computed, so the rest of the delay is a little
+    // shorter.
     while pause_ms <= before_ms.saturating_add(before_ms / 8) && pause_ms < MAX_DELAY_MS {
         pause_ms *= 2;
     }

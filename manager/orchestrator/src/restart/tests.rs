@@ -1,4 +1,5 @@
-//! SwarmKit's cases of the restart supervisor: any, on failure, none, delay, attempts, window; and the pauses that grow.
+//! SwarmKit's cases of the restart supervisor: any, on failure, none, delay, attempts, window; and
+//! the pauses that grow.
 
 use model::{RestartCondition, RestartPolicy, Task, TaskState};
 
@@ -155,7 +156,8 @@ fn attempts_within_the_window() {
         window_ms,
         ..policy(RestartCondition::Any)
     };
-    // Policy, attempts before, when the first was made, when it ended; whether it is followed, and with which history.
+    // Policy, attempts before, when the first was made, when it ended; whether it is followed, and
+    // with which history.
     let table = [
         (policy(0, 0), 99, 1_000, 2_000, Some((100, 1_000))),
         (policy(2, 0), 0, 0, 2_000, Some((1, 2_000))),

@@ -1,14 +1,16 @@
 //! The pace of a rollout, and what happens when tasks fail.
 //!
-//! At most `parallelism` slots are updated at once. A slot is done when its new task has been running for `delay`. As in Docker, a new task
-//! that fails before it has run for `monitor` counts as a failure of the rollout. If a task never starts, the rollout waits and says why.
-//! The rollout is complete when all slots are done and their tasks have been monitored.
+//! At most `parallelism` slots are updated at once. A slot is done when its new task has been
+//! running for `delay`. As in Docker, a new task that fails before it has run for `monitor` counts
+//! as a failure of the rollout. If a task never starts, the rollout waits and says why. The rollout
+//! is complete when all slots are done and their tasks have been monitored.
 //!
-//! After the first batch, the rollout waits until one of its tasks is proven, by its health check or by running for `monitor`. So a
-//! revision that fails at startup costs only one batch.
+//! After the first batch, the rollout waits until one of its tasks is proven, by its health check
+//! or by running for `monitor`. So a revision that fails at startup costs only one batch.
 //!
-//! A slot is not done before its old task has been told to stop. While nodes need long to program the change, no other slot is updated.
-//! Canaries are the first slots. The others wait until the canaries have run for the requested time, or until a person promotes them.
+//! A slot is not done before its old task has been told to stop. While nodes need long to program
+//! the change, no other slot is updated. Canaries are the first slots. The others wait until the
+//! canaries have run for the requested time, or until a person promotes them.
 
 #[cfg(test)]
 mod tests;
@@ -70,16 +72,19 @@ pub enum Stage {
     Old {
         /// Whether that task is running. Other slots are updated first.
         live: bool,
-        /// Whether the task is of neither the old nor the new revision. Such slots are updated before others that are running.
+        /// Whether the task is of neither the old nor the new revision. Such slots are updated
+        /// before others that are running.
         tried: bool,
     },
     /// Its new task is not running yet, since: milliseconds since 1970 (UTC).
     Begun(i64),
-    /// Nodes have to program a change before its old task stops, since: milliseconds since 1970 (UTC).
+    /// Nodes have to program a change before its old task stops, since: milliseconds since 1970
+    /// (UTC).
     Leaving(i64),
     /// Its new task is running, since: milliseconds since 1970 (UTC).
     Running(i64),
-    /// Nothing is left to do: its task was already of this revision, or its failure has been counted.
+    /// Nothing is left to do: its task was already of this revision, or its failure has been
+    /// counted.
     Settled,
 }
 

@@ -13,8 +13,9 @@ use super::group::Group;
 use super::node_set::{NodeInfo, NodeSet};
 use crate::data::{self, Location, Locator};
 
-/// Returns the node with too many tasks of a revision, if the node for the next task has at least two fewer. If tasks are spread over
-/// labels, the labels are compared first. Returns `None` if no move helps, or if tasks stay with their data.
+/// Returns the node with too many tasks of a revision, if the node for the next task has at least
+/// two fewer. If tasks are spread over labels, the labels are compared first. Returns `None` if no
+/// move helps, or if tasks stay with their data.
 ///
 /// Each move makes the spread more even, so there is always a last one.
 pub(crate) fn crowded_node(view: &View, revision: &Revision, now_ms: i64) -> Option<String> {
@@ -65,7 +66,8 @@ fn improves_spread(node_set: &NodeSet, group: &Group, from: &Node, to: &Node) ->
     wanted(from) >= wanted(to) + 2
 }
 
-/// For each spread preference, the node's value, and the number of tasks on nodes with the same values up to this level.
+/// For each spread preference, the node's value, and the number of tasks on nodes with the same
+/// values up to this level.
 fn sums<'a>(
     node_set: &'a NodeSet,
     group: &'a Group,

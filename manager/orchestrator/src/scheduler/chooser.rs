@@ -1,11 +1,12 @@
-//! Chooses the best node for the next task of a group. The nodes are in a tree of the values that tasks are spread over, with heaps as
-//! leaves, so that a choice doesn't look at every node.
+//! Chooses the best node for the next task of a group. The nodes are in a tree of the values that
+//! tasks are spread over, with heaps as leaves, so that a choice doesn't look at every node.
 //!
-//! Nodes on which the service failed recently come last. Then the spread preferences decide, level by level: the value with the fewest
-//! tasks of the same revision wins. Then the node with the fewest tasks of the service, then the fewest tasks at all, then the lowest ID.
+//! Nodes on which the service failed recently come last. Then the spread preferences decide, level
+//! by level: the value with the fewest tasks of the same revision wins. Then the node with the
+//! fewest tasks of the service, then the fewest tasks at all, then the lowest ID.
 //!
-//! A task that is being replaced doesn't count for its service. Otherwise a start-first update would push each new task away from the node
-//! that is about to have one fewer.
+//! A task that is being replaced doesn't count for its service. Otherwise a start-first update
+//! would push each new task away from the node that is about to have one fewer.
 
 use std::cmp::Reverse;
 use std::collections::binary_heap::PeekMut;
@@ -161,7 +162,8 @@ fn branch(
 }
 
 impl Branch {
-    /// Returns the best node that still fits, and counts one more task for it. A node that doesn't fit is dropped.
+    /// Returns the best node that still fits, and counts one more task for it. A node that doesn't
+    /// fit is dropped.
     fn take(&mut self, fits: &mut dyn FnMut(usize) -> bool) -> Option<usize> {
         match self {
             Branch::Leaf(nodes) => loop {
@@ -185,7 +187,8 @@ impl Split {
         loop {
             let mut best = self.open.peek_mut()?;
             let Reverse((tasks, at)) = &mut *best;
-            // The minimum only grows if this value does, so a value that is above it stays too large.
+            // The minimum only grows if this value does, so a value that is above it stays too
+            // large.
             let most = self.floor.min(*tasks).saturating_add(self.max_skew);
             if self.max_skew > 0 && *tasks >= most {
                 return None;

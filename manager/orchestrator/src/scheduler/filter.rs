@@ -17,7 +17,8 @@ pub(super) trait Filter: Sync {
     fn explain(&self, group: &Group, node: &NodeInfo) -> String;
 }
 
-/// Filters whose result doesn't depend on the tasks that are being placed. They run once for each group.
+/// Filters whose result doesn't depend on the tasks that are being placed. They run once for each
+/// group.
 pub(super) const STATIC_FILTERS: &[&dyn Filter] = &[
     &ReadyFilter,
     &ConstraintFilter,
@@ -28,7 +29,8 @@ pub(super) const STATIC_FILTERS: &[&dyn Filter] = &[
     &ExternalVolumeFilter,
 ];
 
-/// Filters whose result changes with each placed task. A node that fails one of them fails it until something is freed.
+/// Filters whose result changes with each placed task. A node that fails one of them fails it until
+/// something is freed.
 pub(super) const CAPACITY_FILTERS: &[&dyn Filter] =
     &[&ResourceFilter, &HostPortFilter, &MaxReplicasFilter];
 

@@ -1,7 +1,8 @@
 //! Decides which node runs a task, or explains why none can.
 //!
-//! A [`Scheduler`] tracks what every node runs. It is built from a view and updated by events. Nodes pass filters (`filter`), and the best
-//! of the rest is chosen (`chooser`). Tasks of one revision are placed together, so that what they have in common is computed once.
+//! A [`Scheduler`] tracks what every node runs. It is built from a view and updated by events.
+//! Nodes pass filters (`filter`), and the best of the rest is chosen (`chooser`). Tasks of one
+//! revision are placed together, so that what they have in common is computed once.
 //!
 //! Tasks with volumes or bind mounts are placed one after another, by [`Scheduler::place_pending`]
 //! (`with_data`), because each decides where the data is for those that follow.
@@ -35,7 +36,8 @@ use with_data::DataPlacement;
 /// How long a pending task keeps its message before it is updated, in milliseconds.
 const REASON_INTERVAL_MS: i64 = 5000;
 
-/// Tracks what every node runs, and which tasks wait for a node. All of this can be rebuilt from the store.
+/// Tracks what every node runs, and which tasks wait for a node. All of this can be rebuilt from
+/// the store.
 #[derive(Default)]
 pub struct Scheduler {
     node_set: NodeSet,
@@ -79,7 +81,8 @@ impl Scheduler {
         scheduler
     }
 
-    /// Applies events. Applying one twice does no harm. Plans that are not in the view are forgotten, so commit or discard them before.
+    /// Applies events. Applying one twice does no harm. Plans that are not in the view are
+    /// forgotten, so commit or discard them before.
     pub fn observe(&mut self, view: &View, events: &[Event]) {
         for id in std::mem::take(&mut self.planned) {
             self.refresh(view, &id);
@@ -104,8 +107,9 @@ impl Scheduler {
         }
     }
 
-    /// Assigns a node to every new task of a plan, or explains why there is none. If a task already has a node, it is assigned if it fits
-    /// there. Tasks with data are left for [`Scheduler::place_pending`].
+    /// Assigns a node to every new task of a plan, or explains why there is none. If a task already
+    /// has a node, it is assigned if it fits there. Tasks with data are left for
+    /// [`Scheduler::place_pending`].
     pub fn place(&mut self, view: &View, plan: &mut Plan, now_ms: i64) {
         let created = self.take_over_changes(view, &plan.changes);
         let mut groups: Vec<(Arc<Group>, Vec<usize>)> = Vec::new();
@@ -148,8 +152,8 @@ impl Scheduler {
         }
     }
 
-    /// The same for waiting tasks in the store, oldest first. Only changes are written. A changed explanation is written after some time,
-    /// so that a full cluster doesn't write all the time.
+    /// The same for waiting tasks in the store, oldest first. Only changes are written. A changed
+    /// explanation is written after some time, so that a full cluster doesn't write all the time.
     pub fn place_pending(&mut self, view: &View, now_ms: i64) -> Plan {
         let mut plan = Plan::default();
         if self.settled {
@@ -277,8 +281,8 @@ impl Scheduler {
         decisions.into_iter().flatten().collect()
     }
 
-    /// Counts, by the place of their node, the tasks of a service that should still run but have a successor: one of `pending_tasks`, or a
-    /// newer task in their slot.
+    /// Counts, by the place of their node, the tasks of a service that should still run but have a
+    /// successor: one of `pending_tasks`, or a newer task in their slot.
     fn replaced(
         &self,
         view: &View,
@@ -394,8 +398,9 @@ impl Scheduler {
     }
 }
 
-/// Whether a global service may have a task on this node: the node is available, matches the constraints, can run the image, and has enough
-/// resources left by other services. The error says why not.
+/// Whether a global service may have a task on this node: the node is available, matches the
+/// constraints, can run the image, and has enough resources left by other services. The error says
+/// why not.
 pub fn fits(view: &View, revision: &Revision, node: &Node) -> Result<(), String> {
     if !data::global_job_fits(view, revision, node) {
         return Err("its data is on another node".to_owned());

@@ -53,7 +53,8 @@ struct RevisionTasks {
     wanted: u32,
 }
 
-/// What one task uses on its node. There is one for every task of the cluster, so rarely used fields are separate.
+/// What one task uses on its node. There is one for every task of the cluster, so rarely used
+/// fields are separate.
 #[derive(Debug)]
 pub(super) struct TaskLoad {
     group: Arc<Group>,

@@ -28,12 +28,14 @@ pub struct AppliedSpec {
 
 /// Creates or updates a service.
 ///
-/// If the tasks or the host ports change, there is a new revision and a rollout; other changes have neither. New registry credentials
-/// replace no task, and the old ones are kept if none are given. If ports are published on every node, tasks are attached to a network through which
-/// they can be reached. The number of replicas that the autoscaler chose is kept within its limits.
+/// If the tasks or the host ports change, there is a new revision and a rollout; other changes have
+/// neither. New registry credentials replace no task, and the old ones are kept if none are given.
+/// If ports are published on every node, tasks are attached to a network through which they can be
+/// reached. The number of replicas that the autoscaler chose is kept within its limits.
 ///
-/// Applying the same specification again resumes a paused rollout, and a gate that has timed out. It also accepts an automatic rollback,
-/// which then no longer counts as a failure. Tasks that have failed are tried again.
+/// Applying the same specification again resumes a paused rollout, and a gate that has timed out.
+/// It also accepts an automatic rollback, which then no longer counts as a failure. Tasks that have
+/// failed are tried again.
 pub fn apply_spec(
     view: &View,
     known: Option<&Service>,
@@ -161,8 +163,8 @@ fn has_failed_tasks(view: &View, service: &Service, now_ms: i64) -> bool {
         })
 }
 
-/// Stores new credentials wherever the service has an image of that registry, because a restart or a
-/// rollback may have to pull an older one.
+/// Stores new credentials wherever the service has an image of that registry, because a restart or
+/// a rollback may have to pull an older one.
 fn renew_credentials(view: &View, service: &mut Service, new: &ContainerSpec) -> Vec<Change> {
     let renew = |old: &mut ContainerSpec| {
         let is_same_registry = old.image.split('/').next() == new.image.split('/').next();
@@ -198,7 +200,8 @@ fn carry_over(known: &Service, mut spec: ServiceSpec) -> ServiceSpec {
     spec
 }
 
-/// The specification for a rollback. During an update, it is still the one from before the update, with changes that don't affect tasks.
+/// The specification for a rollback. During an update, it is still the one from before the update,
+/// with changes that don't affect tasks.
 fn before(known: &Service, spec: &ServiceSpec) -> ServiceSpec {
     let earlier = known
         .previous
@@ -220,7 +223,8 @@ fn before(known: &Service, spec: &ServiceSpec) -> ServiceSpec {
     }
 }
 
-/// Gives a service a new revision, or returns to the revision that an unfinished update started from.
+/// Gives a service a new revision, or returns to the revision that an unfinished update started
+/// from.
 fn revise(view: &View, known: &Service, service: &mut Service, now_ms: i64) -> Option<Change> {
     let back = unfinished(known)
         .and_then(|rollout| view.revision(&known.id, rollout.from))

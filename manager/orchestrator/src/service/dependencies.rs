@@ -5,8 +5,8 @@ use model::{Dependency, RolloutState, Service};
 use super::draft::Draft;
 use super::rolling::new_rollout;
 
-/// Gives the service a new revision if a dependency with `restart: true` has a newer revision than the one that the service started with,
-/// and its rollout is complete. Returns whether it did.
+/// Gives the service a new revision if a dependency with `restart: true` has a newer revision than
+/// the one that the service started with, and its rollout is complete. Returns whether it did.
 pub(super) fn restart_with_dependency(draft: &mut Draft<'_, '_>) -> bool {
     let waits_for_a_person = draft.service.rollout.as_ref().is_some_and(|rollout| {
         matches!(

@@ -1,5 +1,5 @@
-//! The differences between two specifications, one per line, for people. Secrets are hidden: registry credentials, and variables whose
-//! names suggest a secret.
+//! The differences between two specifications, one per line, for people. Secrets are hidden:
+//! registry credentials, and variables whose names suggest a secret.
 //!
 //! Each struct is either destructured completely or compared as a whole, so no field is forgotten.
 

@@ -1,4 +1,5 @@
-//! A plan while it is being made. Every object is changed at most once, so that the changes can be committed together.
+//! A plan while it is being made. Every object is changed at most once, so that the changes can be
+//! committed together.
 
 use std::collections::BTreeMap;
 
@@ -114,7 +115,8 @@ impl<'a, 'i> Draft<'a, 'i> {
         }
     }
 
-    /// Takes the next step to stop a task that may receive requests. `successor` is the task that already serves in its place.
+    /// Takes the next step to stop a task that may receive requests. `successor` is the task that
+    /// already serves in its place.
     pub(super) fn take_out(
         &mut self,
         task: &'a Task,
@@ -165,7 +167,8 @@ impl<'a, 'i> Draft<'a, 'i> {
             let now_ms = self.now_ms.max(1);
             let lost = self.change(task);
             lost.status.error = may_still_run(&reason);
-            // Other nodes send no new connections to a node that is down. If it comes back, existing connections may finish.
+            // Other nodes send no new connections to a node that is down. If it comes back,
+            // existing connections may finish.
             if task.status.routable && task.draining_ms == 0 {
                 lost.draining_ms = now_ms;
             }
@@ -248,8 +251,9 @@ impl<'a, 'i> Draft<'a, 'i> {
             && self.service == *self.known
     }
 
-    /// The finished plan. The order of changes is safe if only the first part is committed: claims, revisions and the service first, then tasks
-    /// that stop, then new tasks, and last the ended tasks that they replace.
+    /// The finished plan. The order of changes is safe if only the first part is committed: claims,
+    /// revisions and the service first, then tasks that stop, then new tasks, and last the ended
+    /// tasks that they replace.
     pub(super) fn plan(mut self) -> Plan {
         let unacknowledged = self.await_nodes();
         let mut changes = self.claims;
@@ -275,7 +279,8 @@ impl<'a, 'i> Draft<'a, 'i> {
         }
     }
 
-    /// Returns the lowest version that nodes have to program, and names the slow nodes in the service.
+    /// Returns the lowest version that nodes have to program, and names the slow nodes in the
+    /// service.
     fn await_nodes(&mut self) -> Option<u64> {
         let slow_nodes = self.slow_nodes(self.waits.values().copied());
         self.service.holdup = drain::slow_nodes_message(&slow_nodes);

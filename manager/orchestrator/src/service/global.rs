@@ -70,7 +70,8 @@ pub(super) fn reconcile<'a>(
     continue_rollout(draft, rules, &kept, gate);
 }
 
-/// What to do with the task of a node. If the node is drained, gone or no longer suitable, its task is stopped.
+/// What to do with the task of a node. If the node is drained, gone or no longer suitable, its task
+/// is stopped.
 pub(super) fn slot_action<'a>(
     draft: &mut Draft<'a, '_>,
     rules: &Rules<'a>,

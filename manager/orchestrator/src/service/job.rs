@@ -1,7 +1,9 @@
-//! Jobs: services whose tasks end. A replicated job has a number of completions, a global job runs once on each suitable node. Each run of
-//! a job has a number, and a slot is done when a task of that run has completed in it.
+//! Jobs: services whose tasks end. A replicated job has a number of completions, a global job runs
+//! once on each suitable node. Each run of a job has a number, and a slot is done when a task of
+//! that run has completed in it.
 //!
-//! If a task fails and is not restarted, the job has failed. Running tasks continue, but no others are started.
+//! If a task fails and is not restarted, the job has failed. Running tasks continue, but no others
+//! are started.
 
 use std::collections::{BTreeMap, BTreeSet};
 

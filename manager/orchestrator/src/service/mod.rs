@@ -1,18 +1,22 @@
 //! Reconciles the tasks of services with their specifications.
 //!
-//! [`apply_spec()`] stores what users request. [`reconcile`] compares it with the existing tasks and plans the next steps. Each step leaves
-//! the store consistent:
+//! [`apply_spec()`] stores what users request. [`reconcile`] compares it with the existing tasks
+//! and plans the next steps. Each step leaves the store consistent:
 //!
-//! - A **slot** (`slots`) is a number among the replicas, or a node. It has at most two tasks that should run: one, and one that replaces
-//!   it (`slot`). A task that has ended is replaced by a new one, never restarted itself.
-//! - `replicated`, `global` and `job` decide which slots there are. `rules` has what is the same for all of them.
-//! - Before a task that receives requests is stopped, it drains (`drain`). The reason is not stored but computed each time. If it no longer
-//!   applies, the task stays.
+//! - A **slot** (`slots`) is a number among the replicas, or a node. It has at most two tasks that
+//!   should run: one, and one that replaces it (`slot`). A task that has ended is replaced by a new
+//!   one, never restarted itself.
+//! - `replicated`, `global` and `job` decide which slots there are. `rules` has what is the same
+//!   for all of them.
+//! - Before a task that receives requests is stopped, it drains (`drain`). The reason is not stored
+//!   but computed each time. If it no longer applies, the task stays.
 //! - `rebalance` moves tasks to new nodes, if that is requested.
-//! - `rolling` updates tasks as [`crate::rollout`] decides, and `rollback` returns to an earlier revision.
+//! - `rolling` updates tasks as [`crate::rollout`] decides, and `rollback` returns to an earlier
+//!   revision.
 //! - `draft` collects the changes.
 //!
-//! All state is in the service and its tasks, so that a new leader continues where the old one stopped.
+//! All state is in the service and its tasks, so that a new leader continues where the old one
+//! stopped.
 
 mod apply_spec;
 mod dependencies;
@@ -53,9 +57,9 @@ pub(crate) use replicated::remaining_slots;
 pub(crate) use revision::is_of;
 pub use rollback::{RollbackError, abort, roll_back, unfinished};
 
-/// Plans the next steps of a service. Call it again when the service, one of its tasks, a node or a dependency has changed, at
-/// [`Plan::recheck_ms`], and when all nodes have programmed [`Plan::unacknowledged`]. If the service no longer exists, its remains are
-/// removed.
+/// Plans the next steps of a service. Call it again when the service, one of its tasks, a node or a
+/// dependency has changed, at [`Plan::recheck_ms`], and when all nodes have programmed
+/// [`Plan::unacknowledged`]. If the service no longer exists, its remains are removed.
 pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now_ms: i64, ids: Ids<'_>) -> Plan {
     let slots = Slots::of(view, service_id);
     let Some(known) = view.services().get(service_id) else {
@@ -110,8 +114,8 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now_ms: i64, ids: I
     draft.plan()
 }
 
-/// Checks the gate of a service that has something to start, and stores the result in the service. Returns whether the gate is open, and what
-/// it waits for.
+/// Checks the gate of a service that has something to start, and stores the result in the service.
+/// Returns whether the gate is open, and what it waits for.
 fn check_gate(draft: &mut Draft<'_, '_>) -> (bool, String) {
     if starts_nothing(&draft.service) {
         return (draft.service.spec.depends_on.is_empty(), String::new());

@@ -1,4 +1,5 @@
-//! Moves tasks to nodes that have joined, if the service requests it: one task at a time, while nothing else changes.
+//! Moves tasks to nodes that have joined, if the service requests it: one task at a time, while
+//! nothing else changes.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +12,12 @@ use super::slot::{REBALANCED, replace};
 use super::slots::{NodeCondition, SlotTasks, condition_of, serves};
 use crate::scheduler;
 
-/// How long a service must be unchanged before a task is moved, and how often to check, in milliseconds.
+/// How long a service must be unchanged before a task is moved, and how often to check, in
+/// milliseconds.
 pub(super) const STABLE_MS: i64 = 60_000;
 
-/// Moves one task, if the service requests it and nothing else is in progress. `kept` has all slots.
+/// Moves one task, if the service requests it and nothing else is in progress. `kept` has all
+/// slots.
 pub(super) fn rebalance<'a>(
     draft: &mut Draft<'a, '_>,
     rules: &Rules<'a>,

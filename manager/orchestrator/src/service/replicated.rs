@@ -97,9 +97,10 @@ pub(crate) fn remaining_slots<'a>(
     slots.without(&leaving.iter().map(|place| taken[*place][0].slot).collect())
 }
 
-/// Chooses the slots to remove when scaling down: first those that aren't running, then those that don't serve, then those that are
-/// draining, then those on nodes with the most tasks, then the highest numbers. If slots have data,
-/// only their numbers count: otherwise, a new slot with an empty volume could replace one that waits for its node.
+/// Chooses the slots to remove when scaling down: first those that aren't running, then those that
+/// don't serve, then those that are draining, then those on nodes with the most tasks, then the
+/// highest numbers. If slots have data, only their numbers count: otherwise, a new slot with an
+/// empty volume could replace one that waits for its node.
 fn slots_to_remove(
     view: &View,
     service: &Service,
@@ -149,7 +150,8 @@ enum SlotUse {
     Serves,
 }
 
-/// The revision for new slots. It is the old one while the update is paused, waits at its gate, or has canaries.
+/// The revision for new slots. It is the old one while the update is paused, waits at its gate, or
+/// has canaries.
 fn revision_of_new(draft: &Draft<'_, '_>, rules: &Rules<'_>, gate: Gate<'_>) -> u64 {
     let Some(rollout) = &draft.service.rollout else {
         return rules.goal;

@@ -28,7 +28,8 @@ pub enum RollbackError {
 
 spec::into_message!(RollbackError);
 
-/// Rolls a service back to the specification before its last update. During an update, that is the one before this update.
+/// Rolls a service back to the specification before its last update. During an update, that is the
+/// one before this update.
 ///
 /// Errors: there is no previous specification, or the service is being removed.
 pub fn roll_back(

@@ -204,7 +204,8 @@ pub(super) fn new_rollout(from: u64, to: u64, now_ms: i64) -> Rollout {
     }
 }
 
-/// Whether a task of this rollout has failed while it was monitored. Its successors in the slot don't count again.
+/// Whether a task of this rollout has failed while it was monitored. Its successors in the slot
+/// don't count again.
 fn has_failed(rules: &Rules<'_>, rollout: &Rollout, monitor_ms: i64, task: &Task) -> bool {
     if task.revision != rules.goal
         || !is_runnable(task)
@@ -258,7 +259,8 @@ fn stage<'a>(
     }
 }
 
-/// Changes the revision of a running task in place, if only the placement has changed and its node still fits.
+/// Changes the revision of a running task in place, if only the placement has changed and its node
+/// still fits.
 fn adopt<'a>(draft: &mut Draft<'a, '_>, rules: &Rules<'a>, kept: &KeptSlot<'_, 'a>) -> bool {
     let current = SlotTasks::of(kept.slot);
     let (Some(task), None) = (current.newest, current.older) else {

@@ -188,8 +188,8 @@ impl<'a> Rules<'a> {
         }
     }
 
-    /// How long the old task stays although the new one serves, because the new revision is not proven yet: milliseconds since 1970 (UTC).
-    /// `None` if it may stop.
+    /// How long the old task stays although the new one serves, because the new revision is not
+    /// proven yet: milliseconds since 1970 (UTC). `None` if it may stop.
     pub(super) fn stays_until(&self, older: &Task, newest: &Task) -> Option<i64> {
         let is_first = !self.proven
             && newest.revision == self.goal
@@ -217,8 +217,8 @@ impl<'a> Rules<'a> {
     }
 }
 
-/// The current update config. A rollback without an order uses that of updates, because whether two tasks can run together doesn't depend
-/// on the direction.
+/// The current update config. A rollback without an order uses that of updates, because whether two
+/// tasks can run together doesn't depend on the direction.
 pub(super) fn update_config(service: &Service) -> UpdateConfig {
     let update = service.spec.update_config();
     if !is_rolling_back(service) {

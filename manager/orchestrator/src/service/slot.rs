@@ -1,9 +1,12 @@
-//! Reconciles one slot: restarts ended tasks, replaces lost ones, and starts waiting ones, one step at a time.
+//! Reconciles one slot: restarts ended tasks, replaces lost ones, and starts waiting ones, one step
+//! at a time.
 //!
-//! Invariants: a task only starts when no other task of the slot may be running, except the one that it replaces start-first. Of two tasks
-//! that serve, one is stopped only after every node knows the other one, and a task of the new revision is proven. If a task's node is no
-//! longer suitable, the task stays until there is another node. If its node is leaving the cluster, it is stopped first, and its successor
-//! starts afterwards. If its node is down and has its data, the task is left alone until the node returns.
+//! Invariants: a task only starts when no other task of the slot may be running, except the one
+//! that it replaces start-first. Of two tasks that serve, one is stopped only after every node
+//! knows the other one, and a task of the new revision is proven. If a task's node is no longer
+//! suitable, the task stays until there is another node. If its node is leaving the cluster, it is
+//! stopped first, and its successor starts afterwards. If its node is down and has its data, the
+//! task is left alone until the node returns.
 
 use model::{Task, TaskState};
 
@@ -89,8 +92,8 @@ fn clear_leaving_nodes<'a>(draft: &mut Draft<'a, '_>, current: &SlotTasks<'a>) -
     found
 }
 
-/// Replaces a task by one of the given revision: start-first if both may run together, otherwise stop-first. If no new task can run on its
-/// node, the old one stays until there is another node.
+/// Replaces a task by one of the given revision: start-first if both may run together, otherwise
+/// stop-first. If no new task can run on its node, the old one stays until there is another node.
 pub(super) fn replace<'a>(
     draft: &mut Draft<'a, '_>,
     rules: &Rules<'a>,
@@ -112,8 +115,8 @@ pub(super) fn replace<'a>(
     }
 }
 
-/// Restarts a task that has ended, as its policy says. Returns whether it did. A task that failed while it waited for its own delay is
-/// restarted after that delay.
+/// Restarts a task that has ended, as its policy says. Returns whether it did. A task that failed
+/// while it waited for its own delay is restarted after that delay.
 pub(super) fn start_successor<'a>(
     draft: &mut Draft<'a, '_>,
     rules: &Rules<'a>,
@@ -328,7 +331,8 @@ fn take_over<'a>(
     release(draft, rules, slot, newest, (!first).then_some(older))
 }
 
-/// Whether the old task stops before the new one starts, because they can't run together or there is no room for both.
+/// Whether the old task stops before the new one starts, because they can't run together or there
+/// is no room for both.
 fn stops_first(rules: &Rules<'_>, older: &Task, newest: &Task) -> bool {
     !rules.may_overlap(older.revision, newest.revision)
         || (older.draining_ms != 0 && !rules.has_room(newest.revision))
@@ -361,7 +365,8 @@ fn restart_elsewhere<'a>(
     draft.add(next);
 }
 
-/// The successor of a task. If the revision is the same, it keeps the restart history and the rest of the delay.
+/// The successor of a task. If the revision is the same, it keeps the restart history and the rest
+/// of the delay.
 fn successor_of(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task, revision: u64) -> Task {
     let mut next = Task {
         revision,
@@ -389,7 +394,8 @@ fn never_started(rules: &Rules<'_>, task: &Task) -> bool {
         && !rules.has_started(task.revision)
 }
 
-/// Whether the reason to move the older task is gone. Its successor is then neither started nor replaced.
+/// Whether the reason to move the older task is gone. Its successor is then neither started nor
+/// replaced.
 fn can_stay(draft: &Draft<'_, '_>, rules: &Rules<'_>, older: &Task, newest: &Task) -> bool {
     newest.revision == older.revision && !rules.rebalances() && is_active(draft, rules, older)
 }

@@ -1,4 +1,5 @@
-//! The tasks of a service by slot, and the condition of their nodes. What a lost node last reported may be outdated.
+//! The tasks of a service by slot, and the condition of their nodes. What a lost node last reported
+//! may be outdated.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

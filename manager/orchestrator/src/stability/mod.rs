@@ -1,8 +1,8 @@
 //! Whether a task works, or only happens to run at the moment.
 //!
-//! A task is *proven* when its health check has passed or, without one, when it has run for the `monitor` time of the update config. A slot
-//! *keeps failing* when its tasks repeatedly end before that, or when no node can run them. It is still retried, but nobody should wait for
-//! it.
+//! A task is *proven* when its health check has passed or, without one, when it has run for the
+//! `monitor` time of the update config. A slot *keeps failing* when its tasks repeatedly end before
+//! that, or when no node can run them. It is still retried, but nobody should wait for it.
 
 #[cfg(test)]
 mod tests;
@@ -36,8 +36,8 @@ pub fn is_proven(tasks: &[&Task], revision: u64, monitor_ms: i64, now_ms: i64) -
     })
 }
 
-/// Whether a slot keeps failing. `tasks` are its tasks of one revision, oldest first. If a task ran for `worked_ms` before it failed, it
-/// had worked.
+/// Whether a slot keeps failing. `tasks` are its tasks of one revision, oldest first. If a task ran
+/// for `worked_ms` before it failed, it had worked.
 pub fn keeps_failing(tasks: &[&Task], worked_ms: i64, monitor_ms: i64, now_ms: i64) -> bool {
     let Some(newest) = tasks.last() else {
         return false;
@@ -55,7 +55,8 @@ pub fn keeps_failing(tasks: &[&Task], worked_ms: i64, monitor_ms: i64, now_ms: i
     let Some(first) = first else {
         return false;
     };
-    // A single failure is normal, for example while a dependency starts, unless the next attempt is far away.
+    // A single failure is normal, for example while a dependency starts, unless the next attempt is
+    // far away.
     let pause_ms = newest.not_before_ms - newest.meta.created_ms;
     let is_hopeless = count > 1 || pause_ms >= 2 * monitor_ms.max(1);
     is_hopeless && first.meta.updated_ms + monitor_ms <= now_ms

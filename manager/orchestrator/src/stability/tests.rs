@@ -4,7 +4,8 @@ use super::{UNPLACED_MS, keeps_failing, unproven_ms};
 
 const MONITOR_MS: i64 = 5_000;
 
-/// A task that was made at `created_ms`, is to start `pause_ms` later, and came to its state at `updated_ms`.
+/// A task that was made at `created_ms`, is to start `pause_ms` later, and came to its state at
+/// `updated_ms`.
 fn task(state: TaskState, created_ms: i64, pause_ms: i64, updated_ms: i64) -> Task {
     let mut task = Task {
         meta: Meta {

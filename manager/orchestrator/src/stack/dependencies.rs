@@ -7,7 +7,8 @@ use store::View;
 
 use super::StackError;
 
-/// Checks whether dependencies can be met, and returns warnings. `stays` says whether a service outside the deployment will still exist.
+/// Checks whether dependencies can be met, and returns warnings. `stays` says whether a service
+/// outside the deployment will still exist.
 pub(super) fn check(
     view: &View,
     spec: &StackSpec,

@@ -138,7 +138,8 @@ impl Draft<'_, '_> {
         }
     }
 
-    /// The view as it will be after networks, secrets and configs are created and unused ports are freed.
+    /// The view as it will be after networks, secrets and configs are created and unused ports are
+    /// freed.
     fn ahead(&self, spec: &StackSpec, gone: &BTreeSet<String>) -> View {
         let mut ahead = self.view.clone();
         let services = self.view.services_of(&self.stack_id);
@@ -152,7 +153,8 @@ impl Draft<'_, '_> {
         ahead
     }
 
-    /// Removes services that are no longer listed. Networks follow when nothing is attached to them.
+    /// Removes services that are no longer listed. Networks follow when nothing is attached to
+    /// them.
     fn take_away(&mut self, gone: &BTreeSet<String>, spec: &StackSpec) {
         for name in gone {
             if let Some(known) = self.view.services().named(name)

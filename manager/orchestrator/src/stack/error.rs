@@ -141,7 +141,8 @@ pub enum StackError {
 }
 
 impl StackError {
-    /// Whether the request itself is invalid. Otherwise, the state of the cluster forbids it for now.
+    /// Whether the request itself is invalid. Otherwise, the state of the cluster forbids it for
+    /// now.
     pub fn is_invalid(&self) -> bool {
         !matches!(
             self,

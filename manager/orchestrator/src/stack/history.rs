@@ -10,7 +10,8 @@ use crate::{service, status};
 const FAILED: &str = "failed";
 const ROLLED_BACK: &str = "rolled back";
 
-/// What a deployment has changed in the services of the one before, one line each: `web: image: blog:v1 -> blog:v2`.
+/// What a deployment has changed in the services of the one before, one line each:
+/// `web: image: blog:v1 -> blog:v2`.
 pub fn changes(before: &[ServiceSpec], after: &[ServiceSpec]) -> Vec<String> {
     let mut lines = Vec::new();
     for new in after {
@@ -39,7 +40,8 @@ pub fn running(view: &View, stack: &Stack) -> Option<u64> {
     running.map(|deployment| deployment.number).max()
 }
 
-/// Why a deployment did not succeed, for people: `rolled back: shop_web: 1 of 3 tasks failed`. Empty if it did, or still may.
+/// Why a deployment did not succeed, for people: `rolled back: shop_web: 1 of 3 tasks failed`.
+/// Empty if it did, or still may.
 pub fn trouble(view: &View, deployment: &Deployment, now_ms: i64) -> String {
     let mut outcome = ROLLED_BACK;
     let mut reasons = Vec::new();

@@ -1,4 +1,5 @@
-//! Stacks of services that are created one by one with the stack's label, which is how `docker stack deploy` works.
+//! Stacks of services that are created one by one with the stack's label, which is how
+//! `docker stack deploy` works.
 
 use model::{Network, STACK_LABEL, Service, ServiceSpec, Stack};
 use store::{Change, View};
@@ -9,7 +10,8 @@ use crate::plan::{Ids, Plan};
 
 /// The ID of the stack that a service belongs to (empty for none), and the changes that make it so.
 ///
-/// A new service joins the stack that its label names, which is created if necessary. So do the service's networks that have this label.
+/// A new service joins the stack that its label names, which is created if necessary. So do the
+/// service's networks that have this label.
 pub fn join(
     view: &View,
     known: Option<&Service>,
@@ -50,7 +52,8 @@ pub fn join(
     Ok((stack.id, changes))
 }
 
-/// Removes an implicit stack with its last service. Its networks, secrets and configs stay, as in Docker.
+/// Removes an implicit stack with its last service. Its networks, secrets and configs stay, as in
+/// Docker.
 pub(super) fn remove_if_empty(view: &View, stack: &Stack) -> Plan {
     let mut plan = Plan::default();
     if view.services_of(&stack.id).next().is_none() {

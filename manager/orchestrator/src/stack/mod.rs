@@ -1,7 +1,8 @@
 //! Deploys, rolls back and removes stacks.
 //!
-//! A deployment is one transaction. It creates networks, secrets and configs first, then services in the order of their dependencies, and
-//! removes what is no longer listed. Rollouts and gates decide when tasks start.
+//! A deployment is one transaction. It creates networks, secrets and configs first, then services
+//! in the order of their dependencies, and removes what is no longer listed. Rollouts and gates
+//! decide when tasks start.
 
 use model::{Deployment, ServiceSpec, Stack, StackSpec};
 use store::{Change, View};
@@ -28,7 +29,8 @@ pub use history::{changes, running, trouble};
 pub use implicit::join;
 pub use plan::{ChangeKind, DeploymentPlan, PlannedChange};
 
-/// The changes that a deployment needs. Empty, and without a new deployment, if the stack already matches.
+/// The changes that a deployment needs. Empty, and without a new deployment, if the stack already
+/// matches.
 pub fn deploy(
     view: &View,
     spec: &StackSpec,
@@ -39,8 +41,8 @@ pub fn deploy(
     deploy::run(view, spec, &deploy::Origin::Asked, reason, now_ms, ids)
 }
 
-/// The changes that return a stack to an earlier deployment, by default the last one that worked. Services that were added later are
-/// removed.
+/// The changes that return a stack to an earlier deployment, by default the last one that worked.
+/// Services that were added later are removed.
 pub fn roll_back(
     view: &View,
     stack: &Stack,
@@ -109,8 +111,8 @@ pub fn remove(_view: &View, stack: &Stack) -> Vec<Change> {
     })]
 }
 
-/// The next step to remove a stack, or networks that its newest deployment no longer lists. Call it when something of the stack, or a task
-/// of its services, has changed.
+/// The next step to remove a stack, or networks that its newest deployment no longer lists. Call it
+/// when something of the stack, or a task of its services, has changed.
 pub fn reconcile(view: &View, stack_id: &str, _now_ms: i64) -> Plan {
     match view.stacks().get(stack_id) {
         Some(stack) if stack.removing => removal::carry_on(view, stack),
@@ -120,8 +122,8 @@ pub fn reconcile(view: &View, stack_id: &str, _now_ms: i64) -> Plan {
     }
 }
 
-/// Groups services by their dependencies, as indexes. The services of a wave depend only on those of earlier waves. Dependencies that are
-/// not in the list are ignored.
+/// Groups services by their dependencies, as indexes. The services of a wave depend only on those
+/// of earlier waves. Dependencies that are not in the list are ignored.
 pub fn waves(services: &[ServiceSpec]) -> Result<Vec<Vec<usize>>, StackError> {
     waves::of(services)
 }

@@ -103,7 +103,8 @@ macro_rules! impl_file {
 impl_file!(Secret, SecretSpec, secrets);
 impl_file!(Config, ConfigSpec, configs);
 
-/// Creates missing secrets or configs. `by_name` says that only their names are known, as in earlier deployments.
+/// Creates missing secrets or configs. `by_name` says that only their names are known, as in
+/// earlier deployments.
 pub(super) fn files<T: File>(
     draft: &mut Draft<'_, '_>,
     specs: &[T::Spec],
@@ -252,7 +253,8 @@ impl UsedObjects {
     }
 }
 
-/// What services use in their current and previous specifications and in their revisions. `counts` selects the services.
+/// What services use in their current and previous specifications and in their revisions. `counts`
+/// selects the services.
 pub(super) fn uses_of_services(view: &View, counts: impl Fn(&Service) -> bool) -> UsedObjects {
     let mut uses = UsedObjects::default();
     for service in view.services().iter().filter(|service| counts(service)) {

@@ -1,4 +1,5 @@
-//! Removes a stack or parts of it: services in reverse order of their dependencies, then what they used.
+//! Removes a stack or parts of it: services in reverse order of their dependencies, then what they
+//! used.
 
 use std::collections::BTreeSet;
 
@@ -83,7 +84,8 @@ fn release<'a, T: File>(
     })
 }
 
-/// Removes what is left when the services are gone. What others use stays, but no longer belongs to a stack.
+/// Removes what is left when the services are gone. What others use stays, but no longer belongs to
+/// a stack.
 fn remove_rest(view: &View, stack: &Stack, plan: &mut Plan) {
     let used = uses_of_services(view, |service| service.stack_id != stack.id);
     for network in view.networks_of(&stack.id) {

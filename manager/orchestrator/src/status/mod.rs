@@ -198,7 +198,8 @@ fn data_waits(
     tasks.iter().filter_map(waits).chain(of_job).collect()
 }
 
-/// What a task waits for, for people: `waiting: db service_healthy 1/2, 00:12, deadline 04:48`. Empty if it doesn't wait.
+/// What a task waits for, for people: `waiting: db service_healthy 1/2, 00:12, deadline 04:48`.
+/// Empty if it doesn't wait.
 pub fn waiting(view: &View, task: &Task, now_ms: i64) -> String {
     if let Some(wait) = data::wait_of(view, task) {
         return wait.reason;
@@ -245,8 +246,9 @@ pub fn gate_wait<'a>(view: &'a View, task: &Task) -> Option<&'a model::GateWait>
         .and_then(|service| service.waiting.as_ref())
 }
 
-/// The newest task of each slot that should run, including ended ones without a successor. For a job, only tasks of the current run count,
-/// and for a global service, only those of reachable nodes.
+/// The newest task of each slot that should run, including ended ones without a successor. For a
+/// job, only tasks of the current run count, and for a global service, only those of reachable
+/// nodes.
 fn newest<'a>(view: &View, service: &Service, tasks: &Slots<'a>) -> Vec<&'a Task> {
     let newest_tasks = tasks.iter().filter_map(|slot| {
         let current = SlotTasks::of(slot);

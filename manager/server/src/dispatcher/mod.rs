@@ -1,8 +1,8 @@
 //! The dispatcher: it sends assignments to nodes, and receives their reports.
 //!
-//! One task, [`notify_streams`], reads all events and wakes the streams of the affected nodes. Each stream compares what its node needs
-//! with what it has sent, so that several changes become one message. Reports of all nodes are collected and written together
-//! ([`StatusReports`]).
+//! One task, [`notify_streams`], reads all events and wakes the streams of the affected nodes. Each
+//! stream compares what its node needs with what it has sent, so that several changes become one
+//! message. Reports of all nodes are collected and written together ([`StatusReports`]).
 
 mod acks;
 mod assignments;
@@ -52,8 +52,9 @@ pub(crate) struct DispatcherState {
     pacer: SendPacer,
 }
 
-/// Spreads assignments over time: some nodes are updated at once, and the others one after another. When a change affects all nodes, their
-/// reports don't have to wait until the last node is updated, and the last nodes get several changes at once.
+/// Spreads assignments over time: some nodes are updated at once, and the others one after another.
+/// When a change affects all nodes, their reports don't have to wait until the last node is
+/// updated, and the last nodes get several changes at once.
 #[derive(Default)]
 struct SendPacer(Mutex<Option<Instant>>);
 

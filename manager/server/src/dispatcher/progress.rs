@@ -1,4 +1,5 @@
-//! How far a node has programmed what it was sent. Can be read without a lock, because many nodes are checked at once.
+//! How far a node has programmed what it was sent. Can be read without a lock, because many nodes
+//! are checked at once.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -35,7 +36,8 @@ impl Progress {
         self.expected.load(Ordering::SeqCst)
     }
 
-    /// A message with this version was sent; 0 if it needs no acknowledgement. Returns whether there may now be less left to program.
+    /// A message with this version was sent; 0 if it needs no acknowledgement. Returns whether
+    /// there may now be less left to program.
     pub(super) fn sent(&self, version: u64, expected: u64) -> bool {
         if version != 0 {
             self.sent.store(version, Ordering::SeqCst);
@@ -49,8 +51,8 @@ impl Progress {
         self.acknowledged.fetch_max(version, Ordering::SeqCst) < version
     }
 
-    /// The version up to which the node has nothing left to program. `looked` is the version up to which events were processed before this
-    /// call.
+    /// The version up to which the node has nothing left to program. `looked` is the version up to
+    /// which events were processed before this call.
     pub(crate) fn covered(&self, looked: u64) -> u64 {
         let expected = self.expected();
         let is_sent = expected > 0 && self.done.load(Ordering::SeqCst) == expected;

@@ -1,4 +1,5 @@
-//! Counts the requests that the nodes' HTTP proxies answer: those of the last five minutes, and those of each update. Pure.
+//! Counts the requests that the nodes' HTTP proxies answer: those of the last five minutes, and
+//! those of each update. Pure.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,7 +10,8 @@ use store::View;
 const WINDOW_MS: i64 = 300_000;
 /// Counts of the window are added up in steps of this length.
 const STEP_MS: i64 = 5_000;
-/// Nodes report a request up to two heartbeats after it was answered. So long after its end, reports still count for an update.
+/// Nodes report a request up to two heartbeats after it was answered. So long after its end,
+/// reports still count for an update.
 const REPORT_DELAY_MS: i64 = 10_000;
 
 /// The counts since this manager leads.
@@ -26,7 +28,8 @@ pub(crate) struct RequestCounts {
 }
 
 impl RequestCounts {
-    /// Stores a node's counters. Its first counters of a service that is older than this count are only a baseline.
+    /// Stores a node's counters. Its first counters of a service that is older than this count are
+    /// only a baseline.
     pub(crate) fn put(
         &mut self,
         view: &View,

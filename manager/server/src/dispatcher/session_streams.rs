@@ -88,7 +88,8 @@ impl SessionStreams {
         known.all.clone()
     }
 
-    /// Sets whether the node is asked for a heartbeat, because others can't reach it. Returns the previous value.
+    /// Sets whether the node is asked for a heartbeat, because others can't reach it. Returns the
+    /// previous value.
     pub(crate) fn set_heartbeat_requested(&self, requested: bool) -> bool {
         let before = self.heartbeat_requested.swap(requested, Ordering::SeqCst);
         if before != requested {
@@ -117,8 +118,8 @@ impl SessionStreams {
         self.assignments_changed.notified().await;
     }
 
-    /// What was sent to the node. Take the view while you hold this lock: then it is at least as new as every event that was compared
-    /// before, and no change is missed.
+    /// What was sent to the node. Take the view while you hold this lock: then it is at least as
+    /// new as every event that was compared before, and no change is missed.
     pub(super) fn sent(&self) -> MutexGuard<'_, SentAssignments> {
         self.sent.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -140,7 +141,8 @@ impl SessionStreams {
         self.stream.load(Ordering::SeqCst) == stream
     }
 
-    /// Records the next message to the node. Returns it, and whether there may be less left to program.
+    /// Records the next message to the node. Returns it, and whether there may be less left to
+    /// program.
     pub(crate) fn next(
         &self,
         node_id: &str,

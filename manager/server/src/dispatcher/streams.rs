@@ -120,8 +120,9 @@ pub(crate) async fn send_assignments(
     }
 }
 
-/// The pause between two messages to a node, depending on the number of nodes. If a thousand nodes were told about each task separately,
-/// and reported each separately, the leader could do nothing else.
+/// The pause between two messages to a node, depending on the number of nodes. If a thousand nodes
+/// were told about each task separately, and reported each separately, the leader could do nothing
+/// else.
 fn pause(nodes: usize) -> Duration {
     const PAUSE_PER_NODE: Duration = Duration::from_micros(200);
     const MAX_PAUSE: Duration = Duration::from_secs(2);
@@ -162,7 +163,8 @@ fn message(
     })
 }
 
-/// The current role of a node. A demoted manager keeps its role until it is removed from the Raft group.
+/// The current role of a node. A demoted manager keeps its role until it is removed from the Raft
+/// group.
 pub(crate) fn held_role(node: &Node) -> NodeRole {
     if node.member.is_some() {
         NodeRole::Manager

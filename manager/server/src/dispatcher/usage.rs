@@ -1,4 +1,5 @@
-//! Resource usage of tasks and hosts, which nodes report with their heartbeats. Kept in memory only, for the autoscaler and for people.
+//! Resource usage of tasks and hosts, which nodes report with their heartbeats. Kept in memory
+//! only, for the autoscaler and for people.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -27,7 +28,8 @@ struct TaskReports {
 }
 
 impl Usages {
-    /// Stores a node's report: usage of its own tasks, and the requests that it sends to tasks on any node.
+    /// Stores a node's report: usage of its own tasks, and the requests that it sends to tasks on
+    /// any node.
     pub(crate) fn put(&mut self, view: &View, node_id: &str, reported: &[TaskUsage], now: Instant) {
         for usage in reported {
             let Some(task) = view.tasks().get(&usage.task_id) else {

@@ -1,4 +1,5 @@
-//! Runs another process in a task's container or dials a node's Docker Engine API, and connects the streams of caller and node.
+//! Runs another process in a task's container or dials a node's Docker Engine API, and connects the
+//! streams of caller and node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -108,7 +109,8 @@ fn connect(
     Some(ReceiverStream::new(printed))
 }
 
-/// Forwards the caller's input, and reports if the node is lost. Returns when the caller has disconnected or the process has ended.
+/// Forwards the caller's input, and reports if the node is lost. Returns when the caller has
+/// disconnected or the process has ended.
 async fn watch_over(
     errand_handle: ErrandHandle,
     node: String,
@@ -123,7 +125,8 @@ async fn watch_over(
                 return std::future::pending().await;
             }
         }
-        // The caller has closed its input but may still read. The node is told about the end of the input.
+        // The caller has closed its input but may still read. The node is told about the end of the
+        // input.
         let end = ExecInput {
             stdin_closed: true,
             ..ExecInput::default()

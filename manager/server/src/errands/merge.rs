@@ -124,7 +124,8 @@ mod tests {
     use super::Merge;
     use std::time::{Duration, Instant};
 
-    /// Plays `open a`, `a 5` (a line of that time), `close a`, `wait` (a second passes); returns the lines that come out of it.
+    /// Plays `open a`, `a 5` (a line of that time), `close a`, `wait` (a second passes); returns
+    /// the lines that come out of it.
     fn play(patience: Option<Duration>, script: &str) -> String {
         let mut merge = Merge::new(patience);
         let mut now = Instant::now();

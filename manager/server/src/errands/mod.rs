@@ -1,8 +1,10 @@
-//! Errands: single jobs for nodes, such as reading a task's log or running a process in its container.
+//! Errands: single jobs for nodes, such as reading a task's log or running a process in its
+//! container.
 //!
-//! A caller opens an errand. The node receives it with its assignments, and calls back with the result. Both streams are connected here by
-//! bounded channels, so a slow reader slows down the writer. If the caller disconnects, the errand is cancelled. If the node's session
-//! ends, the caller gets an error.
+//! A caller opens an errand. The node receives it with its assignments, and calls back with the
+//! result. Both streams are connected here by bounded channels, so a slow reader slows down the
+//! writer. If the caller disconnects, the errand is cancelled. If the node's session ends, the
+//! caller gets an error.
 
 pub(crate) mod exec;
 pub(crate) mod logs;
@@ -89,7 +91,8 @@ impl Errands {
         }
     }
 
-    /// Connects a node that calls back. This works once, and only for the node that was given the errand.
+    /// Connects a node that calls back. This works once, and only for the node that was given the
+    /// errand.
     pub(crate) fn take(&self, id: &str, node_id: &str) -> Result<CallerChannels, Status> {
         let mut open = self.open();
         let known = open.get_mut(id).filter(|open| open.node_id == node_id);

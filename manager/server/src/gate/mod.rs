@@ -1,5 +1,5 @@
-//! Authenticates callers and checks their access. This happens for every request, because a connection may be older than a change of
-//! access.
+//! Authenticates callers and checks their access. This happens for every request, because a
+//! connection may be older than a change of access.
 
 use std::net::SocketAddr;
 
@@ -19,7 +19,8 @@ pub(crate) enum Access {
     Nodes,
     /// Managers of this cluster.
     Managers,
-    /// Managers of this cluster, as far as this manager knows. Its state may be outdated, and only other managers can update it.
+    /// Managers of this cluster, as far as this manager knows. Its state may be outdated, and only
+    /// other managers can update it.
     Peers,
     /// Nobody over the network.
     Nobody,
@@ -85,7 +86,8 @@ pub(crate) struct Connection {
 pub(crate) enum Refusal {
     /// Nothing could change that.
     Final(Status),
-    /// Refused by this manager's replica. A manager with a newer one may know that the node was added or promoted.
+    /// Refused by this manager's replica. A manager with a newer one may know that the node was
+    /// added or promoted.
     ByView(Status, Caller),
 }
 
@@ -134,8 +136,8 @@ pub(crate) fn admit(
 /// The operation of forwarding, as it is named in a refusal.
 const PASSING_ON: &str = "/mini.v1.Membership/PassOn";
 
-/// The refusal of a request whose sender may not forward it. The original caller must not take it for a statement about itself: a node
-/// would stop its tasks because a manager was removed.
+/// The refusal of a request whose sender may not forward it. The original caller must not take it
+/// for a statement about itself: a node would stop its tasks because a manager was removed.
 fn not_passed_on(refusal: Refusal, caller: Caller) -> Refusal {
     let is_of_node = caller.node.is_some();
     let reply = |status: Status| match is_of_node {
@@ -169,7 +171,8 @@ fn carried(headers: &HeaderMap) -> Result<Caller, Status> {
     })
 }
 
-/// Checks the access of a caller. `certificate` is the one that it presented on this connection, if any.
+/// Checks the access of a caller. `certificate` is the one that it presented on this connection, if
+/// any.
 fn check(
     path: &str,
     caller: Caller,
@@ -187,8 +190,8 @@ fn check(
     };
     let removed = || refusal::removed(node_id);
     let wanted = match known_node(node_id, view) {
-        // A newer certificate than any known one is accepted. Otherwise, a manager with an old replica would refuse the new leader, and
-        // never be updated.
+        // A newer certificate than any known one is accepted. Otherwise, a manager with an old
+        // replica would refuse the new leader, and never be updated.
         _ if access == Access::Peers
             && certificate.is_some_and(|certificate| is_news(certificate, view)) =>
         {

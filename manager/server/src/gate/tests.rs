@@ -21,7 +21,8 @@ const UPLOAD: &str = "/mini.v1.ImageUpload/Upload";
 const ISSUE: &str = "/mini.v1.Authority/Issue";
 const HOST: &str = "/mini.v1.Host/Leave";
 
-/// A cluster with a manager `m`, one that is demoted and still has its place `d`, a worker `w`; `gone` was removed.
+/// A cluster with a manager `m`, one that is demoted and still has its place `d`, a worker `w`;
+/// `gone` was removed.
 fn cluster() -> View {
     let node = |id: &str, role: NodeRole, member: bool| {
         let mut node = Node {

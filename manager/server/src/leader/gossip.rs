@@ -1,6 +1,8 @@
-//! Rotates the key that encrypts gossip between nodes. This is necessary after a node was removed, because it still knows the key.
+//! Rotates the key that encrypts gossip between nodes. This is necessary after a node was removed,
+//! because it still knows the key.
 //!
-//! Every node receives the next key before it is used, so that no message is lost. Nodes without a session get it when they come back.
+//! Every node receives the next key before it is used, so that no message is lost. Nodes without a
+//! session get it when they come back.
 
 use std::time::{Duration, Instant};
 
@@ -11,8 +13,9 @@ use tonic::Status;
 
 use crate::manager::Manager;
 
-/// Creates a next key, because a node that knows the current one is being removed. If there already is a next key, the node knows that too.
-/// It is used nevertheless, and replaced afterwards. Otherwise, frequent removals could delay the rotation for ever.
+/// Creates a next key, because a node that knows the current one is being removed. If there already
+/// is a next key, the node knows that too. It is used nevertheless, and replaced afterwards.
+/// Otherwise, frequent removals could delay the rotation for ever.
 pub(crate) fn draw_next(cluster: &mut Cluster) {
     match cluster.next_gossip_key.is_empty() {
         true => cluster.next_gossip_key = draw(),

@@ -44,8 +44,8 @@ pub(super) async fn record(manager: Manager) {
     }
 }
 
-/// The reports that count: those of live tasks, and for each live task without a report yet, that of an ended task of its service.
-/// Otherwise, each update would look like a drop in usage.
+/// The reports that count: those of live tasks, and for each live task without a report yet, that
+/// of an ended task of its service. Otherwise, each update would look like a drop in usage.
 fn counted<'a>(
     view: &'a View,
     reports: &'a [TaskUsage],

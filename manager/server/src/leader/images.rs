@@ -1,4 +1,5 @@
-//! Stores which nodes have the images of the cluster, removes unused images, and wakes nodes that have to fetch or remove one.
+//! Stores which nodes have the images of the cluster, removes unused images, and wakes nodes that
+//! have to fetch or remove one.
 
 use std::time::Duration;
 
@@ -48,7 +49,8 @@ async fn wake_nodes(manager: &Manager) {
     }
 }
 
-/// A summary of everything that gives nodes something to fetch: images, managers, and services that roll out an image.
+/// A summary of everything that gives nodes something to fetch: images, managers, and services that
+/// roll out an image.
 fn causes_of_work(view: &View) -> Vec<String> {
     if view.images().is_empty() {
         return Vec::new();

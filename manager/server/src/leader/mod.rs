@@ -1,5 +1,6 @@
-//! Tasks of the leader. They start when this manager leads *and* has applied everything that was committed before, and end when it no
-//! longer leads. Proposals carry the term, so that late ones are void.
+//! Tasks of the leader. They start when this manager leads *and* has applied everything that was
+//! committed before, and end when it no longer leads. Proposals carry the term, so that late ones
+//! are void.
 
 mod gossip;
 mod history;
@@ -34,7 +35,8 @@ pub(crate) async fn lead(manager: Manager) {
     loop {
         let now = *leadership.borrow_and_update();
         if now.is_self {
-            // Without this barrier, the first replies could miss changes that the previous leader has acknowledged.
+            // Without this barrier, the first replies could miss changes that the previous leader
+            // has acknowledged.
             if manager.consensus().read_barrier().await.is_ok() {
                 let leader_term = LeaderTerm::begin(&manager, now.term);
                 // These end with the term, because their state in memory belongs to it.
@@ -74,7 +76,8 @@ pub(crate) async fn lead(manager: Manager) {
     }
 }
 
-/// The time in which this manager leads. It ends when this is dropped, also when the manager stops, so that waiting callers get a reply.
+/// The time in which this manager leads. It ends when this is dropped, also when the manager stops,
+/// so that waiting callers get a reply.
 struct LeaderTerm<'a> {
     manager: &'a Manager,
     term: u64,

@@ -18,7 +18,8 @@ pub(super) fn present(view: &View) -> Vec<String> {
         .collect()
 }
 
-/// Marks nodes as down whose session has expired. A leader without a quorum marks none, because it may be the one that is cut off.
+/// Marks nodes as down whose session has expired. A leader without a quorum marks none, because it
+/// may be the one that is cut off.
 pub(super) async fn mark_silent(manager: &Manager) -> Result<(), Status> {
     if !manager.has_quorum() {
         manager.sessions().extend_all(Instant::now());
@@ -81,8 +82,8 @@ pub(crate) async fn set_unreachable(
     Ok(())
 }
 
-/// Ends the sessions of nodes that are marked as down. They registered while that was being written, and only become ready by registering
-/// again.
+/// Ends the sessions of nodes that are marked as down. They registered while that was being
+/// written, and only become ready by registering again.
 fn end_stale_sessions(manager: &Manager) {
     // Locked before the view is read: a node with a session was ready before the session began.
     let mut sessions = manager.sessions();

@@ -15,7 +15,8 @@ use crate::manager::Manager;
 
 /// How often autoscaling is evaluated.
 const SCALE_INTERVAL: Duration = Duration::from_secs(5);
-/// The maximum pause after a long round, so that other tasks can run. The pause is as long as the round.
+/// The maximum pause after a long round, so that other tasks can run. The pause is as long as the
+/// round.
 const MAX_REST: Duration = Duration::from_millis(25);
 /// The same after a long round without any changes. The pause is longer than the round.
 const IDLE_REST_FACTOR: u32 = 3;

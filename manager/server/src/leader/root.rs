@@ -45,8 +45,9 @@ pub(super) async fn finish(manager: &Manager) -> Result<(), Status> {
     manager.change("", done).await.map(|_| ())
 }
 
-/// Whether the old root has to be trusted until this node has a new certificate. This is not the case for workers that are down, which have
-/// to join again, and for nodes without approval. Managers always count, because a manager that doesn't trust the others could not vote.
+/// Whether the old root has to be trusted until this node has a new certificate. This is not the
+/// case for workers that are down, which have to join again, and for nodes without approval.
+/// Managers always count, because a manager that doesn't trust the others could not vote.
 fn is_awaited(node: &Node) -> bool {
     let is_there = !node.status.state().is_away() && !node.pending;
     is_there || node.member.is_some() || node.spec.role() == NodeRole::Manager

@@ -18,8 +18,9 @@ const ATTEMPTS: u32 = 4;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Manager {
-    /// Sets the nodes that others can't reach, according to gossip, and the gossip port. If this manager leads, it requests a heartbeat
-    /// from each of them. A node that sends none within a second, and doesn't accept connections either, is unreachable.
+    /// Sets the nodes that others can't reach, according to gossip, and the gossip port. If this
+    /// manager leads, it requests a heartbeat from each of them. A node that sends none within a
+    /// second, and doesn't accept connections either, is unreachable.
     pub fn suspect_nodes(&self, suspected: BTreeSet<String>, port: u16) {
         if self.consensus().leadership().borrow().is_self {
             for node in &suspected {
@@ -89,7 +90,8 @@ pub(crate) async fn is_there(manager: &Manager, node_id: &str) -> bool {
     !is_away()
 }
 
-/// Whether the node accepts connections. There are several attempts, because a lost packet is only repeated after a second.
+/// Whether the node accepts connections. There are several attempts, because a lost packet is only
+/// repeated after a second.
 async fn listens(address: &str, port: u16) -> bool {
     let attempts = (0..ATTEMPTS).map(|nth| {
         Box::pin(async move {
@@ -103,7 +105,8 @@ async fn listens(address: &str, port: u16) -> bool {
     }
 }
 
-/// Waits for this time, not counting moments in which this process itself was held up and could not receive anything.
+/// Waits for this time, not counting moments in which this process itself was held up and could not
+/// receive anything.
 async fn awake(time: Duration) {
     within(time, || false).await;
 }

@@ -13,7 +13,8 @@ use crate::failure;
 const ATTEMPTS: usize = 10;
 
 impl Manager {
-    /// Returns a view that includes everything that any manager has acknowledged before this call. Only on the leader.
+    /// Returns a view that includes everything that any manager has acknowledged before this call.
+    /// Only on the leader.
     pub(crate) async fn read(&self) -> Result<View, Status> {
         self.0
             .consensus
@@ -26,8 +27,9 @@ impl Manager {
         Ok(self.0.replica.view())
     }
 
-    /// Changes the state. `build` computes the changes from the current view, and is called again if another change came between. Returns
-    /// the new version. Without changes, nothing is written.
+    /// Changes the state. `build` computes the changes from the current view, and is called again
+    /// if another change came between. Returns the new version. Without changes, nothing is
+    /// written.
     pub(crate) async fn change(
         &self,
         request_id: &str,

@@ -32,7 +32,8 @@ use crate::sessions::Sessions;
 use crate::tls::Tls;
 use crate::transport::Peers;
 
-/// A leader that has not heard from a majority for this long returns an error instead of letting callers wait.
+/// A leader that has not heard from a majority for this long returns an error instead of letting
+/// callers wait.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a manager that doesn't lead holds a forwarded request.
@@ -115,7 +116,8 @@ struct Inner {
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Manager {
-    /// Opens a manager's data and joins its group. No requests are served yet. `connections` is dropped when it stops.
+    /// Opens a manager's data and joins its group. No requests are served yet. `connections` is
+    /// dropped when it stops.
     pub(crate) async fn open(
         setup: ManagerSetup,
         connections: watch::Sender<()>,
@@ -229,7 +231,8 @@ impl Manager {
         }
     }
 
-    /// Returns when the manager has stopped: with the reason if its disk or log failed, and `None` if it was told to stop.
+    /// Returns when the manager has stopped: with the reason if its disk or log failed, and `None`
+    /// if it was told to stop.
     pub async fn stopped(&self) -> Option<String> {
         self.0.consensus.stopped().await
     }
@@ -313,7 +316,8 @@ impl Manager {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the leader, and waits for one if necessary. A request that another manager has forwarded is not forwarded again.
+    /// Returns the leader, and waits for one if necessary. A request that another manager has
+    /// forwarded is not forwarded again.
     pub(crate) async fn leader(
         &self,
         patience: Duration,
@@ -342,7 +346,8 @@ impl Manager {
             {
                 return Ok(Leader::Other(known.member));
             }
-            // The other manager may be wrong, or this one may have been elected just now and is about to be ready.
+            // The other manager may be wrong, or this one may have been elected just now and is
+            // about to be ready.
             let patience = match forwarded && !now.is_self {
                 true => patience.min(FORWARD_TIMEOUT),
                 false => patience,
@@ -377,7 +382,8 @@ impl Manager {
         }
     }
 
-    /// Whether a majority has answered this leader recently. A leader that is cut off doesn't know about its successor.
+    /// Whether a majority has answered this leader recently. A leader that is cut off doesn't know
+    /// about its successor.
     pub(crate) fn has_quorum(&self) -> bool {
         let status = self.status();
         status.voters() == 1

@@ -1,5 +1,5 @@
-//! Decides which nodes and services need a person. `doctor`, `why`, the dashboard and the metrics all
-//! show these alerts, so none of them can miss what another knows. Pure.
+//! Decides which nodes and services need a person. `doctor`, `why`, the dashboard and the metrics
+//! all show these alerts, so none of them can miss what another knows. Pure.
 
 use api::v1::{NodeUsage, NodeView};
 use model::{Availability, Node, NodeState, Service, Task, TaskState};
@@ -38,7 +38,8 @@ fn absence(view: &View, node: &Node, live: &NodeView) -> Option<String> {
         NodeState::Disconnected => {
             format!("has left the cluster: remove it with `minictl node rm {id}`")
         }
-        // A drained worker may be switched off for maintenance. A manager is missing from the quorum.
+        // A drained worker may be switched off for maintenance. A manager is missing from the
+        // quorum.
         _ if node.member.is_none() && node.spec.availability() == Availability::Drain => {
             return None;
         }
@@ -60,7 +61,8 @@ fn absence(view: &View, node: &Node, live: &NodeView) -> Option<String> {
     })
 }
 
-/// The alerts of a service, without those of its nodes. `of_slot` is a crash loop or a task without a node.
+/// The alerts of a service, without those of its nodes. `of_slot` is a crash loop or a task without
+/// a node.
 pub(super) fn of_service(
     view: &View,
     service: &Service,

@@ -98,8 +98,8 @@ impl Service for Authority {
 }
 
 impl Authority {
-    /// Checks a host that joins: its token, and that no other node has its name. Returns the cluster's settings and a reservation of the
-    /// name.
+    /// Checks a host that joins: its token, and that no other node has its name. Returns the
+    /// cluster's settings and a reservation of the name.
     async fn introduce(
         &self,
         request: &IssueRequest,
@@ -127,7 +127,8 @@ fn known(view: &View, id: &str) -> Result<Node, Status> {
         .ok_or_else(|| refusal::removed(id))
 }
 
-/// The new node of a host that joins. Its ID is computed from its key, so that a repeated request doesn't create a second node.
+/// The new node of a host that joins. Its ID is computed from its key, so that a repeated request
+/// doesn't create a second node.
 pub(super) fn admitted(
     view: &View,
     cluster: &Cluster,

@@ -9,8 +9,8 @@ use model::{STACK_LABEL, SecretSpec, ServiceSpec};
 use store::View;
 use tonic::Status;
 
-/// A certificate needs a person this many seconds before its end, or in the last sixth of its life if
-/// that is shorter.
+/// A certificate needs a person this many seconds before its end, or in the last sixth of its life
+/// if that is shorter.
 const RENEWAL_TIME: i64 = 14 * 24 * 3600;
 
 /// Refuses a new certificate that can't be served. Returns a warning if it is not valid now, or not

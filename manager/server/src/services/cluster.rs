@@ -104,7 +104,8 @@ pub(crate) async fn unlock_key(manager: &Manager) -> Result<UnlockKeyReply, Stat
     })
 }
 
-/// Begins to rotate the root. Both roots are trusted until every node has a new certificate (see `leader/root.rs`).
+/// Begins to rotate the root. Both roots are trusted until every node has a new certificate (see
+/// `leader/root.rs`).
 pub(crate) async fn rotate_root(
     manager: &Manager,
     request_id: &str,

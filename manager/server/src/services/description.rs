@@ -1,5 +1,6 @@
-//! Checks the description that a node sends. It must not be too large, and its name and address must be unique. The certificate only proves
-//! the node's ID, but name and address decide which tasks, secrets and packets it gets.
+//! Checks the description that a node sends. It must not be too large, and its name and address
+//! must be unique. The certificate only proves the node's ID, but name and address decide which
+//! tasks, secrets and packets it gets.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -13,7 +14,8 @@ use tonic::Status;
 use crate::leader;
 use crate::manager::Manager;
 
-/// The maximum size of a description without the ranges of its host, in bytes. Most of it are labels.
+/// The maximum size of a description without the ranges of its host, in bytes. Most of it are
+/// labels.
 const MAX_BYTES: usize = 16 << 10;
 /// The maximum number of ranges of a host. Networks avoid them.
 const MAX_RANGES: usize = 4096;
@@ -82,12 +84,14 @@ pub(super) fn address(text: &str) -> Result<String, Status> {
     ))
 }
 
-/// A reservation of a name or address, held while it is given to a node; `None` if several nodes may have it.
+/// A reservation of a name or address, held while it is given to a node; `None` if several nodes
+/// may have it.
 pub(super) type Reservation = Option<OwnedMutexGuard<()>>;
 
-/// Reserves a name or address for a node, or refuses it if another node has it. Hold the reservation until the node is stored. Otherwise,
-/// two nodes that register at once could both get it. With `takes_over`, the node may replace nodes that are down, for example after its
-/// host was reinstalled. Checking whether they are down takes a second.
+/// Reserves a name or address for a node, or refuses it if another node has it. Hold the
+/// reservation until the node is stored. Otherwise, two nodes that register at once could both get
+/// it. With `takes_over`, the node may replace nodes that are down, for example after its host was
+/// reinstalled. Checking whether they are down takes a second.
 pub(super) async fn reserve(
     manager: &Manager,
     node_id: &str,

@@ -282,7 +282,8 @@ impl Service for Dispatcher {
 }
 
 impl Dispatcher {
-    /// The address of another host that has a session as this node. A cloned host must not be able to make the node leave.
+    /// The address of another host that has a session as this node. A cloned host must not be able
+    /// to make the node leave.
     fn other_host(&self, node_id: &str, caller: &Caller) -> Option<String> {
         let from = caller.address.as_deref().unwrap_or_default();
         self.0
@@ -290,8 +291,9 @@ impl Dispatcher {
             .other_address(node_id, from, Instant::now())
     }
 
-    /// Refuses a host that uses the certificate of a node while another host has a session as that node. Both would run all of its tasks.
-    /// If the address of a host has changed, its old session has ended, so it is not refused.
+    /// Refuses a host that uses the certificate of a node while another host has a session as that
+    /// node. Both would run all of its tasks. If the address of a host has changed, its old session
+    /// has ended, so it is not refused.
     async fn refuse_clone(&self, node_id: &str, from: &str) -> Result<(), Status> {
         let other = self
             .0
@@ -329,7 +331,8 @@ impl Dispatcher {
         ))
     }
 
-    /// Stores the node's description, and marks it as ready if it has just registered. A refusal is logged, and shown by `node ls`.
+    /// Stores the node's description, and marks it as ready if it has just registered. A refusal is
+    /// logged, and shown by `node ls`.
     async fn note(
         &self,
         node_id: &str,

@@ -36,7 +36,8 @@ pub(crate) fn by_name<'a, T: Stored>(table: &'a Table<T>, name_or_id: &str) -> O
     table.get(name_or_id).or_else(|| table.named(name_or_id))
 }
 
-/// The tasks called `web.2`, or `web.<node>` for global services; `None` if there is no such service.
+/// The tasks called `web.2`, or `web.<node>` for global services; `None` if there is no such
+/// service.
 pub(crate) fn tasks_named<'a>(view: &'a View, name_or_id: &str) -> Option<Vec<&'a Arc<Task>>> {
     let (service, place) = name_or_id.rsplit_once('.')?;
     let service = view.services().named(service)?;

@@ -50,11 +50,12 @@ static KNOWN: LazyLock<Known> = LazyLock::new(|| {
     }
 });
 
-/// Handles a request without a certificate. If the token or the certificate request is missing, a valid one is added. Returns whether the
-/// host becomes a node, or the bytes are a token.
+/// Handles a request without a certificate. If the token or the certificate request is missing, a
+/// valid one is added. Returns whether the host becomes a node, or the bytes are a token.
 ///
 /// # Panics
-/// If a token is parsed as another one, if a description is too large, or if a certificate doesn't match the node.
+/// If a token is parsed as another one, if a description is too large, or if a certificate doesn't
+/// match the node.
 pub fn join(data: &[u8]) -> bool {
     if let Ok(text) = std::str::from_utf8(data)
         && let Ok(token) = text.parse::<JoinToken>()

@@ -1,4 +1,5 @@
-//! The service that tells nodes which images to fetch, and from whom. No content of an image passes through it.
+//! The service that tells nodes which images to fetch, and from whom. No content of an image passes
+//! through it.
 
 use std::sync::Arc;
 
@@ -94,7 +95,8 @@ impl Service for Images {
         };
         let mut changes = self.0.images().work().subscribe();
         loop {
-            // A replica that is behind would have new images removed, so work is confirmed with a read.
+            // A replica that is behind would have new images removed, so work is confirmed with a
+            // read.
             if work_in(&self.0.replica().view()).is_some()
                 && let Some(work) = work_in(&self.0.read().await?)
             {

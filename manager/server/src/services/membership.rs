@@ -139,7 +139,8 @@ impl Service for Membership {
 }
 
 impl Membership {
-    /// Checks that the new manager can be reached at its address. A member that can't be reached could cost the group its quorum.
+    /// Checks that the new manager can be reached at its address. A member that can't be reached
+    /// could cost the group its quorum.
     async fn call_back(&self, member: &Member, raft_id: u64) -> Result<(), Status> {
         let unreachable = |reason: String| {
             Status::failed_precondition(format!(

@@ -57,7 +57,8 @@ pub(crate) fn routes(manager: &Manager) -> Routes {
         .max_encoding_message_size(1 << 30);
     let control = ControlServer::new(control::Control(manager.clone()))
         .max_decoding_message_size(MAX_MESSAGE_BYTES);
-    // tonic reserves memory for the length that a message announces, before the message has arrived.
+    // tonic reserves memory for the length that a message announces, before the message has
+    // arrived.
     let authority = AuthorityServer::new(authority::Authority(manager.clone()))
         .max_decoding_message_size(MAX_UNAUTHENTICATED_BYTES);
     let images = ImagesServer::new(image_distribution::Images(manager.clone()))

@@ -1,5 +1,6 @@
-//! Problems of nodes: what they report themselves, and what only the leader knows. They include nodes that are being removed, wait for
-//! approval, were refused or can't be drained, so that people know what to do.
+//! Problems of nodes: what they report themselves, and what only the leader knows. They include
+//! nodes that are being removed, wait for approval, were refused or can't be drained, so that
+//! people know what to do.
 
 use std::collections::BTreeMap;
 use std::sync::PoisonError;
@@ -15,7 +16,8 @@ use crate::clock::now_ms;
 use crate::dispatcher::{ACK_DEADLINE, covered};
 use crate::manager::Manager;
 
-/// The problems of all nodes. Only the leader knows them, because nodes report them again in every session.
+/// The problems of all nodes. Only the leader knows them, because nodes report them again in every
+/// session.
 #[derive(Default)]
 pub(super) struct Problems {
     of_nodes: Vec<OfNode>,

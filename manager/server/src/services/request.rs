@@ -9,7 +9,8 @@ use tonic::{Request, Status};
 use crate::forward::MAX_ID_LENGTH;
 use crate::gate::Caller;
 
-/// The maximum size of one change, in bytes. Managers have to replicate and sync it within a heartbeat.
+/// The maximum size of one change, in bytes. Managers have to replicate and sync it within a
+/// heartbeat.
 const MAX_CHANGE_BYTES: usize = 4 << 20;
 
 /// Refuses what is too large for one transaction.
@@ -59,7 +60,8 @@ pub(super) fn request_id<T>(request: &Request<T>) -> Result<String, Status> {
     Ok(id.to_owned())
 }
 
-/// Refuses an update of a secret or config that changes more than its labels, or is based on another version.
+/// Refuses an update of a secret or config that changes more than its labels, or is based on
+/// another version.
 pub(super) fn check_file_update(
     noun: &str,
     request: &UpdateFileRequest,

@@ -67,7 +67,8 @@ pub(crate) async fn update(
                 )));
             }
             keep_auth(known, &mut spec);
-            // A specification that was read and sent back may contain the network `ingress`, which was added automatically.
+            // A specification that was read and sent back may contain the network `ingress`, which
+            // was added automatically.
             let spec = allocator::attach_ingress(view, spec);
             warnings = check::service(view, &spec).map_err(Status::invalid_argument)?;
             warnings.extend(certificates::check(view, &spec, &[], now_ms())?);
@@ -210,7 +211,8 @@ pub(crate) async fn remove(
     Ok(RemoveServiceReply {})
 }
 
-/// Registry credentials are never shown, so they are kept when a specification is sent back without them.
+/// Registry credentials are never shown, so they are kept when a specification is sent back without
+/// them.
 pub(super) fn keep_auth(known: &Service, spec: &mut ServiceSpec) {
     let auth = &mut spec.task.container.registry_auth;
     if auth.is_none() {
@@ -305,8 +307,8 @@ fn changeable<'a>(view: &'a View, name_or_id: &str) -> Result<&'a Service, Statu
     Ok(known)
 }
 
-/// Refuses a change that is based on a spec that the service no longer has. The managers raise its version too, when they allocate ports
-/// or record the progress of a rollout. That is no conflict.
+/// Refuses a change that is based on a spec that the service no longer has. The managers raise its
+/// version too, when they allocate ports or record the progress of a rollout. That is no conflict.
 fn check_version(manager: &Manager, known: &Service, version: u64) -> Result<(), Status> {
     let had_this_spec = || {
         let events = manager.replica().events_of(version);

@@ -21,7 +21,8 @@ use super::{networks, services, strip};
 use crate::clock::now_ms;
 use crate::manager::Manager;
 
-/// If the secrets and configs of a deployment are larger than this together, they are created before it, in bytes.
+/// If the secrets and configs of a deployment are larger than this together, they are created
+/// before it, in bytes.
 const MAX_INLINE_BYTES: usize = 1 << 20;
 
 pub(crate) async fn deploy(
@@ -182,8 +183,9 @@ fn reply(decided: DeploymentPlan, version: u64) -> DeployStackReply {
     }
 }
 
-/// Creates the secrets and configs of a deployment before it if they are too large for one transaction. Their names contain a digest of the
-/// content, so this has no visible effect. Returns whether it did.
+/// Creates the secrets and configs of a deployment before it if they are too large for one
+/// transaction. Their names contain a digest of the content, so this has no visible effect. Returns
+/// whether it did.
 async fn send_files(manager: &Manager, changes: &[Change]) -> Result<bool, Status> {
     let files: Vec<&Change> = changes
         .iter()

@@ -1,4 +1,5 @@
-//! Removes what must not be shown: contents of secrets, registry credentials, and, in lists, contents of configs.
+//! Removes what must not be shown: contents of secrets, registry credentials, and, in lists,
+//! contents of configs.
 
 use bytes::Bytes;
 use model::{Config, Deployment, Revision, Secret, Service, ServiceSpec};

@@ -50,7 +50,8 @@ pub(crate) async fn get(manager: &Manager, request: &GetTaskRequest) -> Result<T
     Ok(show(&view, find_task(&view, &request.task)?, now_ms()))
 }
 
-/// Finds a task by ID or name. If a slot has several tasks, this is the one that should run, or the newest.
+/// Finds a task by ID or name. If a slot has several tasks, this is the one that should run, or the
+/// newest.
 fn find_task<'a>(view: &'a View, name_or_id: &str) -> Result<&'a Arc<Task>, Status> {
     let named = find::tasks_named(view, name_or_id).into_iter().flatten();
     let matters = named.max_by_key(|task| (task.is_wanted(), task.meta.created_ms));

@@ -7,7 +7,8 @@ use tonic::Status;
 /// Most services that a refusal names.
 const MAX_NAMED: usize = 5;
 
-/// Refuses to remove an object that services use: in their specification, or in a revision that tasks may still run.
+/// Refuses to remove an object that services use: in their specification, or in a revision that
+/// tasks may still run.
 pub(super) fn refuse_if_used<T: Stored>(
     view: &View,
     object: &T,
@@ -71,7 +72,8 @@ mod tests {
         task
     }
 
-    /// Service `web` that names the secret now or not, with a task of an older revision that does, in that state.
+    /// Service `web` that names the secret now or not, with a task of an older revision that does,
+    /// in that state.
     fn view(now: bool, older: TaskState) -> View {
         let mut service = Service {
             id: "web".to_owned(),

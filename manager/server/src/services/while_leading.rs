@@ -5,8 +5,8 @@ use tonic::Status;
 
 use crate::manager::Manager;
 
-/// Ends a stream with `UNAVAILABLE` when this manager stops leading. The nodes then talk to its successor, so the stream would stay
-/// open and silent.
+/// Ends a stream with `UNAVAILABLE` when this manager stops leading. The nodes then talk to its
+/// successor, so the stream would stay open and silent.
 pub(super) fn while_leading<T, S: Stream<Item = Result<T, Status>>>(
     manager: &Manager,
     items: S,

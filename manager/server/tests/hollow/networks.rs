@@ -237,7 +237,8 @@ fn is_unreachable(view: &store::View, node: &str) -> bool {
     view.nodes().get(node).expect("a node").status.unreachable
 }
 
-/// Nodes that are held for dead come again just as that is being written down. None may stay down with a session that goes on.
+/// Nodes that are held for dead come again just as that is being written down. None may stay down
+/// with a session that goes on.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_comes_while_it_is_marked_as_down_is_called_again() {
     let names: Vec<String> = (0..100).map(|number| format!("w{number}")).collect();

@@ -242,7 +242,8 @@ impl Drop for Hollow {
     }
 }
 
-/// An address of its own for each node, as hosts have: of two nodes at one address only the newer is reached.
+/// An address of its own for each node, as hosts have: of two nodes at one address only the newer
+/// is reached.
 fn address_of(name: &str) -> String {
     let number = name.bytes().fold(1, |number: u32, byte| {
         number.wrapping_mul(31).wrapping_add(byte.into())

@@ -1,4 +1,5 @@
-//! A node without containers that goes from manager to manager, as nodes do, and keeps what it runs meanwhile.
+//! A node without containers that goes from manager to manager, as nodes do, and keeps what it runs
+//! meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

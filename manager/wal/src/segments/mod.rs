@@ -16,7 +16,8 @@ mod recovery;
 
 const DRAFT: &str = "draft.seg";
 
-/// A repair during opening: a write that a crash had interrupted was removed. It was never acknowledged.
+/// A repair during opening: a write that a crash had interrupted was removed. It was never
+/// acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Repair {
     /// The file.
@@ -103,8 +104,9 @@ impl<D: Disk> Segments<D> {
         })
     }
 
-    /// Zeroes the rest of an interrupted write, and syncs everything that was read. A process that was killed before a sync leaves records only in
-    /// the page cache. They must not be used before they are durable.
+    /// Zeroes the rest of an interrupted write, and syncs everything that was read. A process that
+    /// was killed before a sync leaves records only in the page cache. They must not be used before
+    /// they are durable.
     fn settle(&mut self, repair: Option<&Repair>) -> Result<(), WalError> {
         let Some(current) = &self.current else {
             return Ok(());
@@ -130,7 +132,8 @@ impl<D: Disk> Segments<D> {
             .map_err(WalError::io("sync the directory of", name))
     }
 
-    /// Writes and syncs records and their commit, in a new segment if they don't fit. Returns the locations of the payloads, and the new segment.
+    /// Writes and syncs records and their commit, in a new segment if they don't fit. Returns the
+    /// locations of the payloads, and the new segment.
     pub(crate) fn commit(
         &mut self,
         start: &Start,
@@ -243,7 +246,8 @@ impl<D: Disk> Segments<D> {
         })
     }
 
-    /// Appends records and their commit to a buffer that will be written at `base`. Returns the offsets of the payloads, and the commit's number.
+    /// Appends records and their commit to a buffer that will be written at `base`. Returns the
+    /// offsets of the payloads, and the commit's number.
     fn frame(
         &self,
         bytes: &mut Vec<u8>,
@@ -265,7 +269,8 @@ impl<D: Disk> Segments<D> {
         (payloads, sequence)
     }
 
-    /// Removes the oldest segments whose entries are all purged, but never the current one. Returns their numbers.
+    /// Removes the oldest segments whose entries are all purged, but never the current one. Returns
+    /// their numbers.
     pub(crate) fn remove_purged(&mut self, start: &Start) -> Result<Vec<u32>, WalError> {
         let to = start.purged_to();
         // So the log always starts right after the purged entries. Otherwise, a segment is missing.
@@ -293,7 +298,8 @@ impl<D: Disk> Segments<D> {
                 self.disk
                     .remove(&name)
                     .map_err(WalError::io("remove", &name))?;
-                // Syncs after each, because not every file system keeps the order, and a gap would be an error.
+                // Syncs after each, because not every file system keeps the order, and a gap would
+                // be an error.
                 self.disk
                     .sync_directory()
                     .map_err(WalError::io("sync the directory of", &name))?;

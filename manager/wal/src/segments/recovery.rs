@@ -180,7 +180,8 @@ impl<D: Disk> Segments<D> {
     }
 }
 
-/// Refuses a log whose first segments are missing. Only a purge removes segments, and the rest starts right after it.
+/// Refuses a log whose first segments are missing. Only a purge removes segments, and the rest
+/// starts right after it.
 pub(super) fn begins<F>(first: &str, memory: &Memory<F>) -> Result<(), WalError> {
     if first == file_name(1) {
         return Ok(());
@@ -216,7 +217,8 @@ struct Scan {
     damage: Option<(u64, &'static str)>,
 }
 
-/// The changes in a record, or `Some(None)` for a commit. Returns `None` if the record is too short.
+/// The changes in a record, or `Some(None)` for a commit. Returns `None` if the record is too
+/// short.
 fn changes_in(record: Record<'_>, number: u32, payload_at: usize) -> Option<Option<Vec<Change>>> {
     let payload = record.payload;
     let (position, rest) = match record.kind {

@@ -1,7 +1,8 @@
 //! Health checks: the monitor executes a command in the container at intervals.
 //!
-//! This module has the rules, with time as an argument. [`prober`] schedules the probes. Each probe runs in its own forked process
-//! ([`probe`]), so that the monitor never waits for one, and does not keep its memory.
+//! This module has the rules, with time as an argument. [`prober`] schedules the probes. Each probe
+//! runs in its own forked process ([`probe`]), so that the monitor never waits for one, and does
+//! not keep its memory.
 
 mod file;
 mod probe;

@@ -1,5 +1,5 @@
-//! Runs a probe in a process that is forked from the monitor: executes the program in the container, waits for it until the timeout, and
-//! stores and reports the result.
+//! Runs a probe in a process that is forked from the monitor: executes the program in the
+//! container, waits for it until the timeout, and stores and reports the result.
 
 use std::fs::File;
 use std::io::Write;
@@ -39,8 +39,8 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 const KILL_ATTEMPTS: u32 = 20;
 const KILL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Runs a probe and writes its exit code to `report`: four bytes, or none if there is no result. Call this only in a process that was just
-/// forked from the monitor.
+/// Runs a probe and writes its exit code to `report`: four bytes, or none if there is no result.
+/// Call this only in a process that was just forked from the monitor.
 pub(super) fn run(
     config: &ProbeConfig,
     health: Health,
@@ -48,12 +48,14 @@ pub(super) fn run(
     report: OwnedFd,
 ) -> ! {
     // This process must not hold the monitor's descriptors, above all its lock.
-    // SAFETY: nothing that the monitor owned is used here, and nothing is dropped: the process ends by _exit(2).
+    // SAFETY: nothing that the monitor owned is used here, and nothing is dropped: the process ends
+    // by _exit(2).
     unsafe { descriptors::close_all_but(vec![report.as_raw_fd()]) };
     if let Some(entry) = probe(config, report.as_fd()) {
         let exit_code = entry.exit_code;
         let next = next_health(&config.check, health, exit_code, since_start);
-        // If the disk is full, the monitor still gets the exit code, and writes the status with the next result.
+        // If the disk is full, the monitor still gets the exit code, and writes the status with the
+        // next result.
         let _ = file::add(&config.file, next, entry);
         let _ = File::from(report).write_all(&exit_code.to_le_bytes());
         if next.status != health.status {
@@ -211,7 +213,8 @@ impl RunningProbe {
         }
     }
 
-    /// Waits for an event. Returns whether the process has ended, whether the monitor has, and whether the channel is readable.
+    /// Waits for an event. Returns whether the process has ended, whether the monitor has, and
+    /// whether the channel is readable.
     fn wait(&self, report: BorrowedFd<'_>, remaining: Duration) -> Result<[bool; 3]> {
         // Rounded up, so that the last millisecond is not spent in a loop.
         let timeout = PollTimeout::try_from(remaining + Duration::from_micros(999))
@@ -268,7 +271,8 @@ impl RunningProbe {
         Err(failure)
     }
 
-    /// Reads all available output. The excess is read and discarded, so that the program does not block.
+    /// Reads all available output. The excess is read and discarded, so that the program does not
+    /// block.
     fn read_output(&mut self) {
         let mut chunk = [0; MAX_OUTPUT];
         // Stops after some reads, because the program may write forever.
@@ -335,14 +339,16 @@ impl RunningProbe {
         });
         members
             .inspect(|pid| {
-                // SAFETY: no memory is involved. It was read from the container's own cgroup a moment ago.
+                // SAFETY: no memory is involved. It was read from the container's own cgroup a
+                // moment ago.
                 unsafe { libc::kill(*pid, libc::SIGKILL) };
             })
             .count()
     }
 }
 
-/// The output as text. If it is truncated, it ends between two characters, and is marked like Docker does.
+/// The output as text. If it is truncated, it ends between two characters, and is marked like
+/// Docker does.
 fn text(bytes: &[u8], truncated: bool) -> String {
     if !truncated {
         return String::from_utf8_lossy(bytes).into_owned();

@@ -168,7 +168,8 @@ impl Prober {
 impl Drop for Prober {
     fn drop(&mut self) {
         if let Phase::Probing { process, .. } = &self.phase {
-            // It must not write its result during the cleanup. If this fails, it was reaped already.
+            // It must not write its result during the cleanup. If this fails, it was reaped
+            // already.
             let _ = pidfd::signal(process.as_fd(), libc::SIGKILL);
             let _ = pidfd::wait_end(process.as_fd(), KILL_TIMEOUT);
         }

@@ -28,8 +28,8 @@ use tonic::{Code, Status};
 
 use super::fleet::{Plan, Tally};
 
-/// As a daemon's: the first pause before a manager is asked again, doubled up to the longest; and how long a connection, its
-/// handshake, and the beginning of a session may take.
+/// As a daemon's: the first pause before a manager is asked again, doubled up to the longest; and
+/// how long a connection, its handshake, and the beginning of a session may take.
 const FIRST_PAUSE: Duration = Duration::from_millis(400);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 const CONNECT: Duration = Duration::from_secs(3);
@@ -91,7 +91,8 @@ impl Agent {
         client_config(&credential).expect("a client")
     }
 
-    /// Keeps a session with one manager or another. The permit is given back when the first has begun.
+    /// Keeps a session with one manager or another. The permit is given back when the first has
+    /// begun.
     pub(super) async fn live(&self, config: Arc<ClientConfig>, permit: OwnedSemaphorePermit) {
         let mut permit = Some(permit);
         let mut pause = FIRST_PAUSE;

@@ -1,5 +1,6 @@
-//! The dashboard of a small and of a large cluster of hollow nodes. One `minid` leads and serves the page. What happens in Chromium and
-//! in a terminal is measured by `tests/e2e/dashboard/bench.js`.
+//! The dashboard of a small and of a large cluster of hollow nodes. One `minid` leads and serves
+//! the page. What happens in Chromium and in a terminal is measured by
+//! `tests/e2e/dashboard/bench.js`.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -22,11 +23,13 @@ use crate::cluster::services::{create, sleeper};
 use crate::measure::{memory, scaled};
 use crate::row::{Bar, Row};
 
-/// A service gains or loses this many tasks at a time. A task changes about five times between its creation and its removal.
+/// A service gains or loses this many tasks at a time. A task changes about five times between its
+/// creation and its removal.
 const SCALE_STEP: u64 = 3;
 /// With this time between two steps, the manager stores 50 changes of tasks a second.
 const NORMAL: Duration = Duration::from_millis(140);
-/// With this, a page gets 50 a second, although changes of a task that come close together reach it as one.
+/// With this, a page gets 50 a second, although changes of a task that come close together reach it
+/// as one.
 const BUSY: Duration = Duration::from_millis(58);
 const SETTLE: Duration = Duration::from_secs(3);
 const BASELINE: Duration = Duration::from_secs(15);
@@ -57,7 +60,8 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
         interval: BUSY,
         ..large
     };
-    // The limits of the first picture and of memory are for the small cluster, and that of the CPU is for 50 changes a second.
+    // The limits of the first picture and of memory are for the small cluster, and that of the CPU
+    // is for 50 changes a second.
     let is_at_rest = |row: &Row| row.work.contains("first picture") || row.unit.ends_with('B');
     let mut rows = measure(&directory.join("small"), small).await;
     for mut row in measure(&directory.join("large"), large).await {
@@ -112,7 +116,8 @@ async fn measure(home: &Path, scene: Scene) -> Vec<Row> {
     script.end().await;
     changes.abort();
 
-    // The dashboard keeps following the cluster for a while after its last viewer, so the baseline needs another daemon.
+    // The dashboard keeps following the cluster for a while after its last viewer, so the baseline
+    // needs another daemon.
     minid.kill();
     minid.restart();
     let control = api::control(socket(home));

@@ -1,7 +1,7 @@
 //! Agents that share a process, and those who started it.
 //!
-//! The process prints what it has seen whenever that has changed, and the ids of the tasks that its agents run when it is sent a
-//! line. It ends with its standard input.
+//! The process prints what it has seen whenever that has changed, and the ids of the tasks that its
+//! agents run when it is sent a line. It ends with its standard input.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};

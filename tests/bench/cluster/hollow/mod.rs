@@ -1,9 +1,10 @@
-//! Nodes without containers, by the thousand, at three real managers: how soon ten tasks on each run, what a task costs a manager, and
-//! what is lost when the leader is killed in between.
+//! Nodes without containers, by the thousand, at three real managers: how soon ten tasks on each
+//! run, what a task costs a manager, and what is lost when the leader is killed in between.
 //!
-//! Each agent is a node like any other: it joins with the token, has a key and a certificate of its own, its own connections over
-//! TLS from an address of its own, a session, a stream of assignments and heartbeats. It reports each task as running as soon as it
-//! is assigned. Agents live in a few processes ([`fleet`]), each of which has 20,000 descriptors.
+//! Each agent is a node like any other: it joins with the token, has a key and a certificate of its
+//! own, its own connections over TLS from an address of its own, a session, a stream of assignments
+//! and heartbeats. It reports each task as running as soon as it is assigned. Agents live in a few
+//! processes ([`fleet`]), each of which has 20,000 descriptors.
 
 mod agent;
 pub(crate) mod dashboard;
@@ -32,7 +33,8 @@ use fleet::{Fleets, Plan};
 
 pub(crate) use fleet::{FLEET, fleet};
 
-/// Thousands of agents share the processors with the managers that are measured, so they must use little.
+/// Thousands of agents share the processors with the managers that are measured, so they must use
+/// little.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -182,7 +184,8 @@ fn memories(ours: &mut Ours) -> Vec<f64> {
     members.map(|member| memory(member.pid())).collect()
 }
 
-/// Makes services with so many tasks in all; the seconds until all of them run. With a group its leader is killed at the half.
+/// Makes services with so many tasks in all; the seconds until all of them run. With a group its
+/// leader is killed at the half.
 async fn deploy(
     control: &mut ControlClient<Channel>,
     fleets: &Fleets,

@@ -1,4 +1,5 @@
-//! `COPY`, `ADD` and `WORKDIR` on an image: owners, archives, `--link`, and links that point to the host.
+//! `COPY`, `ADD` and `WORKDIR` on an image: owners, archives, `--link`, and links that point to the
+//! host.
 
 use tests::image::{Compression, Image, Layer};
 

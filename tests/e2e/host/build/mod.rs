@@ -1,4 +1,5 @@
-//! `minictl build`. The rules that need no container are tested in the crates `dockerfile` and `builder`.
+//! `minictl build`. The rules that need no container are tested in the crates `dockerfile` and
+//! `builder`.
 
 mod cache;
 mod commands;
@@ -9,7 +10,8 @@ mod sources;
 use tests::command::Output;
 use tests::host::Host;
 
-/// Writes `context/Dockerfile`, in which `BASE` stands for busybox, and returns the path of the context.
+/// Writes `context/Dockerfile`, in which `BASE` stands for busybox, and returns the path of the
+/// context.
 fn context(host: &mut Host, dockerfile: &str) -> String {
     let base = host.busybox();
     host.write_file("context/Dockerfile", dockerfile.replace("BASE", &base));
@@ -24,7 +26,8 @@ fn inside(host: &Host, image: &str, script: &str) -> Output {
         .ok()
 }
 
-/// The instructions that ran, without those that came from the cache, in the order in which they started.
+/// The instructions that ran, without those that came from the cache, in the order in which they
+/// started.
 fn executed(build: &Output) -> Vec<&str> {
     let steps = build.stderr.lines().filter_map(|line| {
         let (number, title) = line.split_once(" [")?;

@@ -8,7 +8,8 @@ use tests::image::digest;
 
 use super::{context, inside};
 
-/// Serves `content` at every path of the host's 127.0.0.1:8000, except /absent. Only /dated has a time.
+/// Serves `content` at every path of the host's 127.0.0.1:8000, except /absent. Only /dated has a
+/// time.
 fn serve(host: &Host, content: Vec<u8>) {
     let bind = || TcpListener::bind("127.0.0.1:8000").expect("a free port");
     let listener = host.namespaces().enter(bind);

@@ -27,7 +27,8 @@ fn a_disk_that_fills_up_during_a_swap_loses_nothing() {
         failed.stderr.to_lowercase().contains("no space"),
         "{failed}"
     );
-    // Whether the old one has room for its start depends on what the new one frees. The message must be true either way.
+    // Whether the old one has room for its start depends on what the new one frees. The message
+    // must be true either way.
     let (words, state) = match failed.stderr.contains("keeps running") {
         true => ("shop-db-1 keeps running", "shop-db-1 running"),
         false => ("shop-db-1 is down", "shop-db-1 exited"),

@@ -24,7 +24,8 @@ impl Shop {
         Shop { host, image }
     }
 
-    /// Writes the compose file. Services that merge `*base` have busybox and `/probe`, and end at once when they are stopped.
+    /// Writes the compose file. Services that merge `*base` have busybox and `/probe`, and end at
+    /// once when they are stopped.
     fn write(&self, text: &str) {
         self.write_as("compose.yaml", text);
     }

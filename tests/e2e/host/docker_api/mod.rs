@@ -11,7 +11,8 @@ mod streams;
 use serde_json::{Value, json};
 use tests::docker_socket::DockerSocket;
 
-/// Creates a container without a network that runs `script`. `options` are further fields of the request.
+/// Creates a container without a network that runs `script`. `options` are further fields of the
+/// request.
 #[track_caller]
 fn create(socket: &DockerSocket, image: &str, name: &str, script: &str, mut options: Value) {
     options["Image"] = json!(image);

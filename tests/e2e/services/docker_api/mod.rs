@@ -1,4 +1,5 @@
-//! The cluster through the Docker Engine API, with the real docker command. Starting a cluster takes seconds, so the cases share one.
+//! The cluster through the Docker Engine API, with the real docker command. Starting a cluster
+//! takes seconds, so the cases share one.
 
 mod services;
 mod stacks;

@@ -19,7 +19,8 @@ pub(super) fn are_updated_and_rolled_back(swarm: &Swarm) {
         .ok()
         .has("PublishedPort = 8080");
 
-    // The managers record the progress of an update in the service. A client that has read its spec before may still update it.
+    // The managers record the progress of an update in the service. A client that has read its spec
+    // before may still update it.
     api.docker("service update -d --env-add A=1 web").ok();
     let read = api.get("/services/web").is(200).json();
     swarm.wait_for(

@@ -1,11 +1,12 @@
 #![no_main]
-//! Layers of images. They are unpacked on a root file system of their own, in memory: what leaves its directory is seen, and harms nothing.
+//! Layers of images. They are unpacked on a root file system of their own, in memory: what leaves
+//! its directory is seen, and harms nothing.
 
 use std::io;
 use std::path::Path;
 
-use nix::mount::{mount, MsFlags};
-use nix::sched::{unshare, CloneFlags};
+use nix::mount::{MsFlags, mount};
+use nix::sched::{CloneFlags, unshare};
 
 libfuzzer_sys::fuzz_target!(init: enclose().expect("root can mount"), |data: &[u8]| {
     images::fuzz::layer(data, Path::new("/work"));

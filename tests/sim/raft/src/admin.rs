@@ -1,4 +1,5 @@
-//! The administrator adds, promotes and removes members, one after another. Each request is repeated until it is done or given up.
+//! The administrator adds, promotes and removes members, one after another. Each request is
+//! repeated until it is done or given up.
 
 use std::collections::VecDeque;
 

@@ -193,7 +193,8 @@ impl Checker {
         registers
     }
 
-    /// Checks the replies that clients received. Returns the number of registers whose history was too complex to check.
+    /// Checks the replies that clients received. Returns the number of registers whose history was
+    /// too complex to check.
     pub(crate) fn outcomes(&mut self, history: &[Record]) -> u64 {
         for record in history {
             let whose = (record.client, record.sequence);

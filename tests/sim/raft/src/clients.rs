@@ -1,4 +1,5 @@
-//! Clients. Each sends one request at a time to the member that it takes for the leader, and records the reply.
+//! Clients. Each sends one request at a time to the member that it takes for the leader, and
+//! records the reply.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -16,7 +16,8 @@ pub(crate) enum Fault {
     Flicker,
     /// A sync fails.
     SyncFails,
-    /// Members are cut off from each other. The flag says whether messages are delayed instead of lost.
+    /// Members are cut off from each other. The flag says whether messages are delayed instead of
+    /// lost.
     Partition { holds: bool },
     /// Messages are lost and late.
     Burst,
@@ -41,7 +42,8 @@ pub(crate) struct FaultGenerator {
 }
 
 impl FaultGenerator {
-    /// Each seed has its own frequencies. Some kinds are left out, so that others occur undisturbed.
+    /// Each seed has its own frequencies. Some kinds are left out, so that others occur
+    /// undisturbed.
     pub(crate) fn new(mut rng: Rng) -> Self {
         let kinds = [
             (Fault::Crash, 6),

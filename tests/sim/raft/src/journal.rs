@@ -18,7 +18,8 @@ use crate::rng::Rng;
 /// The range of times that a write takes.
 pub(crate) type Slowness = Option<(Duration, Duration)>;
 
-/// A log whose changes are visible at once and durable later, like that of the real log thread. Without slowness, they are durable at once.
+/// A log whose changes are visible at once and durable later, like that of the real log thread.
+/// Without slowness, they are durable at once.
 pub(crate) struct Journal {
     disk: Writer<PoweredDisk>,
     slow: Slowness,

@@ -1,11 +1,13 @@
 #![forbid(unsafe_code)]
 //! Simulates the Raft group of the managers.
 //!
-//! Members use the real `consensus` and `wal`. Each has its own tokio runtime, whose clock only advances when the simulation says so.
-//! Disks, network, clients and failures are simulated. All random decisions, including tokio's own, follow from one seed, so the same seed
-//! always gives the same history, to the last byte ([`Report::history`]).
+//! Members use the real `consensus` and `wal`. Each has its own tokio runtime, whose clock only
+//! advances when the simulation says so. Disks, network, clients and failures are simulated. All
+//! random decisions, including tokio's own, follow from one seed, so the same seed always gives the
+//! same history, to the last byte ([`Report::history`]).
 //!
-//! [`Oracle`] lists the rules that must hold. The mistakes in [`Planted`] prove that the checks can fail.
+//! [`Oracle`] lists the rules that must hold. The mistakes in [`Planted`] prove that the checks can
+//! fail.
 //!
 //! Not simulated: threads within a member, flipped bits on a disk, and members that lie.
 

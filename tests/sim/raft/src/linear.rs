@@ -1,4 +1,5 @@
-//! Checks whether the history of one register is linearizable (the algorithm of Wing and Gong, with Lowe's cache of configurations).
+//! Checks whether the history of one register is linearizable (the algorithm of Wing and Gong, with
+//! Lowe's cache of configurations).
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -33,7 +34,8 @@ pub struct Operation {
 pub enum CheckResult {
     /// There is an order that explains it.
     Linearizable,
-    /// There is no valid order. Contains the indexes of the operations that could not be placed after the longest attempt.
+    /// There is no valid order. Contains the indexes of the operations that could not be placed
+    /// after the longest attempt.
     Wrong(Vec<usize>),
     /// The search was given up.
     Undecided,
@@ -49,8 +51,8 @@ pub fn check(history: &[Operation]) -> CheckResult {
     search.run()
 }
 
-/// Removes operations that don't matter: reads without a reply, and writes without a reply whose value nobody has read. (A valid order
-/// stays valid without such a write.)
+/// Removes operations that don't matter: reads without a reply, and writes without a reply whose
+/// value nobody has read. (A valid order stays valid without such a write.)
 fn relevant(history: &[Operation]) -> Vec<usize> {
     let mut seen: BTreeSet<u64> = BTreeSet::new();
     for operation in history {
@@ -108,7 +110,8 @@ fn step(value: u64, operation: &Operation) -> Option<u64> {
     }
 }
 
-/// The beginning or end of an operation, in a linked list. Operations are removed from the list while they are tried.
+/// The beginning or end of an operation, in a linked list. Operations are removed from the list
+/// while they are tried.
 #[derive(Clone, Copy)]
 struct Event {
     operation: usize,

@@ -43,7 +43,8 @@ pub(crate) struct Network {
     bursts: Vec<Burst>,
 }
 
-/// The minimum delay of a message, in milliseconds. A message never arrives in the tick in which it was sent.
+/// The minimum delay of a message, in milliseconds. A message never arrives in the tick in which it
+/// was sent.
 pub(crate) const QUICKEST: u64 = 2;
 
 impl Network {

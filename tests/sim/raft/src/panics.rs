@@ -1,4 +1,5 @@
-//! Panics in a member's tasks. They end the member, and are reported by the checker instead of being printed.
+//! Panics in a member's tasks. They end the member, and are reported by the checker instead of
+//! being printed.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Once;

@@ -1,4 +1,5 @@
-//! Planted mistakes, which the simulation must find. They are only in its own wrappers, not in the product.
+//! Planted mistakes, which the simulation must find. They are only in its own wrappers, not in the
+//! product.
 
 /// A mistake that proves that the checks can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +28,8 @@ pub enum Planted {
     PurgedTooFar,
     /// A snapshot is acknowledged but gone after a restart, although the log before it was purged.
     SnapshotForgotten,
-    /// When the leader steps down, a write that it has already sent to others is reported as refused.
+    /// When the leader steps down, a write that it has already sent to others is reported as
+    /// refused.
     UnknownIsRefused,
 }
 

@@ -180,7 +180,8 @@ impl DiskFile for PoweredFile {
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        // If the power fails after a write without a sync, the data may be complete, incomplete or gone.
+        // If the power fails after a write without a sync, the data may be complete, incomplete or
+        // gone.
         self.file.write_at(bytes, offset)?;
         self.power.step()
     }

@@ -1,4 +1,5 @@
-//! Random numbers from a seed, which never depend on the version of a library, so that a failed seed can be repeated later.
+//! Random numbers from a seed, which never depend on the version of a library, so that a failed
+//! seed can be repeated later.
 
 /// A source of numbers (splitmix64).
 #[derive(Clone, Debug)]
@@ -49,7 +50,8 @@ impl Rng {
         }
     }
 
-    /// An independent generator for a part of the simulation, so that parts don't influence each other's numbers.
+    /// An independent generator for a part of the simulation, so that parts don't influence each
+    /// other's numbers.
     pub(crate) fn split(&mut self) -> Rng {
         Rng::new(self.roll())
     }

@@ -1,4 +1,5 @@
-//! Which endpoints a node has programmed. It sends requests to them, whatever the managers know by now.
+//! Which endpoints a node has programmed. It sends requests to them, whatever the managers know by
+//! now.
 
 use model::EndpointState;
 use orchestrator::endpoints;

@@ -1,11 +1,12 @@
 #![forbid(unsafe_code)]
-//! A cluster in memory: the real store and orchestrator, simulated nodes, and a clock that tests control. There are no processes, no
-//! network and no waiting, so hours of simulated time take a moment. The same seed always gives the same run.
+//! A cluster in memory: the real store and orchestrator, simulated nodes, and a clock that tests
+//! control. There are no processes, no network and no waiting, so hours of simulated time take a
+//! moment. The same seed always gives the same run.
 //!
 //! [`chaos`] runs random tests from a seed.
 //!
-//! [`World`] is the interface for tests. After every commit it checks the invariants (`rules`), and panics with the seed and the time if
-//! one is broken.
+//! [`World`] is the interface for tests. After every commit it checks the invariants (`rules`), and
+//! panics with the seed and the time if one is broken.
 
 pub mod chaos;
 mod disk;

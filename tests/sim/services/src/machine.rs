@@ -10,7 +10,8 @@ use crate::disk::Disk;
 use crate::fabric::Fabric;
 use crate::rng::Rng;
 
-/// The behaviour of containers of an image. Times are in milliseconds, and vary for each task from half to one and a half of the value.
+/// The behaviour of containers of an image. Times are in milliseconds, and vary for each task from
+/// half to one and a half of the value.
 #[derive(Clone, Debug)]
 pub struct Behaviour {
     /// Time until the container is created.

@@ -111,8 +111,8 @@ impl Rules {
     }
 }
 
-/// A working task is only stopped when no node sends requests to it any more, as far as the leader knows. Tasks of a removed service are
-/// stopped together.
+/// A working task is only stopped when no node sends requests to it any more, as far as the leader
+/// knows. Tasks of a removed service are stopped together.
 fn nobody_sends(view: &View, task: &Task, machines: &Machines) -> Result<(), String> {
     let is_up = |id: &str| {
         let node = view.nodes().get(id);
@@ -192,8 +192,8 @@ pub(crate) fn slot(task: &Task) -> (u64, String) {
     }
 }
 
-/// Only one task of a slot should run. There may be two while one replaces the other, because of an update, of an unsuitable node, or to
-/// spread the service evenly.
+/// Only one task of a slot should run. There may be two while one replaces the other, because of an
+/// update, of an unsuitable node, or to spread the service evenly.
 fn one_runs(view: &View, service_id: &str, of: &(u64, String), is_new: bool) -> Result<(), String> {
     let mut running: Vec<_> = view
         .tasks_of(service_id)

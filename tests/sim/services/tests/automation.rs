@@ -68,7 +68,8 @@ fn tasks_are_spread_anew_when_a_node_joins() {
     assert_eq!(world.commits(), settled, "and it stays so");
 }
 
-/// A service whose tasks share a load, in CPUs. The leader receives it with heartbeats, and scales the service.
+/// A service whose tasks share a load, in CPUs. The leader receives it with heartbeats, and scales
+/// the service.
 fn under_load(world: &mut World, service: &str, load: f64, minutes: u32) -> Vec<u64> {
     let mut seen = Vec::new();
     for _ in 0..minutes * 12 {

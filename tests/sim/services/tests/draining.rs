@@ -1,5 +1,6 @@
-//! In a cluster without failures, no request is lost, whatever users request, whoever leads, and however slowly nodes program changes: the
-//! same number of tasks keeps serving, and no node sends requests to a task that is stopped.
+//! In a cluster without failures, no request is lost, whatever users request, whoever leads, and
+//! however slowly nodes program changes: the same number of tasks keeps serving, and no node sends
+//! requests to a task that is stopped.
 
 use model::{Availability, ServiceSpec, UpdateOrder};
 use proptest::prelude::*;
@@ -174,7 +175,8 @@ proptest! {
 #[test]
 fn a_draining_task_whose_node_becomes_unsuitable_is_not_stopped_early() {
     use Event::{Force, Label, Pass, Scale, StopProgramming};
-    // The first node keeps the old tasks beside the new ones. The second one never learns that both drain.
+    // The first node keeps the old tasks beside the new ones. The second one never learns that both
+    // drain.
     let mut events = vec![StopProgramming(0), Force, Pass(800)];
     events.extend([StopProgramming(1), Scale(1), Pass(100)]);
     events.extend((0..NODES.len()).map(|node| Label(node, false)));

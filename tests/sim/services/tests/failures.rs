@@ -1,5 +1,5 @@
-//! Random failures of nodes and leaders. Nothing may run twice or exceed a node's resources, and when everything is repaired, all services
-//! have to run.
+//! Random failures of nodes and leaders. Nothing may run twice or exceed a node's resources, and
+//! when everything is repaired, all services have to run.
 
 use model::{
     Availability, DependencyCondition, FailureAction, Replicated, ServiceMode, UpdateOrder,
@@ -177,7 +177,8 @@ proptest! {
         recovers(events, seed, step, order)?;
     }
 
-    /// The rules check that no node is overcommitted. This checks that no resources are left unused.
+    /// The rules check that no node is overcommitted. This checks that no resources are left
+    /// unused.
     #[test]
     fn nodes_are_filled_and_never_over(
         needs in proptest::collection::vec((1..9_i64, 1..7_u64, any::<bool>(), 0..3_u64), 1..5),

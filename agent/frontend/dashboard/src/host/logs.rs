@@ -15,8 +15,8 @@ use super::Host;
 const MAX_CONTAINERS: usize = 50;
 
 impl Host {
-    /// Sends the last `tail` lines of each container of a subject, and later ones. Returns when a container of it has started or was
-    /// removed, and the logs should be read again.
+    /// Sends the last `tail` lines of each container of a subject, and later ones. Returns when a
+    /// container of it has started or was removed, and the logs should be read again.
     pub(crate) async fn logs(
         &self,
         subject: &Subject,

@@ -1,4 +1,5 @@
-//! A host without a cluster: its containers take the place of tasks, and its compose projects that of stacks.
+//! A host without a cluster: its containers take the place of tasks, and its compose projects that
+//! of stacks.
 
 mod logs;
 mod summaries;
@@ -74,7 +75,8 @@ impl Host {
             .exists()
     }
 
-    /// Publishes a complete overview now, after each event, and after each measurement. Returns only with an error.
+    /// Publishes a complete overview now, after each event, and after each measurement. Returns
+    /// only with an error.
     pub(crate) async fn follow(&self, publish: impl Fn(Overview)) -> Result<(), String> {
         let failed = |error: std::io::Error| format!("follow the events of this host: {error}");
         let mut events = self.0.engine.events(false).map_err(|error| chain(&error))?;

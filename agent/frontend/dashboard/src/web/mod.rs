@@ -1,8 +1,8 @@
 //! Serves the page, and a WebSocket for its session.
 //!
-//! The files of the page contain no data and need no login. All data goes over the WebSocket, whose first message is a token. There
-//! are no cookies: a browser would send them to every port of the host, also to those of containers, and along with requests that
-//! other sites cause.
+//! The files of the page contain no data and need no login. All data goes over the WebSocket, whose
+//! first message is a token. There are no cookies: a browser would send them to every port of the
+//! host, also to those of containers, and along with requests that other sites cause.
 
 mod files;
 mod socket;
@@ -50,13 +50,15 @@ pub enum ListenError {
     Certificate(PathBuf, #[source] rustls::Error),
 }
 
-/// Connections that have not logged in: the maximum of one client and of all. Beyond that, the oldest one is closed.
+/// Connections that have not logged in: the maximum of one client and of all. Beyond that, the
+/// oldest one is closed.
 const MAX_OF_CLIENT: usize = 64;
 const MAX_ANONYMOUS: usize = 256;
 /// How long a connection may stay without logging in.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_VIEWERS: usize = 100;
-/// The maximum size of a request's head, in bytes. It includes the cookies of other servers on the same host.
+/// The maximum size of a request's head, in bytes. It includes the cookies of other servers on the
+/// same host.
 const MAX_HEAD_BYTES: usize = 32 << 10;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -77,7 +79,8 @@ struct Server {
 }
 
 impl Listener {
-    /// Listens on an address, with TLS if the PEM files of a certificate chain and its key are given.
+    /// Listens on an address, with TLS if the PEM files of a certificate chain and its key are
+    /// given.
     ///
     /// # Errors
     /// A sentence that names the address or the file.

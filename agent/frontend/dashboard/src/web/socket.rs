@@ -24,10 +24,12 @@ const MAX_REQUEST_BYTES: usize = 16 << 10;
 /// A viewer who takes nothing for this long is disconnected.
 const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often a token is checked again, at least. Timers don't follow the clock when it is set, or while the host is suspended.
+/// How often a token is checked again, at least. Timers don't follow the clock when it is set, or
+/// while the host is suspended.
 const CHECK_INTERVAL_MS: i64 = 60_000;
 
-/// The codes of a close frame (RFC 6455, section 7.4). After the first one, the page asks for a token instead of connecting again.
+/// The codes of a close frame (RFC 6455, section 7.4). After the first one, the page asks for a
+/// token instead of connecting again.
 const LOGIN_REFUSED: u16 = 4001;
 const TRY_AGAIN_LATER: u16 = 1013;
 const POLICY_VIOLATION: u16 = 1008;
@@ -82,7 +84,8 @@ impl Viewer<'_> {
         });
         let close = async {
             socket.close(frame).await.ok()?;
-            // Unread requests would make the kernel reset the connection, and the reason could be lost.
+            // Unread requests would make the kernel reset the connection, and the reason could be
+            // lost.
             while socket.next().await?.is_ok() {}
             Some(())
         };

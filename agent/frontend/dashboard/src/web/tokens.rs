@@ -1,4 +1,5 @@
-//! Tokens for logging in to the page: the time at which a token expires, signed with a secret key. Pure, except for drawing keys.
+//! Tokens for logging in to the page: the time at which a token expires, signed with a secret key.
+//! Pure, except for drawing keys.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

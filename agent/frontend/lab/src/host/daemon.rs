@@ -1,5 +1,6 @@
-//! The daemon of a host, as its parent sees it. Only a child that was reaped gives its pid away, and only
-//! [`DaemonSupervisor::reap`] reaps, under the lock: so a pid that is signalled under the lock is still the daemon's.
+//! The daemon of a host, as its parent sees it. Only a child that was reaped gives its pid away,
+//! and only [`DaemonSupervisor::reap`] reaps, under the lock: so a pid that is signalled under the
+//! lock is still the daemon's.
 
 use std::fs::{self, File};
 use std::io;
@@ -81,7 +82,8 @@ impl DaemonSupervisor {
                 Ok(WaitStatus::Signaled(pid, signal, _)) => {
                     self.ended(pid, Daemon::Killed(signal as i32));
                 }
-                // No child, thus no descendant that could become one: nothing will, before a daemon is started.
+                // No child, thus no descendant that could become one: nothing will, before a daemon
+                // is started.
                 Err(Errno::ECHILD) => {
                     let daemon = self.lock();
                     let idle = |daemon: &mut Daemon| daemon.pid().is_none();
@@ -91,7 +93,8 @@ impl DaemonSupervisor {
                             .unwrap_or_else(PoisonError::into_inner),
                     );
                 }
-                // A signal without a name (a real-time one) ended it: which child it was is not told.
+                // A signal without a name (a real-time one) ended it: which child it was is not
+                // told.
                 Err(Errno::EINVAL) => self.ended_somehow(),
                 Ok(_) | Err(_) => {}
             }
@@ -133,7 +136,8 @@ impl DaemonSupervisor {
         i32::try_from(child.id()).map_err(io::Error::other)
     }
 
-    /// Waits until the daemon has the expected state, or until a timeout. Releases the lock while waiting.
+    /// Waits until the daemon has the expected state, or until a timeout. Releases the lock while
+    /// waiting.
     fn until<'a>(
         &'a self,
         mut daemon: MutexGuard<'a, Daemon>,
@@ -145,7 +149,8 @@ impl DaemonSupervisor {
             if wanted(*daemon) || Instant::now() > deadline {
                 return daemon;
             }
-            // The condition variable is notified of its end, but not when it is stopped or continued.
+            // The condition variable is notified of its end, but not when it is stopped or
+            // continued.
             daemon = self
                 .changed
                 .wait_timeout(daemon, Duration::from_millis(1))
@@ -169,7 +174,8 @@ fn current_state(daemon: Daemon) -> Daemon {
         return daemon;
     };
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    // The state follows the name, which is in parentheses and may have some itself (proc_pid_stat(5)).
+    // The state follows the name, which is in parentheses and may have some itself
+    // (proc_pid_stat(5)).
     let stopped = stat
         .rsplit_once(") ")
         .is_some_and(|(_, rest)| rest.starts_with(['T', 't']));

@@ -1,4 +1,5 @@
-//! What is said between a command and a holder: a line of JSON each way. Both ends are of one build.
+//! What is said between a command and a holder: a line of JSON each way. Both ends are of one
+//! build.
 
 use std::fmt;
 

@@ -22,12 +22,13 @@ use crate::cgroups;
 use crate::error::{Error, Result};
 use crate::plan::invalid;
 
-/// The priority of a host's daemon, which gets three times the CPU share of other sessions. A higher one would slow down processes that it waits
-/// for, such as containers and monitors.
+/// The priority of a host's daemon, which gets three times the CPU share of other sessions. A
+/// higher one would slow down processes that it waits for, such as containers and monitors.
 const NICE: &str = "-5";
 
-/// Runs the holder of a host. The host command of [`Labs::new`](crate::Labs::new) has to call this with its remaining arguments, in a process with one
-/// thread. Standard input is the `cgroup.procs` file of the host. Returns only on failure; the caller prints the error on standard error.
+/// Runs the holder of a host. The host command of [`Labs::new`](crate::Labs::new) has to call this
+/// with its remaining arguments, in a process with one thread. Standard input is the `cgroup.procs`
+/// file of the host. Returns only on failure; the caller prints the error on standard error.
 pub fn serve(words: &[OsString]) -> Result<()> {
     let (listener, log) = begin(words)?;
     let log_file = File::options().append(true).create(true).open(log);
@@ -78,15 +79,15 @@ fn begin(words: &[OsString]) -> Result<(UnixListener, &OsString)> {
     Ok((listener, log))
 }
 
-/// A real host's daemon has a machine that others' clients don't keep busy: here it has one soon when it needs one. What it starts
-/// begins sessions of its own, and shares as others do. It does nothing where the kernel groups by cgroups alone (sched(7), "The
-/// autogroup feature").
+/// A real host's daemon has a machine that others' clients don't keep busy: here it has one soon
+/// when it needs one. What it starts begins sessions of its own, and shares as others do. It does
+/// nothing where the kernel groups by cgroups alone (sched(7), "The autogroup feature").
 fn raise_priority() {
     let _ = fs::write("/proc/self/autogroup", NICE);
 }
 
-/// Closes what the caller had left open beside the standard streams: a pipe or a lock of a script is not kept by a host.
-/// The process has opened nothing itself by now.
+/// Closes what the caller had left open beside the standard streams: a pipe or a lock of a script
+/// is not kept by a host. The process has opened nothing itself by now.
 fn close_inherited() {
     let entries = fs::read_dir("/proc/self/fd")
         .into_iter()

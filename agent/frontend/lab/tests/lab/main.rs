@@ -1,4 +1,5 @@
-//! Labs of a fake daemon, on the kernel that is here. As root; otherwise each test says that it was skipped.
+//! Labs of a fake daemon, on the kernel that is here. As root; otherwise each test says that it was
+//! skipped.
 
 #![forbid(unsafe_code)]
 
@@ -227,7 +228,8 @@ fn daemons_are_killed_started_paused_and_let_go_on() {
         lab.kill("node2"),
         "node2 was killed by signal 9; start it again with `minictl lab start`",
     );
-    // Its orphans live on, as a machine's containers do; they are children of the holder now, which reaps them.
+    // Its orphans live on, as a machine's containers do; they are children of the holder now, which
+    // reaps them.
     let holder = parent(lab.nodes().unwrap()[0].pid.unwrap());
     let program = |pid: i32| fs::read_link(format!("/proc/{pid}/exe")).unwrap();
     let traces = labs.traces().into_iter();

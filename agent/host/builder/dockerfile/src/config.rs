@@ -14,7 +14,8 @@ use crate::expand::Scope;
 use crate::instruction::{Command, Kind, Setting};
 use crate::{parse, path};
 
-/// The `config` object of an image's configuration (image-spec, config.md), with Docker's additions.
+/// The `config` object of an image's configuration (image-spec, config.md), with Docker's
+/// additions.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub struct Config {
@@ -66,7 +67,8 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// Applies instructions such as `ENV A=b` to a configuration, for `commit --change` and `import --change`.
+/// Applies instructions such as `ENV A=b` to a configuration, for `commit --change` and
+/// `import --change`.
 ///
 /// # Errors
 /// An invalid instruction, or one that needs a build, such as `RUN`.
@@ -91,7 +93,8 @@ pub fn apply_changes(config: &mut Config, changes: &[String]) -> Result<(), Erro
 }
 
 impl Setting {
-    /// Expands variables. All words see the variables from before the instruction. Commands are left to the shell.
+    /// Expands variables. All words see the variables from before the instruction. Commands are
+    /// left to the shell.
     pub(crate) fn expanded(&self, scope: Scope<'_>) -> Result<Setting, String> {
         let words = |words: &[String]| -> Result<Vec<_>, String> {
             words.iter().map(|word| scope.word(word)).collect()
@@ -115,8 +118,8 @@ impl Setting {
 }
 
 impl Config {
-    /// Applies an expanded instruction, and returns its line for the image's history. `has_own_cmd` tracks whether there was a `CMD`:
-    /// `ENTRYPOINT` removes only a command that was inherited.
+    /// Applies an expanded instruction, and returns its line for the image's history. `has_own_cmd`
+    /// tracks whether there was a `CMD`: `ENTRYPOINT` removes only a command that was inherited.
     pub(crate) fn apply(
         &mut self,
         setting: &Setting,

@@ -46,7 +46,8 @@ impl Scope<'_> {
         text.map(|text| self.word(text)).transpose()
     }
 
-    /// Expands a here-document of `COPY`. Quotes stay; each backslash is removed, and protects the next character.
+    /// Expands a here-document of `COPY`. Quotes stay; each backslash is removed, and protects the
+    /// next character.
     pub(crate) fn heredoc(&self, text: &str) -> Result<String, String> {
         self.expand(text, '\\', false)
             .map_err(|why| format!("can't expand the here-document: {why}"))

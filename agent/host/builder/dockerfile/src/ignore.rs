@@ -49,7 +49,8 @@ impl Ignore {
         !path.is_empty() && last.is_some_and(|rule| !rule.is_exception)
     }
 
-    /// Whether an exception could include something below an excluded directory, so that it must be searched.
+    /// Whether an exception could include something below an excluded directory, so that it must be
+    /// searched.
     pub fn has_exceptions_below(&self, directory: &str) -> bool {
         let mut exceptions = self.0.iter().filter(|rule| rule.is_exception);
         exceptions.any(|rule| rule.pattern.reaches_below(directory))

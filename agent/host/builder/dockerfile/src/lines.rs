@@ -147,7 +147,8 @@ fn heredoc_words(text: &str) -> Vec<String> {
     }
 }
 
-/// Splits like [`words::split`], but keeps `<< NAME` together. In arithmetic, `$((1 << 2))`, it is a shift instead.
+/// Splits like [`words::split`], but keeps `<< NAME` together. In arithmetic, `$((1 << 2))`, it is
+/// a shift instead.
 pub(crate) fn arguments(text: &str, escape: char) -> Vec<String> {
     let mut arguments: Vec<String> = Vec::new();
     let mut in_arithmetic = false;

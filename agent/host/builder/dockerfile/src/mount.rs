@@ -86,7 +86,8 @@ pub struct Permissions {
     pub mode: u32,
 }
 
-/// Parses the value of the instruction's `index`th `--mount`. Also returns its `from`, which is not expanded.
+/// Parses the value of the instruction's `index`th `--mount`. Also returns its `from`, which is not
+/// expanded.
 pub(crate) fn parse(
     text: &str,
     index: usize,

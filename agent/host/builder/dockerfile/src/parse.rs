@@ -106,7 +106,8 @@ impl Dockerfile {
     }
 }
 
-/// Parses one instruction that is not part of a file: an `ONBUILD` trigger, or a change of `commit`.
+/// Parses one instruction that is not part of a file: an `ONBUILD` trigger, or a change of
+/// `commit`.
 pub(crate) fn single(text: &str) -> Result<Instruction, String> {
     let (directives, statements) = lines::read(text).map_err(|error| error.message)?;
     match statements.as_slice() {

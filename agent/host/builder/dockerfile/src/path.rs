@@ -1,6 +1,7 @@
 //! Paths inside an image or a build context, as text. Symbolic links play no part here.
 
-/// Removes `.`, `..` and repeated slashes. The result is relative to the root, which `..` never leaves, and is empty for the root itself.
+/// Removes `.`, `..` and repeated slashes. The result is relative to the root, which `..` never
+/// leaves, and is empty for the root itself.
 pub fn clean(path: &str) -> String {
     let mut names = Vec::new();
     for name in path.split('/') {

@@ -32,7 +32,8 @@ enum Token {
 }
 
 impl Pattern {
-    /// Parses a pattern for paths, in the syntax of Go's `filepath.Match`. In addition, `**` matches any number of directories.
+    /// Parses a pattern for paths, in the syntax of Go's `filepath.Match`. In addition, `**`
+    /// matches any number of directories.
     ///
     /// # Errors
     /// A `[` that is not closed.

@@ -1,6 +1,7 @@
 //! The plan of a build. All variables in it are expanded, and all paths in images are absolute.
 //!
-//! An [`Action`] can be serialized: together with the files that it reads, that is its key in the build cache.
+//! An [`Action`] can be serialized: together with the files that it reads, that is its key in the
+//! build cache.
 
 use serde::Serialize;
 

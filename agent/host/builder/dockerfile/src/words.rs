@@ -1,6 +1,7 @@
 //! Splits the arguments of an instruction into flags and words.
 
-/// Splits at white space outside quotes. Quotes and escape characters stay, because expansion removes them.
+/// Splits at white space outside quotes. Quotes and escape characters stay, because expansion
+/// removes them.
 pub(crate) fn split(text: &str, escape: char) -> Vec<&str> {
     let mut words = Vec::new();
     let mut rest = text.trim_start();
@@ -18,7 +19,8 @@ pub(crate) fn keyword(text: &str) -> (&str, &str) {
     (keyword, rest.trim_start())
 }
 
-/// The words of the JSON form, `["a", "b"]`; `None` for the shell form. Text that is not valid JSON, such as `['a']`, is the shell form.
+/// The words of the JSON form, `["a", "b"]`; `None` for the shell form. Text that is not valid
+/// JSON, such as `['a']`, is the shell form.
 pub(crate) fn json(text: &str) -> Result<Option<Vec<String>>, String> {
     let Ok(values) = serde_json::from_str::<Vec<serde_json::Value>>(text) else {
         return Ok(None);
@@ -69,7 +71,8 @@ pub(crate) fn unquote(word: &str) -> String {
 pub(crate) struct Flags(Vec<(String, Option<String>)>);
 
 impl Flags {
-    /// Takes the flags from the beginning of `text`, and returns the rest. Only those in `known` are allowed.
+    /// Takes the flags from the beginning of `text`, and returns the rest. Only those in `known`
+    /// are allowed.
     pub(crate) fn take<'t>(
         keyword: &str,
         mut text: &'t str,

@@ -1,7 +1,8 @@
-//! Checksums of selected files: of their names, content, modes, owners and links, but not of their times.
+//! Checksums of selected files: of their names, content, modes, owners and links, but not of their
+//! times.
 //!
-//! A file whose inode, size and times are unchanged is not read again. Nobody can set the time of the last status change (ctime), so
-//! `touch -r` hides no change.
+//! A file whose inode, size and times are unchanged is not read again. Nobody can set the time of
+//! the last status change (ctime), so `touch -r` hides no change.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -19,9 +20,11 @@ use super::select::{Entry, Selected};
 use super::tree::{Stat, Tree};
 use crate::error::{Error, Result};
 
-/// A file that changed less than this many seconds ago could change again and keep its times, on a file system with a coarse clock.
+/// A file that changed less than this many seconds ago could change again and keep its times, on a
+/// file system with a coarse clock.
 const SETTLED_AFTER: i64 = 2;
-/// Records that a build didn't use are dropped when there are this many more of them than of used ones.
+/// Records that a build didn't use are dropped when there are this many more of them than of used
+/// ones.
 const SPARE_RECORDS: usize = 10_000;
 
 /// The parts of a [`Stat`] that change with the file.

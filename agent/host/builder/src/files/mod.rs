@@ -1,4 +1,5 @@
-//! The files of contexts and images: which ones a step reads, their checksum, and how they are copied.
+//! The files of contexts and images: which ones a step reads, their checksum, and how they are
+//! copied.
 
 mod checksum;
 mod select;

@@ -13,8 +13,8 @@ use super::tree::{Stat, Tree};
 use crate::error::{Error, Result};
 use crate::parallel::processors;
 
-/// How many entries of a directory are walked at the same time, if enough of them are directories. What is found below them is in memory
-/// twice for a moment.
+/// How many entries of a directory are walked at the same time, if enough of them are directories.
+/// What is found below them is in memory twice for a moment.
 const BATCH: usize = 32;
 
 /// A source, with the flags that affect which files it means.
@@ -113,7 +113,8 @@ struct Selector<'a> {
 }
 
 impl Selector<'_> {
-    /// Finds the paths below `base/found` that match `names`. `**` means any depth only if `deep` is set, and else one name.
+    /// Finds the paths below `base/found` that match `names`. `**` means any depth only if `deep`
+    /// is set, and else one name.
     fn expand(
         &self,
         base: &Path,
@@ -174,7 +175,8 @@ impl Selector<'_> {
         ))
     }
 
-    /// Selects a path and the directories between `base` and it. If it is a link, that is copied as a link.
+    /// Selects a path and the directories between `base` and it. If it is a link, that is copied as
+    /// a link.
     fn with_parents(&self, base: &Path, name: &Path) -> Result<Option<Selected>> {
         let path = match (name.parent(), name.file_name()) {
             (Some(parent), Some(last)) => self.tree.resolve(base.join(parent))?.join(last),
@@ -226,7 +228,8 @@ impl Selector<'_> {
         Ok(())
     }
 
-    /// Adds a file, or a directory with its content. An excluded directory stays only if an exception includes something below it.
+    /// Adds a file, or a directory with its content. An excluded directory stays only if an
+    /// exception includes something below it.
     fn add(
         &self,
         path: PathBuf,
@@ -283,7 +286,8 @@ fn is_closed(ignore: &Ignore, directory: &Path) -> bool {
     excludes(ignore, directory) && !ignore.has_exceptions_below(&directory.to_string_lossy())
 }
 
-/// Merges the matches of `--parents`, which share directories. If one match is a link and another leads through it, the directory is kept.
+/// Merges the matches of `--parents`, which share directories. If one match is a link and another
+/// leads through it, the directory is kept.
 fn merged(selected: Vec<Selected>) -> Selected {
     let mut all = Vec::new();
     for one in selected {

@@ -1,7 +1,8 @@
 //! A directory that is treated as a root: no path and no symbolic link leads out of it.
 //!
-//! [`Tree::resolve`] follows links inside the tree. All other methods take its results, and let the kernel refuse every link (openat2(2)). So a
-//! context can't lead out either by changing while it is read.
+//! [`Tree::resolve`] follows links inside the tree. All other methods take its results, and let the
+//! kernel refuse every link (openat2(2)). So a context can't lead out either by changing while it
+//! is read.
 
 use std::ffi::{CString, OsStr, OsString};
 use std::fs::{self, File, Metadata};

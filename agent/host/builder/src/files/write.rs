@@ -33,8 +33,8 @@ pub(crate) struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    /// Copies a file, or the content of a directory. Links in `destination` are followed; links below it are replaced by files, and are
-    /// in the way of directories.
+    /// Copies a file, or the content of a directory. Links in `destination` are followed; links
+    /// below it are replaced by files, and are in the way of directories.
     pub(crate) fn copy(
         &self,
         source: &Tree,
@@ -98,7 +98,8 @@ impl Writer<'_> {
         create().map_err(Error::io("create", &absolute(path)))
     }
 
-    /// Writes one entry to `path`, whose parents are directories. `top` is where the names of entries start.
+    /// Writes one entry to `path`, whose parents are directories. `top` is where the names of
+    /// entries start.
     fn write(&self, source: &Tree, entry: &Entry, top: &Path, path: &Path) -> Result<()> {
         let create = || self.create(source, entry, top, path);
         let written = match create() {
@@ -147,7 +148,8 @@ impl Writer<'_> {
         self.set_attributes(source, entry, &place)
     }
 
-    /// Gives a new file its content and attributes, as [`Writer::set_attributes`] does for the other kinds.
+    /// Gives a new file its content and attributes, as [`Writer::set_attributes`] does for the
+    /// other kinds.
     fn fill(&self, original: &File, entry: &Entry, copy: &File) -> io::Result<()> {
         copy_content(original, copy, entry.stat.size)?;
         let (uid, gid) = self.owner.unwrap_or(entry.stat.owner);

@@ -14,7 +14,8 @@ use crate::error::{Error, Result};
 use crate::progress::Running;
 use crate::session::Session;
 
-/// Locks a cache directory, and returns the path to mount with the lock. If it is missing, `fill` creates its content.
+/// Locks a cache directory, and returns the path to mount with the lock. If it is missing, `fill`
+/// creates its content.
 pub(super) fn lock(
     session: &Session<'_>,
     key: &str,

@@ -1,4 +1,5 @@
-//! Whether this host can run the programs of a platform, itself or with an emulator (the kernel's admin-guide/binfmt-misc.rst).
+//! Whether this host can run the programs of a platform, itself or with an emulator (the kernel's
+//! admin-guide/binfmt-misc.rst).
 
 use std::fs;
 
@@ -8,7 +9,8 @@ use crate::error::{Error, Result};
 
 const HANDLERS: &str = "/proc/sys/fs/binfmt_misc";
 
-/// The field `e_machine` of each architecture's programs (elf(5)), in hexadecimal and in its byte order.
+/// The field `e_machine` of each architecture's programs (elf(5)), in hexadecimal and in its byte
+/// order.
 const MACHINES: [(&str, &str); 9] = [
     ("386", "0300"),
     ("amd64", "3e00"),
@@ -39,7 +41,8 @@ pub(super) fn check(platform: &Platform) -> Result<()> {
     }
 }
 
-/// Whether a handler runs an architecture's programs in containers. Only with the flag `F` is its emulator found there.
+/// Whether a handler runs an architecture's programs in containers. Only with the flag `F` is its
+/// emulator found there.
 fn runs(handler: &str, architecture: &str) -> bool {
     let field = |name| handler.lines().find_map(|line| line.strip_prefix(name));
     let machine = field("magic ").and_then(|magic| magic.get(36..40));

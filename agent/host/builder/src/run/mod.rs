@@ -30,7 +30,8 @@ use mounts::Mounts;
 const HOSTNAME: &str = "build";
 /// The engine mounts these in every step.
 const MOUNT_POINTS: [&str; 5] = ["/dev", "/proc", "/sys", "/etc/hosts", "/etc/resolv.conf"];
-/// With fewer free bytes, a command has probably failed because of the disk. Not every program says so.
+/// With fewer free bytes, a command has probably failed because of the disk. Not every program says
+/// so.
 const FULL_BELOW: u64 = 1 << 20;
 /// Milliseconds between two checks for cancellation.
 const CHECK_INTERVAL: u8 = 100;
@@ -50,7 +51,8 @@ pub(crate) fn check_allowed(run: &Run, request: &Request) -> Result<()> {
     Ok(())
 }
 
-/// The checksums of the files that are mounted. Secrets and the content of cache directories don't count.
+/// The checksums of the files that are mounted. Secrets and the content of cache directories don't
+/// count.
 pub(crate) fn checksums(
     session: &Session<'_>,
     run: &Run,
@@ -149,7 +151,8 @@ fn container(request: &Request, run: &Run, mounts: &Mounts) -> RunSpec {
     }
 }
 
-/// Where the runtime creates mount points if they are missing. They must not become part of the layer.
+/// Where the runtime creates mount points if they are missing. They must not become part of the
+/// layer.
 fn mount_points(image: &Tree, mounts: &Mounts) -> Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
     // The engine replaces a link at one of these.

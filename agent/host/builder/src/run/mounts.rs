@@ -92,7 +92,8 @@ struct Preparer<'a> {
 }
 
 impl Preparer<'_> {
-    /// Prepares one mount, with `name` for its temporary files. `None` for an optional secret or agent that the build doesn't have.
+    /// Prepares one mount, with `name` for its temporary files. `None` for an optional secret or
+    /// agent that the build doesn't have.
     fn source(
         &mut self,
         mount: &Mount,
@@ -160,7 +161,8 @@ impl Preparer<'_> {
         Ok(path.map(bind))
     }
 
-    /// Copies a file or directory of an input to the new `path`. So the command can't see ignored files, or change the originals.
+    /// Copies a file or directory of an input to the new `path`. So the command can't see ignored
+    /// files, or change the originals.
     fn copy(&self, input: &Input, source: &str, path: &Path) -> Result<()> {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let writer = Writer {

@@ -1,4 +1,5 @@
-//! Forwards an SSH agent to a command. The agent's own socket can't be mounted, because the mount has its own owner and mode.
+//! Forwards an SSH agent to a command. The agent's own socket can't be mounted, because the mount
+//! has its own owner and mode.
 
 use std::fs::File;
 use std::io;
@@ -47,7 +48,8 @@ impl Agent {
         Ok(Agent { listener, agent })
     }
 
-    /// Forwards the connections that are waiting. If the agent doesn't answer, the command sees a closed connection.
+    /// Forwards the connections that are waiting. If the agent doesn't answer, the command sees a
+    /// closed connection.
     pub(super) fn accept(&self) {
         while let Ok((client, _)) = self.listener.accept() {
             let _ = UnixStream::connect(&self.agent).and_then(|agent| {

@@ -9,8 +9,8 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, connect, soc
 
 use crate::error::{Error, Result};
 
-/// The streams of a container: a connected socket for [these packets](runtime::monitor::attach). It ends when the container has been
-/// cleaned up.
+/// The streams of a container: a connected socket for [these packets](runtime::monitor::attach). It
+/// ends when the container has been cleaned up.
 #[derive(Debug)]
 pub struct AttachClient {
     socket: OwnedFd,
@@ -30,7 +30,8 @@ impl AttachClient {
             None,
         )
         .map_err(Error::errno("make", "a socket"))?;
-        // Through its directory's descriptor: the whole path may be longer than an address may be (unix(7)).
+        // Through its directory's descriptor: the whole path may be longer than an address may be
+        // (unix(7)).
         let directory = path.parent().unwrap_or(path);
         let directory = File::open(directory).map_err(Error::io("open", directory))?;
         let address =

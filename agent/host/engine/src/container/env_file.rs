@@ -6,7 +6,8 @@ use spec::env_file;
 
 use crate::error::{Error, Result};
 
-/// Reads a file of variables or labels as Docker's `--env-file` has them: `NAME=VALUE` or `NAME` a line, nothing of it interpreted.
+/// Reads a file of variables or labels as Docker's `--env-file` has them: `NAME=VALUE` or `NAME` a
+/// line, nothing of it interpreted.
 pub fn read_env_file(path: &Path) -> Result<Vec<String>> {
     let text = std::fs::read_to_string(path).map_err(Error::io("read", path))?;
     let variables = env_file::variables(&text).map_err(|error| {

@@ -30,7 +30,8 @@ use crate::networking::attachment::hostname_of;
 use crate::oci::run;
 use crate::oci::{self, capabilities};
 
-/// A command that starts a process in a container, and always waits for its exit. With `detach`, the process has no streams.
+/// A command that starts a process in a container, and always waits for its exit. With `detach`,
+/// the process has no streams.
 #[derive(Debug)]
 pub struct TrackedExec {
     /// It exits with the code of the process, and passes signals on to it.
@@ -110,7 +111,8 @@ fn without_container(engine: &Engine, record: &Record, requested: &ExecSpec) -> 
     command.args(match (requested.detach, requested.tty) {
         (true, _) => &["--null-stdio"][..],
         (false, true) => &["--tty", "--pipe-stdio"],
-        // Never pass on the caller's streams: a container could truncate a file of the host that it gets as a stream.
+        // Never pass on the caller's streams: a container could truncate a file of the host that it
+        // gets as a stream.
         (false, false) => &["--pipe-stdio"],
     });
     if !requested.stdin {
@@ -120,7 +122,8 @@ fn without_container(engine: &Engine, record: &Record, requested: &ExecSpec) -> 
     Ok(command)
 }
 
-/// The process for the OCI runtime. Environment, directory and privileges default to those of the container.
+/// The process for the OCI runtime. Environment, directory and privileges default to those of the
+/// container.
 fn process(
     record: &Record,
     requested: &ExecSpec,

@@ -35,7 +35,8 @@ pub(crate) fn runtime_check(requested: &HealthCheck) -> Option<Check> {
     })
 }
 
-/// The check of a container: the request's, completed with the image's. `None` when neither has one.
+/// The check of a container: the request's, completed with the image's. `None` when neither has
+/// one.
 ///
 /// # Errors
 /// It can't be meant.

@@ -35,7 +35,8 @@ pub(crate) fn is_hex(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'))
 }
 
-/// Checks a container's name: letters, digits, `_`, `.` and `-`, beginning with a letter or digit, two at least.
+/// Checks a container's name: letters, digits, `_`, `.` and `-`, beginning with a letter or digit,
+/// two at least.
 pub(crate) fn check_name(name: &str) -> Result<&str, ParseError> {
     let name = name.strip_prefix('/').unwrap_or(name);
     let first = name

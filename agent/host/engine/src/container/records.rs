@@ -21,7 +21,8 @@ use crate::state::lock::{self, Lock};
 
 /// Exit code of a container that was running when the host went down.
 pub(crate) const UNKNOWN_EXIT_CODE: i32 = 255;
-/// How long a monitor gets to record the exit of its container. It needs a millisecond unless it is frozen.
+/// How long a monitor gets to record the exit of its container. It needs a millisecond unless it is
+/// frozen.
 const EXIT_RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The ids of all containers, also incomplete ones, sorted.
@@ -110,7 +111,8 @@ pub(crate) fn owner(layout: &Layout, name: &str) -> Result<Option<String>> {
     }
 }
 
-/// Gives a name to a container. symlink(2) is atomic. A name is free if its container's directory doesn't exist any more.
+/// Gives a name to a container. symlink(2) is atomic. A name is free if its container's directory
+/// doesn't exist any more.
 pub(crate) fn take_name(layout: &Layout, name: &str, id: &str) -> Result<()> {
     let path = layout.name(name);
     for _ in 0..16 {
@@ -140,7 +142,8 @@ pub(crate) fn take_name(layout: &Layout, name: &str, id: &str) -> Result<()> {
     })
 }
 
-/// Removes a name if the container has it. Locked, so that the name of its next owner isn't removed.
+/// Removes a name if the container has it. Locked, so that the name of its next owner isn't
+/// removed.
 pub(crate) fn drop_name(layout: &Layout, name: &str, id: &str) -> Result<()> {
     let _lock = Lock::wait(&layout.names())?;
     match owner(layout, name)?.as_deref() == Some(id) {
@@ -149,8 +152,9 @@ pub(crate) fn drop_name(layout: &Layout, name: &str, id: &str) -> Result<()> {
     }
 }
 
-/// The state of a container: the runtime knows whether it runs, `exit.json` how it exited. Don't check the monitor's lock here: a check
-/// holds the lock for a moment, and the monitor could fail to take it.
+/// The state of a container: the runtime knows whether it runs, `exit.json` how it exited. Don't
+/// check the monitor's lock here: a check holds the lock for a moment, and the monitor could fail
+/// to take it.
 pub(crate) fn observe(layout: &Layout, runtime: &Runtime, id: &str) -> Result<State> {
     if layout.run_container(id).exists() && !layout.exit(id).exists() {
         if let Some(state) = running(layout, runtime, id) {
@@ -170,7 +174,8 @@ pub(crate) fn observe(layout: &Layout, runtime: &Runtime, id: &str) -> Result<St
     })
 }
 
-/// Between the end of a container's process and the monitor's record of it, the container would look as if it had never been started.
+/// Between the end of a container's process and the monitor's record of it, the container would
+/// look as if it had never been started.
 fn wait_until_exit_is_recorded(layout: &Layout, runtime: &Runtime, id: &str) -> Result<()> {
     let deadline = Instant::now() + EXIT_RECORD_TIMEOUT;
     if crate::oci::run::has_stopped(runtime, id) {
@@ -184,8 +189,8 @@ fn wait_until_exit_is_recorded(layout: &Layout, runtime: &Runtime, id: &str) -> 
     Ok(())
 }
 
-/// How a container exited; `None` if it hasn't. The file isn't synced to the disk: if a power failure has damaged it, the container has
-/// exited with an unknown code.
+/// How a container exited; `None` if it hasn't. The file isn't synced to the disk: if a power
+/// failure has damaged it, the container has exited with an unknown code.
 pub(crate) fn exit(layout: &Layout, id: &str) -> Result<Option<ExitStatus>> {
     let path = layout.exit(id);
     match json::read(&path) {
@@ -245,10 +250,12 @@ fn ended(exit: ExitStatus) -> State {
     }
 }
 
-/// The state of a container, including its restarts. One that is going to be restarted is never seen as exited or created.
+/// The state of a container, including its restarts. One that is going to be restarted is never
+/// seen as exited or created.
 fn observe_with_restarts(layout: &Layout, runtime: &Runtime, record: &Record) -> Result<State> {
     let id = &record.id;
-    // An exit comes before the pending restart, which lasts until the container runs again. So look before and after.
+    // An exit comes before the pending restart, which lasts until the container runs again. So look
+    // before and after.
     let has_policy = record.spec.restart != RestartPolicy::No;
     let was_pending = has_policy && restart::is_pending(layout, id);
     let mut state = observe(layout, runtime, id)?;

@@ -27,7 +27,8 @@ pub struct RunSpec {
     pub name: Option<String>,
     /// Files with environment variables; those of `container` take precedence.
     pub env_files: Vec<PathBuf>,
-    /// A JSON list of further variables, which is read at the start and never copied to the data root.
+    /// A JSON list of further variables, which is read at the start and never copied to the data
+    /// root.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_env: Option<PathBuf>,
     /// Files with labels; those of `container` take precedence.
@@ -36,13 +37,16 @@ pub struct RunSpec {
     pub remove: bool,
     /// When it is started again after an exit or a boot.
     pub restart: RestartPolicy,
-    /// It runs a step of a build, which removes it. It is not listed or pruned, and can't change its name resolution.
+    /// It runs a step of a build, which removes it. It is not listed or pruned, and can't change
+    /// its name resolution.
     pub build_step: bool,
     /// The volumes of other containers.
     pub volumes_from: Vec<VolumesFrom>,
-    /// Empty means the default network. `None`, `Host` and `Container` can't be combined with others.
+    /// Empty means the default network. `None`, `Host` and `Container` can't be combined with
+    /// others.
     pub networks: Vec<NetworkAttach>,
-    /// Whether the cluster asks for it: it may join networks of the cluster that are not attachable.
+    /// Whether the cluster asks for it: it may join networks of the cluster that are not
+    /// attachable.
     pub of_cluster: bool,
     /// Further names on the (first) network.
     pub network_aliases: Vec<String>,
@@ -54,10 +58,12 @@ pub struct RunSpec {
     pub ports: Vec<PortSpec>,
     /// Publish every exposed port on a free one.
     pub publish_all: bool,
-    /// Containers of one group may publish the same ports, and share their clients. A successor must be in its predecessor's group.
+    /// Containers of one group may publish the same ports, and share their clients. A successor
+    /// must be in its predecessor's group.
     pub port_group: Option<String>,
-    /// The ID of the container that it succeeds. Until [`Engine::take_over`](crate::Engine::take_over) it is on standby: its aliases and
-    /// published ports don't lead to it.
+    /// The ID of the container that it succeeds. Until
+    /// [`Engine::take_over`](crate::Engine::take_over) it is on standby: its aliases and published
+    /// ports don't lead to it.
     pub replaces: Option<String>,
     /// Exposed ports beside the image's.
     pub expose: Vec<ExposedPort>,
@@ -69,11 +75,13 @@ pub struct RunSpec {
     pub cgroupns: CgroupMode,
     /// User namespace.
     pub userns: UsernsMode,
-    /// Name or path of another OCI runtime, such as `runc`; `None` is `minirun`. A record has the absolute path.
+    /// Name or path of another OCI runtime, such as `runc`; `None` is `minirun`. A record has the
+    /// absolute path.
     pub runtime: Option<String>,
     /// Keep no log of the container's output.
     pub discard_logs: bool,
-    /// How long the network stays after the end for what connections have still to deliver; `None` is 30 s, zero not at all.
+    /// How long the network stays after the end for what connections have still to deliver; `None`
+    /// is 30 s, zero not at all.
     pub linger: Option<Duration>,
     /// Annotations handed to the runtime, `KEY=VALUE`.
     pub annotations: Vec<String>,
@@ -96,7 +104,8 @@ pub struct DockerOptions {
     pub stdin_once: bool,
     /// Rows and columns of the terminal at a start; zero for the default.
     pub console_size: (u16, u16),
-    /// Fields of `HostConfig` that have several notations. Tools compare them to what they have sent, so `inspect` repeats them.
+    /// Fields of `HostConfig` that have several notations. Tools compare them to what they have
+    /// sent, so `inspect` repeats them.
     pub as_given: serde_json::Map<String, serde_json::Value>,
 }
 
@@ -160,7 +169,8 @@ pub enum Stdio {
     /// Only log the output.
     #[default]
     Detached,
-    /// Also attach the streams to the caller. `rows` and `columns` are the size of the caller's terminal, 0 for none.
+    /// Also attach the streams to the caller. `rows` and `columns` are the size of the caller's
+    /// terminal, 0 for none.
     Attached {
         /// Rows of the terminal.
         rows: u16,

@@ -40,7 +40,8 @@ pub struct Stats {
     pub interfaces: BTreeMap<String, InterfaceStats>,
 }
 
-/// The counters of a network interface. Each has bytes, packets, errors and dropped packets, in this order.
+/// The counters of a network interface. Each has bytes, packets, errors and dropped packets, in
+/// this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
 pub struct InterfaceStats {
     /// Towards the container.

@@ -1,4 +1,5 @@
-//! A pseudo terminal for the command of [`Engine::exec_command`](crate::Engine::exec_command), for callers that have none of their own.
+//! A pseudo terminal for the command of [`Engine::exec_command`](crate::Engine::exec_command), for
+//! callers that have none of their own.
 
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -7,8 +8,8 @@ use std::process::Command;
 use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
 
-/// Makes a new terminal the standard streams of `command`, and returns its master, which doesn't block. Reading from it ends only after
-/// `command` is dropped.
+/// Makes a new terminal the standard streams of `command`, and returns its master, which doesn't
+/// block. Reading from it ends only after `command` is dropped.
 pub fn give(command: &mut Command) -> io::Result<OwnedFd> {
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
     let master = openpt(flags)?;

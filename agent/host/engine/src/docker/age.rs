@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
-/// `age` in words, rounded to one unit: `Less than a second`, `5 seconds`, `About an hour`, `2 weeks`.
+/// `age` in words, rounded to one unit: `Less than a second`, `5 seconds`, `About an hour`,
+/// `2 weeks`.
 pub fn words(age: Duration) -> String {
     let seconds = age.as_secs();
     let minutes = seconds / 60;

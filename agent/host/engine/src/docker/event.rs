@@ -43,7 +43,8 @@ pub fn json(event: &Event) -> Value {
     object
 }
 
-/// The fields for templates: the names of Docker's Go type, and those that the events of a cluster have.
+/// The fields for templates: the names of Docker's Go type, and those that the events of a cluster
+/// have.
 pub fn fields(event: &Event) -> Value {
     let json = json(event);
     json!({

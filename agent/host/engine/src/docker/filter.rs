@@ -144,8 +144,8 @@ fn publishes(container: &Container, wanted: ExposedPort) -> bool {
     })
 }
 
-/// Whether the regular expression `filter` matches a part of the name. As in Docker, the name may begin with a slash, and an invalid
-/// expression matches nothing.
+/// Whether the regular expression `filter` matches a part of the name. As in Docker, the name may
+/// begin with a slash, and an invalid expression matches nothing.
 pub fn name_matches(name: &str, filter: &str) -> bool {
     Regex::new(filter)
         .is_ok_and(|filter| filter.is_match(name) || filter.is_match(&format!("/{name}")))

@@ -1,4 +1,5 @@
-//! The field `HostConfig` of a container: its options, in the form in which Docker's API takes them. Pure.
+//! The field `HostConfig` of a container: its options, in the form in which Docker's API takes
+//! them. Pure.
 
 use std::collections::BTreeMap;
 

@@ -169,8 +169,9 @@ fn mount(mount: &Mount, layout: &Layout) -> Value {
     object
 }
 
-/// The published ports: `{"80/tcp": [{"HostIp": "0.0.0.0", "HostPort": "8080"}], "443/tcp": null}`. Exposed ports that are not published
-/// have no binding. A container that doesn't run has none of either.
+/// The published ports: `{"80/tcp": [{"HostIp": "0.0.0.0", "HostPort": "8080"}], "443/tcp": null}`.
+/// Exposed ports that are not published have no binding. A container that doesn't run has none of
+/// either.
 fn port_bindings(container: &Container) -> Value {
     let mut ports: BTreeMap<String, Value> = BTreeMap::new();
     for exposed in container
@@ -220,7 +221,8 @@ fn network_settings(container: &Container) -> Value {
     })
 }
 
-/// The field `NetworkSettings.Networks`. A container in the network namespace of another one has none.
+/// The field `NetworkSettings.Networks`. A container in the network namespace of another one has
+/// none.
 pub fn networks(container: &Container) -> Map<String, Value> {
     let attached = &container.record.spec.networks;
     let requested = |name: &str| {

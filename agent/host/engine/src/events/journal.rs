@@ -1,6 +1,8 @@
-//! The journal of events: two files with one JSON object on each line. When the current file is full, it replaces the previous one.
+//! The journal of events: two files with one JSON object on each line. When the current file is
+//! full, it replaces the previous one.
 //!
-//! An event is one write(2) to a file that is open for appending, so writers need no lock and never wait. Nothing is synced to the disk.
+//! An event is one write(2) to a file that is open for appending, so writers need no lock and never
+//! wait. Nothing is synced to the disk.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -50,7 +52,8 @@ pub(super) fn append(directory: &Path, event: &impl Serialize, max_size: u64) ->
 pub struct EventReader {
     directory: PathBuf,
     changes: Inotify,
-    /// The oldest first. The previous file stays open, because a slow writer may still append to it.
+    /// The oldest first. The previous file stays open, because a slow writer may still append to
+    /// it.
     files: VecDeque<JournalFile>,
 }
 
@@ -88,7 +91,8 @@ impl EventReader {
     }
 
     fn open_new_files(&mut self) -> io::Result<()> {
-        // The current file first: if it is renamed in between, it is opened twice instead of not at all.
+        // The current file first: if it is renamed in between, it is opened twice instead of not at
+        // all.
         let current = if_there(File::open(self.directory.join(CURRENT)))?;
         let previous = if_there(File::open(self.directory.join(PREVIOUS)))?;
         for file in [previous, current].into_iter().flatten() {

@@ -1,5 +1,5 @@
-//! What happens to the containers, images, networks and volumes of this host. The process that does something appends an event to the
-//! [`journal`].
+//! What happens to the containers, images, networks and volumes of this host. The process that does
+//! something appends an event to the [`journal`].
 
 mod journal;
 
@@ -118,7 +118,8 @@ impl Event {
 }
 
 impl Engine {
-    /// Appends an event to the journal. If the disk is full the event is lost, and the operation that it reports still succeeds.
+    /// Appends an event to the journal. If the disk is full the event is lost, and the operation
+    /// that it reports still succeeds.
     pub fn record_event(&self, event: Event) {
         let _ = journal::append(&self.layout.events(), &event, journal::MAX_FILE_SIZE);
     }

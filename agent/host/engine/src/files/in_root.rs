@@ -1,4 +1,5 @@
-//! Files of a container: paths are looked up inside its root file system, and links never lead out of it.
+//! Files of a container: paths are looked up inside its root file system, and links never lead out
+//! of it.
 
 use std::ffi::OsString;
 use std::fs::{DirBuilder, File};
@@ -14,7 +15,8 @@ use sys::files::{beneath, if_there};
 /// How many symbolic links are followed in one path (path_resolution(7)).
 const MAX_LINKS: usize = 40;
 
-/// Opens `path` inside the tree of `root`: symbolic links and `..` never lead out of it (openat2(2)).
+/// Opens `path` inside the tree of `root`: symbolic links and `..` never lead out of it
+/// (openat2(2)).
 pub(crate) fn open(root: impl AsFd, path: &Path, flags: OFlag) -> io::Result<OwnedFd> {
     let relative = path.strip_prefix("/").unwrap_or(path);
     let relative = if relative.as_os_str().is_empty() {
@@ -34,9 +36,11 @@ pub(crate) fn open(root: impl AsFd, path: &Path, flags: OFlag) -> io::Result<Own
     }
 }
 
-/// The absolute path inside `root` that `path` leads to, without symbolic links and `..`. Parts that don't exist stay as they are.
+/// The absolute path inside `root` that `path` leads to, without symbolic links and `..`. Parts
+/// that don't exist stay as they are.
 ///
-/// The tree may change afterwards, so the result is only safe for calls that stay inside `root` themselves (openat2(2)).
+/// The tree may change afterwards, so the result is only safe for calls that stay inside `root`
+/// themselves (openat2(2)).
 ///
 /// # Errors
 /// Too many links, or I/O errors.
@@ -92,7 +96,8 @@ pub(crate) fn create_directories(root: impl AsFd, path: &Path) -> io::Result<Own
     Ok(directory)
 }
 
-/// Removes a file inside `root`, or a directory with its content. A link in the last part is not followed.
+/// Removes a file inside `root`, or a directory with its content. A link in the last part is not
+/// followed.
 pub(crate) fn remove(root: impl AsFd, path: &Path) -> io::Result<()> {
     let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
         return Ok(());

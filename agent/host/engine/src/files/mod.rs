@@ -1,7 +1,9 @@
-//! The files of a container as its processes see them, with its volumes and bind mounts, whether it runs or not.
+//! The files of a container as its processes see them, with its volumes and bind mounts, whether it
+//! runs or not.
 //!
-//! The container is not trusted: it may have links to anywhere, and change them during a copy. So paths are only ever opened inside its
-//! root, by the kernel ([`in_root`]), and trees are read and written by descriptor ([`Extractor`]).
+//! The container is not trusted: it may have links to anywhere, and change them during a copy. So
+//! paths are only ever opened inside its root, by the kernel ([`in_root`]), and trees are read and
+//! written by descriptor ([`Extractor`]).
 
 pub(crate) mod in_root;
 pub(crate) mod mount_points;
@@ -36,12 +38,14 @@ use view::View;
 pub struct CopyOptions {
     /// If the source is a symlink, copy its target.
     pub follow_link: bool,
-    /// Copies in the container belong to its user, if it has one; otherwise they keep the IDs of their owner and group. Copies on the host
-    /// keep their owner; otherwise they belong to the caller.
+    /// Copies in the container belong to its user, if it has one; otherwise they keep the IDs of
+    /// their owner and group. Copies on the host keep their owner; otherwise they belong to the
+    /// caller.
     pub archive: bool,
 }
 
-/// Access to the files of a container. A stopped container can't be started or removed until this is dropped.
+/// Access to the files of a container. A stopped container can't be started or removed until this
+/// is dropped.
 #[derive(Debug)]
 pub struct ContainerFiles {
     record: Record,
@@ -90,11 +94,12 @@ impl ContainerFiles {
         })
     }
 
-    /// Copies a file or directory of the host into the container, by the rules of `docker cp`. Returns the bytes of all files.
+    /// Copies a file or directory of the host into the container, by the rules of `docker cp`.
+    /// Returns the bytes of all files.
     ///
     /// # Errors
-    /// The source or the directory of the target is missing, the target is read-only, a file and a directory have the same name, or I/O
-    /// errors. Files that were copied before stay.
+    /// The source or the directory of the target is missing, the target is read-only, a file and a
+    /// directory have the same name, or I/O errors. Files that were copied before stay.
     pub fn copy_in(&self, source: &Path, target: &Path, options: &CopyOptions) -> Result<u64> {
         let host = open_host_root()?;
         let source = Side::host(&host).source(source, options.follow_link)?;
@@ -105,7 +110,8 @@ impl ContainerFiles {
         })
     }
 
-    /// Copies a file or directory of the container to the host, by the rules of `docker cp`. Returns the bytes of all files.
+    /// Copies a file or directory of the container to the host, by the rules of `docker cp`.
+    /// Returns the bytes of all files.
     ///
     /// # Errors
     /// As [`copy_in`](Self::copy_in).
@@ -118,7 +124,8 @@ impl ContainerFiles {
             true => Owner::Original,
             false => Owner::Caller,
         };
-        // The target directory is the root here, so that nothing from the container can be written outside of it.
+        // The target directory is the root here, so that nothing from the container can be written
+        // outside of it.
         let root = host.open_directory(&directory)?;
         let extractor = Extractor::new(root.as_fd(), Path::new("/"), owner)
             .with_shift(self.shift_out())
@@ -147,10 +154,12 @@ impl ContainerFiles {
         )?)
     }
 
-    /// Extracts a tar archive to a directory of the container. Returns the bytes of the expanded archive.
+    /// Extracts a tar archive to a directory of the container. Returns the bytes of the expanded
+    /// archive.
     ///
     /// # Errors
-    /// The directory is missing or read-only, the archive is damaged, or I/O errors. Files that were extracted before stay.
+    /// The directory is missing or read-only, the archive is damaged, or I/O errors. Files that
+    /// were extracted before stay.
     pub fn extract(
         &self,
         archive: impl Read + Send,

@@ -1,5 +1,6 @@
-//! Some paths of every container are mount points, but the image may have something else there. What can't be a mount point is removed from
-//! the container's own layer, as Docker does. The runtime creates missing mount points.
+//! Some paths of every container are mount points, but the image may have something else there.
+//! What can't be a mount point is removed from the container's own layer, as Docker does. The
+//! runtime creates missing mount points.
 
 use std::fs;
 use std::io;
@@ -41,8 +42,8 @@ pub(crate) fn paths() -> impl Iterator<Item = &'static str> {
     mounted.map(|(path, _)| path)
 }
 
-/// Removes what is in the way. `view` shows the files of `snapshot`, whose container doesn't run. A build step has no mount at
-/// /etc/hostname.
+/// Removes what is in the way. `view` shows the files of `snapshot`, whose container doesn't run. A
+/// build step has no mount at /etc/hostname.
 pub(crate) fn clear(snapshot: &Snapshot, view: &OwnedFd, is_build_step: bool) -> Result<()> {
     let mut writable = None;
     for (path, needs) in MOUNT_POINTS {

@@ -1,5 +1,5 @@
-//! Access to a container's files: by a detached read-only mount if it doesn't run, by the root of its init if it does. Paths are resolved
-//! inside the container.
+//! Access to a container's files: by a detached read-only mount if it doesn't run, by the root of
+//! its init if it does. Paths are resolved inside the container.
 
 use std::fs::File;
 use std::os::fd::OwnedFd;

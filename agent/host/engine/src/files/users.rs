@@ -1,4 +1,5 @@
-//! Users and groups by name, as the image's /etc/passwd and /etc/group (passwd(5), group(5)) know them.
+//! Users and groups by name, as the image's /etc/passwd and /etc/group (passwd(5), group(5)) know
+//! them.
 
 use spec::user::User;
 
@@ -18,7 +19,8 @@ pub(crate) struct Identity {
 /// The largest id that every kernel interface takes.
 const MAX_ID: u32 = i32::MAX as u32;
 
-/// Resolves `USER[:GROUP]` (empty means root) and additional groups. A name takes precedence over an equal number.
+/// Resolves `USER[:GROUP]` (empty means root) and additional groups. A name takes precedence over
+/// an equal number.
 pub(crate) fn resolve(
     user: &str,
     further: &[String],

@@ -1,7 +1,8 @@
 //! The root of a container with all its mounts.
 //!
-//! A running container has it in its mount namespace. For a stopped one, the same mounts are made in a new namespace that only a descriptor
-//! keeps alive. Nothing is mounted on the host, and nothing is left if this process is killed.
+//! A running container has it in its mount namespace. For a stopped one, the same mounts are made
+//! in a new namespace that only a descriptor keeps alive. Nothing is mounted on the host, and
+//! nothing is left if this process is killed.
 
 use std::fs::{self, File};
 use std::io;
@@ -29,7 +30,8 @@ use crate::volume::mounted::{self, PreparedVolumes, on_own_thread};
 #[derive(Debug)]
 pub(super) struct View {
     root: OwnedFd,
-    /// Of a running container with a user namespace: its mounts show files with these IDs of the host.
+    /// Of a running container with a user namespace: its mounts show files with these IDs of the
+    /// host.
     pub(super) id_range: Option<IdRange>,
     pub(super) is_running: bool,
     /// Keeps the mounts attached to each other, even if the container ends.
@@ -89,7 +91,8 @@ impl View {
     }
 }
 
-/// Moves this thread to a new mount namespace, and attaches the container's mounts below `root` there. Returns the namespace.
+/// Moves this thread to a new mount namespace, and attaches the container's mounts below `root`
+/// there. Returns the namespace.
 fn assemble(
     engine: &Engine,
     record: &Record,
@@ -180,7 +183,8 @@ fn detached_mounts(
     Ok(mounts)
 }
 
-/// Opens the file or directory at which `mount` is attached, and creates it if it is missing, as a start would.
+/// Opens the file or directory at which `mount` is attached, and creates it if it is missing, as a
+/// start would.
 fn mount_point(root: &OwnedFd, target: &Path, mount: &OwnedFd) -> io::Result<OwnedFd> {
     if let Some(point) = if_there(in_root::open(root, target, OFlag::O_PATH))? {
         return Ok(point);
@@ -194,7 +198,8 @@ fn mount_point(root: &OwnedFd, target: &Path, mount: &OwnedFd) -> io::Result<Own
     Ok(File::create_new(beneath(&parent, name))?.into())
 }
 
-/// Attaches a mount, and makes it private: mounts below the clone of a shared mount would also appear on the host.
+/// Attaches a mount, and makes it private: mounts below the clone of a shared mount would also
+/// appear on the host.
 fn attach(mount: &OwnedFd, point: impl AsFd) -> io::Result<()> {
     let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH | MoveMountFlags::MOVE_MOUNT_T_EMPTY_PATH;
     move_mount(mount, "", point, "", flags)?;

@@ -1,4 +1,5 @@
-//! What a container has written outside its volumes: the list of changes, their size, and an archive of all its files.
+//! What a container has written outside its volumes: the list of changes, their size, and an
+//! archive of all its files.
 
 use std::io::Write;
 use std::os::fd::AsFd;
@@ -51,7 +52,8 @@ impl Engine {
         Ok(Some(ContainerSize { writable, total }))
     }
 
-    /// Writes the root file system of a container to `out` as a tar archive. Volumes and other mounts are not included.
+    /// Writes the root file system of a container to `out` as a tar archive. Volumes and other
+    /// mounts are not included.
     ///
     /// # Errors
     /// No such container, or I/O errors.
@@ -59,12 +61,14 @@ impl Engine {
         let record = records::find(&self.layout, name)?;
         let root = rootfs::open(&rootfs::snapshot(self, &record, "export")?)?;
         write_tar(root.as_fd(), out)?;
-        // Files that disappear are left out, so the archive of a container that was removed meanwhile is incomplete.
+        // Files that disappear are left out, so the archive of a container that was removed
+        // meanwhile is incomplete.
         rootfs::snapshot(self, &record, "export").map(drop)
     }
 }
 
-/// The mount points that the runtime creates in the writable layer without being asked. They are not changes of the container.
+/// The mount points that the runtime creates in the writable layer without being asked. They are
+/// not changes of the container.
 pub(crate) fn own_mount_points(record: &Record, snapshot: &Snapshot) -> Result<Vec<PathBuf>> {
     let root = rootfs::open(snapshot)?;
     let init = record.spec.container.init.then_some(oci::mounts::INIT);

@@ -1,5 +1,5 @@
-//! Decides what needs a person on this host. `doctor`, `why`, the dashboard and the metrics all show
-//! these alerts, so none of them can miss what another knows.
+//! Decides what needs a person on this host. `doctor`, `why`, the dashboard and the metrics all
+//! show these alerts, so none of them can miss what another knows.
 
 use jiff::Timestamp;
 use sys::error::chain;
@@ -17,7 +17,8 @@ const SETTLED_SECONDS: i64 = 10;
 const LISTEN_SECONDS: i64 = 60;
 
 impl Engine {
-    /// The alerts of the host itself, each with what to do: its disk, its networks, damaged records.
+    /// The alerts of the host itself, each with what to do: its disk, its networks, damaged
+    /// records.
     pub fn alerts(&self) -> Result<Vec<String>> {
         let mut alerts = Vec::from_iter(self.disk_problem());
         alerts.extend(self.network_problems());

@@ -103,7 +103,8 @@ pub(crate) fn check_sets(requested: &Resources) -> Result<()> {
     Ok(())
 }
 
-/// The highest limit of open files for a container. With CAP_SYS_RESOURCE the limit of this process doesn't matter.
+/// The highest limit of open files for a container. With CAP_SYS_RESOURCE the limit of this process
+/// doesn't matter.
 fn open_files(capabilities: u64) -> Result<u64> {
     const SYS_RESOURCE: u32 = 24;
     let most = fs::read_to_string("/proc/sys/fs/nr_open").ok();
@@ -255,7 +256,8 @@ pub(crate) fn block_devices(resources: &Resources) -> Result<BlockDevices> {
     })
 }
 
-/// The host's resolv.conf. If it only has the stub of systemd-resolved, the file with the real name servers.
+/// The host's resolv.conf. If it only has the stub of systemd-resolved, the file with the real name
+/// servers.
 pub(crate) fn resolv_conf() -> String {
     let text = fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
     if etc_files::is_loopback_only(&text)

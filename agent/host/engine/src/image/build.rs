@@ -1,4 +1,5 @@
-//! What a builder needs of the engine: temporary directories, and containers on layers that are not an image yet.
+//! What a builder needs of the engine: temporary directories, and containers on layers that are not
+//! an image yet.
 
 use std::fs::{self, DirBuilder};
 use std::os::fd::BorrowedFd;
@@ -19,8 +20,8 @@ use crate::state::json;
 use crate::state::lock::Lock;
 use crate::state::private::private_directory;
 
-/// A temporary directory of a build, with at most one container. Both are removed on drop, or by [`Engine::heal`] if this process is
-/// killed.
+/// A temporary directory of a build, with at most one container. Both are removed on drop, or by
+/// [`Engine::heal`] if this process is killed.
 #[derive(Debug)]
 pub struct BuildWorkspace<'a> {
     engine: &'a Engine,
@@ -66,8 +67,9 @@ impl BuildWorkspace<'_> {
         Ok(directory)
     }
 
-    /// Creates the container of a step on `layers`, bottom first, and returns its ID. It can't be listed or inspected.
-    /// `secret_env` has further variables (`NAME=VALUE`), which are only stored below the run root.
+    /// Creates the container of a step on `layers`, bottom first, and returns its ID. It can't be
+    /// listed or inspected. `secret_env` has further variables (`NAME=VALUE`), which are only
+    /// stored below the run root.
     pub fn create_container(
         &self,
         mut spec: RunSpec,

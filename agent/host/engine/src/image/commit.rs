@@ -33,8 +33,8 @@ pub struct NewImage {
 }
 
 impl Engine {
-    /// Creates an image from the files and the configuration of a container. Volumes are not included. With `pause`, a running container is
-    /// paused while its files are read.
+    /// Creates an image from the files and the configuration of a container. Volumes are not
+    /// included. With `pause`, a running container is paused while its files are read.
     ///
     /// # Errors
     /// No such container, an invalid name or instruction, or I/O errors such as a full disk.
@@ -69,11 +69,12 @@ impl Engine {
         Ok(image)
     }
 
-    /// Creates an image with one layer from a tar archive of a root file system. `platform` is `os/arch[/variant]`; the default is this
-    /// host's.
+    /// Creates an image with one layer from a tar archive of a root file system. `platform` is
+    /// `os/arch[/variant]`; the default is this host's.
     ///
     /// # Errors
-    /// An invalid name, platform or instruction, a damaged archive, or I/O errors such as a full disk.
+    /// An invalid name, platform or instruction, a damaged archive, or I/O errors such as a full
+    /// disk.
     pub fn import(
         &self,
         archive: impl Read + Send,
@@ -163,7 +164,8 @@ fn inherit(config: &mut Value, record: &Record) {
     }
 }
 
-/// Applies the changes to an image's configuration, and adds the history of one layer on top of `parents`.
+/// Applies the changes to an image's configuration, and adds the history of one layer on top of
+/// `parents`.
 fn describe(
     config: &mut Value,
     parents: &[Layer],

@@ -1,4 +1,5 @@
-//! Images that are pushed to a cluster: the archive that takes one to a manager, and the copies that nodes keep.
+//! Images that are pushed to a cluster: the archive that takes one to a manager, and the copies
+//! that nodes keep.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -9,7 +10,8 @@ use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::image::parse;
 
-/// Whether this is the name under which a node keeps an image of its cluster: `cluster.local/web:2@ID`.
+/// Whether this is the name under which a node keeps an image of its cluster:
+/// `cluster.local/web:2@ID`.
 pub(crate) fn is_cluster_copy(name: &Reference) -> bool {
     name.is_in_cluster() && name.tag().is_some() && name.digest().is_some()
 }
@@ -21,7 +23,8 @@ impl Engine {
         Ok(ids.iter().map(ToString::to_string).collect())
     }
 
-    /// The images that this host keeps for its cluster: their names with IDs, and the digests of their manifests.
+    /// The images that this host keeps for its cluster: their names with IDs, and the digests of
+    /// their manifests.
     pub fn cluster_images(&self) -> Result<BTreeMap<String, String>> {
         let names = self.images()?.into_iter().flat_map(|image| image.digests);
         Ok(names
@@ -30,7 +33,8 @@ impl Engine {
             .collect())
     }
 
-    /// Writes an archive of an image without a name, for a host that has `known` of its [`Engine::layers`].
+    /// Writes an archive of an image without a name, for a host that has `known` of its
+    /// [`Engine::layers`].
     pub fn send_image(&self, image: Image, known: &[String], output: impl Write) -> Result<()> {
         let image = Image {
             reference: None,
@@ -48,7 +52,8 @@ impl Engine {
         )?)
     }
 
-    /// Loads what [`Engine::send_image`] has written. Returns the image's ID and the digest of its manifest.
+    /// Loads what [`Engine::send_image`] has written. Returns the image's ID and the digest of its
+    /// manifest.
     pub fn receive_image(&self, input: impl Read + Send) -> Result<(Digest, Digest)> {
         let mut received = None;
         self.load_images(input, None, &mut |loaded| {

@@ -22,7 +22,8 @@ pub struct HistoryEntry {
 }
 
 impl Engine {
-    /// The configuration of an image as it is stored. It has fields that OCI does not know, such as `Healthcheck`.
+    /// The configuration of an image as it is stored. It has fields that OCI does not know, such as
+    /// `Healthcheck`.
     pub fn image_document(&self, id: &Digest) -> Result<Value> {
         serde_json::from_slice(&self.store()?.read_blob(id)?).map_err(|error| {
             Error::Invalid(format!(
@@ -40,7 +41,8 @@ impl Engine {
     }
 }
 
-/// Gives each step the size of the layer that it has added. Layers that the history does not mention get an empty entry.
+/// Gives each step the size of the layer that it has added. Layers that the history does not
+/// mention get an empty entry.
 fn entries(history: &[History], layer_sizes: &[u64]) -> Vec<HistoryEntry> {
     let mut sizes = layer_sizes.iter().copied();
     let mut entries = Vec::new();

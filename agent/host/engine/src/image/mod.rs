@@ -56,8 +56,8 @@ impl Engine {
         Ok(self.store()?.list()?)
     }
 
-    /// Removes a reference, and the image with its last reference. An id removes the image if it has one reference; `force` removes all of
-    /// them, and a reference whose image is in use.
+    /// Removes a reference, and the image with its last reference. An id removes the image if it
+    /// has one reference; `force` removes all of them, and a reference whose image is in use.
     pub fn remove_image(&self, name: &str, force: bool) -> Result<Vec<Removed>> {
         let store = self.store()?;
         if let Ok(reference) = name.parse::<Reference>()
@@ -197,7 +197,8 @@ pub(crate) fn parse_tag(name: &str) -> Result<Reference> {
     }
 }
 
-/// Whether an image name matches a pattern such as `redis`, `redis:7` or `team/*:7.*`. As in Docker, `*` does not match a slash.
+/// Whether an image name matches a pattern such as `redis`, `redis:7` or `team/*:7.*`. As in
+/// Docker, `*` does not match a slash.
 pub fn matches_reference(repository: &str, tag: &str, pattern: &str) -> bool {
     Pattern::for_paths(pattern).is_ok_and(|pattern| {
         pattern.matches(repository) || pattern.matches(&format!("{repository}:{tag}"))

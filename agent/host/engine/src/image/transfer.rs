@@ -10,7 +10,8 @@ use crate::events::Event;
 use crate::image::parse_tag;
 
 impl Engine {
-    /// Gives the image `source`, a name or an ID, the further name `target`. Another image that had this name loses it.
+    /// Gives the image `source`, a name or an ID, the further name `target`. Another image that had
+    /// this name loses it.
     pub fn tag_image(&self, source: &str, target: &str) -> Result<()> {
         let reference = parse_tag(target)?;
         let image = self.image(source)?;
@@ -72,8 +73,8 @@ impl Engine {
         Ok(images::push_list(self.store()?, list, options, progress)?)
     }
 
-    /// The images that `save` writes for an argument: a repository without a tag stands for all its tags, and an ID for the image without a
-    /// name.
+    /// The images that `save` writes for an argument: a repository without a tag stands for all its
+    /// tags, and an ID for the image without a name.
     pub fn images_to_save(&self, name: &str) -> Result<Vec<Image>> {
         let tags = match Reference::parse_repository(name) {
             Some(repository) => self.tags_in(&repository)?,
@@ -101,7 +102,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Loads the images of an archive, and calls `report` for each name. `platform` is `os/arch[/variant]`.
+    /// Loads the images of an archive, and calls `report` for each name. `platform` is
+    /// `os/arch[/variant]`.
     pub fn load_images(
         &self,
         input: impl Read + Send,

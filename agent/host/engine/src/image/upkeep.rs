@@ -24,7 +24,8 @@ pub struct ImagePrune<'a> {
     pub all: bool,
     /// Only report what would be removed.
     pub dry_run: bool,
-    /// Remove only as many images as it takes to have this many bytes free, first those that have been on the host the longest.
+    /// Remove only as many images as it takes to have this many bytes free, first those that have
+    /// been on the host the longest.
     pub min_free_space: Option<u64>,
     /// Remove only images that meet all of these.
     pub conditions: &'a [PruneCondition],
@@ -32,7 +33,8 @@ pub struct ImagePrune<'a> {
 
 impl ImagePrune<'_> {
     fn reason_to_keep(&self, image: &Image) -> Option<String> {
-        // Other nodes get it from this host. The daemon removes it when the cluster no longer needs it here.
+        // Other nodes get it from this host. The daemon removes it when the cluster no longer needs
+        // it here.
         match &image.reference {
             Some(name) if is_cluster_copy(name) => Some("it was pushed to the cluster".to_owned()),
             _ => PruneCondition::keeps_image(self.conditions, image),
@@ -110,7 +112,8 @@ impl Engine {
         Ok(report)
     }
 
-    /// Checks all images against their digests. With `repair`, damaged layers are unpacked again, unless a running container uses them.
+    /// Checks all images against their digests. With `repair`, damaged layers are unpacked again,
+    /// unless a running container uses them.
     pub fn verify_images(&self, repair: bool) -> Result<Vec<Damage>> {
         let running = self.containers(false)?;
         let running = running

@@ -1,4 +1,5 @@
-//! AppArmor: which profile confines a container, and loading ours into the kernel (apparmor.d(5), apparmor_parser(8)).
+//! AppArmor: which profile confines a container, and loading ours into the kernel (apparmor.d(5),
+//! apparmor_parser(8)).
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -19,11 +20,13 @@ const PROFILE: &str = include_str!("mini-default.apparmor");
 /// One line `NAME (MODE)` for each loaded profile. The file is missing if AppArmor is disabled.
 const LOADED: &str = "/sys/kernel/security/apparmor/profiles";
 const PARSER: &str = "/sbin/apparmor_parser";
-/// The version of the language that the profile is written in: without it later parsers deny unix sockets.
+/// The version of the language that the profile is written in: without it later parsers deny unix
+/// sockets.
 const ABI: &str = "abi/3.0";
 
-/// The profile of a container's processes (`process.apparmorProfile`). Ours is loaded first if it is missing: after a boot, after an upgrade
-/// that has changed it, or after it was unloaded. Returns `None` if the kernel has no AppArmor, or `apparmor_parser` is missing.
+/// The profile of a container's processes (`process.apparmorProfile`). Ours is loaded first if it
+/// is missing: after a boot, after an upgrade that has changed it, or after it was unloaded.
+/// Returns `None` if the kernel has no AppArmor, or `apparmor_parser` is missing.
 pub(crate) fn profile(layout: &Layout, spec: &RunSpec) -> Result<Option<String>> {
     let name = requested_profile(spec);
     if name != DEFAULT && name != UNCONFINED {
@@ -83,7 +86,8 @@ fn load(layout: &Layout) -> Result<bool> {
         )));
     }
     let path = layout.apparmor_profile();
-    // Written in place: if another thread reads a half-written file, it only loads the profile again.
+    // Written in place: if another thread reads a half-written file, it only loads the profile
+    // again.
     File::options()
         .write(true)
         .create(true)

@@ -1,4 +1,5 @@
-//! The namespaces of a container that the runtime does not create: those that we set up before the start, and those of other containers.
+//! The namespaces of a container that the runtime does not create: those that we set up before the
+//! start, and those of other containers.
 
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;

@@ -1,7 +1,9 @@
-//! User namespaces of containers (`--userns auto`). Each container gets a range of the host's user and group IDs that no other one has.
+//! User namespaces of containers (`--userns auto`). Each container gets a range of the host's user
+//! and group IDs that no other one has.
 //!
-//! A range belongs to the container whose record names it, so it is free again when that record is gone. Nothing on the disk has these IDs:
-//! the container sees its layers and volumes through idmapped mounts.
+//! A range belongs to the container whose record names it, so it is free again when that record is
+//! gone. Nothing on the disk has these IDs: the container sees its layers and volumes through
+//! idmapped mounts.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -26,7 +28,8 @@ use crate::volume;
 
 /// The user whose entries in /etc/subuid and /etc/subgid are the pool of IDs.
 const POOL_USER: &str = "mini";
-/// The pool if there is no such entry: 4,000 ranges above those that useradd(8) and systemd hand out.
+/// The pool if there is no such entry: 4,000 ranges above those that useradd(8) and systemd hand
+/// out.
 const DEFAULT_POOL: Span = Span {
     first: 0x7000_0000,
     count: 4000 * IdRange::SIZE as u64,
@@ -124,7 +127,8 @@ pub(crate) fn check_identity(record: &Record, identity: &Identity) -> Result<()>
     }
 }
 
-/// Chooses a free range. No other process can choose one until the lock is dropped: write the record before that.
+/// Chooses a free range. No other process can choose one until the lock is dropped: write the
+/// record before that.
 pub(crate) fn allocate(layout: &Layout) -> Result<(IdRange, Option<Lock>)> {
     let read = |path: &str| {
         let text = if_there(fs::read_to_string(path)).map_err(Error::io("read", path))?;
@@ -175,7 +179,8 @@ impl Span {
     }
 }
 
-/// The first ID of a range in the pool that neither a container nor another user has. `subid` is the text of subuid(5) or subgid(5).
+/// The first ID of a range in the pool that neither a container nor another user has. `subid` is
+/// the text of subuid(5) or subgid(5).
 fn first_free(subid: &str, taken: impl Iterator<Item = u32>) -> Option<u32> {
     // The host's own users are never handed out.
     let mut used = vec![Span::of_container(0)];
@@ -211,7 +216,8 @@ fn entry(line: &str) -> Option<(&str, Span)> {
     Some((user, Span { first, count }))
 }
 
-/// Creates the user namespace of a container, with its network namespace; `None` if it uses the host's users.
+/// Creates the user namespace of a container, with its network namespace; `None` if it uses the
+/// host's users.
 pub(crate) fn create(record: &Record) -> Result<Option<UserNamespace>> {
     let Some(range) = record.id_range else {
         return Ok(None);
@@ -224,7 +230,8 @@ pub(crate) fn create(record: &Record) -> Result<Option<UserNamespace>> {
     })
 }
 
-/// The option `ridmap` or `idmap` for each volume and bind mount, by its target. One whose file system supports neither gets a warning.
+/// The option `ridmap` or `idmap` for each volume and bind mount, by its target. One whose file
+/// system supports neither gets a warning.
 pub(crate) fn mount_options(
     layout: &Layout,
     record: &Record,

@@ -19,8 +19,8 @@ const PARALLEL_STARTS: usize = 8;
 const PARALLEL_STOPS: usize = 256;
 
 impl Engine {
-    /// Starts the containers whose restart policy asks for it after a boot. Returns the name of each, and its result. A start that fails
-    /// is tried again in the background.
+    /// Starts the containers whose restart policy asks for it after a boot. Returns the name of
+    /// each, and its result. A start that fails is tried again in the background.
     pub fn start_at_boot(&self) -> Result<Vec<(String, Result<()>)>> {
         let mut containers = self.containers(true)?;
         containers.retain(starts_at_boot);
@@ -32,8 +32,8 @@ impl Engine {
             .collect())
     }
 
-    /// Stops all containers except the tasks of a cluster, so that the next boot starts them as their policies say. Returns the name of
-    /// each, and its result.
+    /// Stops all containers except the tasks of a cluster, so that the next boot starts them as
+    /// their policies say. Returns the name of each, and its result.
     pub fn stop_at_shutdown(&self) -> Result<Vec<(String, Result<()>)>> {
         let mut containers = self.containers(false)?;
         containers.retain(|container| !container.record.spec.of_cluster);

@@ -1,5 +1,6 @@
-//! Changes of running containers. A command changes the record first and the kernel second, and a file notes the change meanwhile. If the
-//! command is killed, the next command that locks the container finds the file, and completes the change or undoes it.
+//! Changes of running containers. A command changes the record first and the kernel second, and a
+//! file notes the change meanwhile. If the command is killed, the next command that locks the
+//! container finds the file, and completes the change or undoes it.
 
 use serde::{Deserialize, Serialize};
 use spec::resources::Resources;
@@ -18,7 +19,8 @@ use crate::state::lock::Lock;
 /// A change that has begun.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Change {
-    /// The container is being connected to this network, or disconnected from it. If that is interrupted, it is disconnected.
+    /// The container is being connected to this network, or disconnected from it. If that is
+    /// interrupted, it is disconnected.
     Network(String),
     /// It takes over from the container with this ID. If that is interrupted, it is done again.
     TakeOver(String),
@@ -32,7 +34,8 @@ pub(crate) enum Change {
     },
 }
 
-/// Locks a container for a change. First completes or undoes the change of a command that was killed.
+/// Locks a container for a change. First completes or undoes the change of a command that was
+/// killed.
 pub(crate) fn lock(engine: &Engine, name: &str) -> Result<(Lock, Record)> {
     let layout = &engine.layout;
     let id = records::find(layout, name)?.id;
@@ -53,7 +56,8 @@ pub(crate) fn end(engine: &Engine, id: &str) -> Result<()> {
     json::remove(&engine.layout.change(id))
 }
 
-/// Completes or undoes the change of a command that was killed. The caller holds the container's lock.
+/// Completes or undoes the change of a command that was killed. The caller holds the container's
+/// lock.
 pub(crate) fn resume(engine: &Engine, id: &str) -> Result<()> {
     let layout = &engine.layout;
     let Some(change) = json::read::<Change>(&layout.change(id))? else {

@@ -1,5 +1,5 @@
-//! Creating a container. It exists once its record is written. If this process is killed before that, `heal` removes the rest: a directory
-//! without a record whose lock is free.
+//! Creating a container. It exists once its record is written. If this process is killed before
+//! that, `heal` removes the rest: a directory without a record whose lock is free.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
@@ -153,7 +153,8 @@ fn claim(engine: &Engine) -> Result<(String, Lock)> {
             .mode(0o700)
             .create(&path)
             .map_err(Error::io("make", &path))?;
-        // Before it is locked, another command may remove the directory as a leftover. Then try another id.
+        // Before it is locked, another command may remove the directory as a leftover. Then try
+        // another id.
         if let Some(lock) = Lock::wait(&path)? {
             return Ok((id, lock));
         }
@@ -221,7 +222,8 @@ fn save(engine: &Engine, record: &Record) -> Result<()> {
     json::write(&layout.record(id), record, Durable::Yes)
 }
 
-/// The request with ids in place of the names of other containers, which may be renamed, and with the path of its runtime.
+/// The request with ids in place of the names of other containers, which may be renamed, and with
+/// the path of its runtime.
 fn by_id(engine: &Engine, spec: &RunSpec) -> Result<RunSpec> {
     let mut spec = spec.clone();
     for attach in &mut spec.networks {
@@ -254,7 +256,8 @@ fn name(engine: &Engine, spec: &RunSpec, id: &str) -> Result<String> {
     }
 }
 
-/// The requested mounts, those of `--volumes-from`, then the image's other volumes. Creates the volumes.
+/// The requested mounts, those of `--volumes-from`, then the image's other volumes. Creates the
+/// volumes.
 fn mounts(
     engine: &Engine,
     spec: &RunSpec,

@@ -1,5 +1,6 @@
-//! Replacing a running container without refusing a connection. Its successor starts on standby: it has reserved the same ports, but
-//! publishes none and has no aliases. When it is ready, it takes over.
+//! Replacing a running container without refusing a connection. Its successor starts on standby: it
+//! has reserved the same ports, but publishes none and has no aliases. When it is ready, it takes
+//! over.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +18,9 @@ use crate::oci::run;
 use crate::state::json;
 
 impl Engine {
-    /// Ends the standby of a container (see [`RunSpec::replaces`](crate::RunSpec::replaces)): from now on its aliases and published
-    /// ports lead to it, and no longer to its predecessor, which keeps running. Does nothing if it is not on standby.
+    /// Ends the standby of a container (see [`RunSpec::replaces`](crate::RunSpec::replaces)): from
+    /// now on its aliases and published ports lead to it, and no longer to its predecessor, which
+    /// keeps running. Does nothing if it is not on standby.
     pub fn take_over(&self, name: &str) -> Result<()> {
         let (_lock, record) = change::lock(self, name)?;
         let Some(predecessor) = record.spec.replaces.clone() else {
@@ -32,7 +34,8 @@ impl Engine {
 }
 
 impl Container {
-    /// The TCP ports that it listens on, and its open connections to them. Empty unless it runs with a network of its own.
+    /// The TCP ports that it listens on, and its open connections to them. Empty unless it runs
+    /// with a network of its own.
     pub fn listeners(&self) -> Listeners {
         match self.state.pid {
             Some(pid) if self.is_alive() && !self.endpoints.is_empty() => {

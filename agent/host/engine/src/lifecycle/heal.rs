@@ -1,4 +1,5 @@
-//! Cleans up after killed processes and reboots. If there is nothing to do, this only lists a few directories.
+//! Cleans up after killed processes and reboots. If there is nothing to do, this only lists a few
+//! directories.
 
 use std::fs;
 
@@ -159,7 +160,8 @@ fn builds(engine: &Engine, report: &mut HealReport) -> Result<()> {
     Ok(())
 }
 
-/// Frees names that no container uses. If there are more names than containers, a rename was interrupted.
+/// Frees names that no container uses. If there are more names than containers, a rename was
+/// interrupted.
 fn names(engine: &Engine, after_boot: bool, report: &mut HealReport) -> Result<()> {
     let layout = &engine.layout;
     let names = json::names(&layout.names())?;

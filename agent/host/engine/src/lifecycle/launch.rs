@@ -30,11 +30,13 @@ pub(crate) struct Launch<'a> {
     pub(crate) stdio: Stdio,
     /// A health check was written.
     pub(crate) probed: bool,
-    /// Locked by the monitor while it keeps the network of an exited container; `None` if the network ends with the container.
+    /// Locked by the monitor while it keeps the network of an exited container; `None` if the
+    /// network ends with the container.
     pub(crate) linger_file: Option<PathBuf>,
     /// The monitor's lock, which the monitor inherits: it is never free while the monitor runs.
     pub(crate) lock: OwnedFd,
-    /// Namespaces and sockets that it keeps open as long as the container lives, under their own numbers.
+    /// Namespaces and sockets that it keeps open as long as the container lives, under their own
+    /// numbers.
     pub(crate) inherited: Vec<OwnedFd>,
 }
 
@@ -44,7 +46,8 @@ const LOG_FILES: u32 = 3;
 /// More than any report.
 const MAX_REPORT_SIZE: u64 = 64 << 10;
 
-/// Starts the monitor and the container in it; returns when the container's process has been executed.
+/// Starts the monitor and the container in it; returns when the container's process has been
+/// executed.
 pub(crate) fn launch(launch: Launch<'_>) -> Result<Option<AttachClient>> {
     let (reader, writer) = pipe2(OFlag::O_CLOEXEC).map_err(Error::errno("make", "a pipe"))?;
     let mut command = Command::new(&launch.engine.config.minirun);
@@ -73,8 +76,8 @@ pub(crate) fn launch(launch: Launch<'_>) -> Result<Option<AttachClient>> {
         attach = Some(AttachClient::new(ours));
     }
     command.arg(&launch.record.id);
-    // Our own descriptors are close-on-exec already. Inherited ones (a lock of the calling script, a pipe that is read to its end) would
-    // stay open as long as the container runs.
+    // Our own descriptors are close-on-exec already. Inherited ones (a lock of the calling script,
+    // a pipe that is read to its end) would stay open as long as the container runs.
     runtime::close_on_exec_from(3).map_err(Error::errno("mark", "inherited descriptors"))?;
     let child = spawn_detached(&launch.engine.minirun(), &command, &inherited)
         .map_err(|source| not_started(&launch.engine.config.minirun, source))?;
@@ -186,7 +189,8 @@ fn arguments(command: &mut Command, launch: &Launch<'_>) {
     command.env_clear().env("PATH", runtime::detach::PATH);
 }
 
-/// A command as options of one word each, so that a word that begins with a dash is not taken for an option.
+/// A command as options of one word each, so that a word that begins with a dash is not taken for
+/// an option.
 fn words(command: &mut Command, option: &str, words: Vec<OsString>) {
     for word in words {
         let mut argument = OsString::from(option);
@@ -195,7 +199,8 @@ fn words(command: &mut Command, option: &str, words: Vec<OsString>) {
     }
 }
 
-/// Waits for the process that started the monitor. Its exit status says nothing about the monitor itself.
+/// Waits for the process that started the monitor. Its exit status says nothing about the monitor
+/// itself.
 fn reap(child: Pid) -> Result<()> {
     loop {
         match waitpid(child, None) {

@@ -128,7 +128,8 @@ pub(crate) fn remove_if_torn(engine: &Engine, id: &str) -> Result<()> {
     Ok(())
 }
 
-/// Cleans up after the last run of a container and records its exit as an event, unless that was done. The caller holds its lock.
+/// Cleans up after the last run of a container and records its exit as an event, unless that was
+/// done. The caller holds its lock.
 pub(crate) fn end_run(engine: &Engine, record: &Record) -> Result<()> {
     let layout = &engine.layout;
     let exit = match layout.started_mark(&record.id).exists() {
@@ -151,7 +152,8 @@ pub(crate) fn end_run(engine: &Engine, record: &Record) -> Result<()> {
     Ok(())
 }
 
-/// Removes everything that a run of the container has created: network, runtime state, cgroup, files below /run.
+/// Removes everything that a run of the container has created: network, runtime state, cgroup,
+/// files below /run.
 pub(crate) fn tear_down(engine: &Engine, id: &str) -> Result<()> {
     let layout = &engine.layout;
     if is_torn_down(engine, id) {
@@ -201,7 +203,8 @@ pub(crate) fn uses(record: &Record, volume: &str) -> bool {
         .any(|mount| matches!(&mount.kind, MountKind::Volume { name, .. } if name == volume))
 }
 
-/// Removes what its maker or remover has left of a container without a record; the caller holds its lock.
+/// Removes what its maker or remover has left of a container without a record; the caller holds its
+/// lock.
 pub(crate) fn remove_incomplete(engine: &Engine, id: &str) -> Result<()> {
     let layout = &engine.layout;
     if let Some(record) = json::read::<Record>(&layout.removed_record(id)).unwrap_or(None) {
@@ -232,7 +235,8 @@ fn remove_without_record(engine: &Engine, id: &str, volumes: bool) -> Result<()>
     json::remove_tree(&layout.container(id))
 }
 
-/// Gives a name to a container. Frees the name first if a killed command left it to another container.
+/// Gives a name to a container. Frees the name first if a killed command left it to another
+/// container.
 pub(crate) fn take_name(engine: &Engine, name: &str, id: &str) -> Result<()> {
     match records::take_name(&engine.layout, name, id) {
         Err(Error::NameTaken { .. }) if free_name(engine, name)? => {
@@ -242,8 +246,9 @@ pub(crate) fn take_name(engine: &Engine, name: &str, id: &str) -> Result<()> {
     }
 }
 
-/// Frees a name that no container uses: its container is incomplete, removed, or has another name because a rename was interrupted. Does
-/// nothing while another command works on that container. Returns whether the name is free.
+/// Frees a name that no container uses: its container is incomplete, removed, or has another name
+/// because a rename was interrupted. Does nothing while another command works on that container.
+/// Returns whether the name is free.
 pub(crate) fn free_name(engine: &Engine, name: &str) -> Result<bool> {
     let layout = &engine.layout;
     let Some(id) = records::owner(layout, name)? else {
@@ -280,7 +285,8 @@ pub(crate) fn cleanup(engine: &Engine, id: &str) -> Result<()> {
         && let Some(exit) = records::exit(layout, id)?
     {
         match records::read(layout, id)? {
-            // Deciding again would remove a container with `--rm` that `restart` has kept and is about to start.
+            // Deciding again would remove a container with `--rm` that `restart` has kept and is
+            // about to start.
             Some(_) if is_torn_down(engine, id) => {}
             Some(record) => after_exit(engine, &record, &exit)?,
             None => remove_incomplete(engine, id)?,
@@ -299,8 +305,8 @@ pub(crate) fn keep_after_exit(engine: &Engine, record: &Record) -> Result<Option
     Lock::wait(&path)
 }
 
-/// Removes a container with `--rm`. Cleans up after any other, and schedules its restart if its policy asks for one. The caller holds its
-/// lock.
+/// Removes a container with `--rm`. Cleans up after any other, and schedules its restart if its
+/// policy asks for one. The caller holds its lock.
 fn after_exit(engine: &Engine, record: &Record, exit: &ExitStatus) -> Result<()> {
     record_exit(engine, &record.id, exit);
     if record.spec.remove && !lock::is_held(&engine.layout.keep_lock(&record.id))? {
@@ -308,14 +314,16 @@ fn after_exit(engine: &Engine, record: &Record, exit: &ExitStatus) -> Result<()>
     }
     // The cleanup goes on even if the disk fails.
     let synced = sync_exit(engine, record);
-    // Without the directory, the exit was handled already, or the host has booted since: then `start_at_boot` decides.
+    // Without the directory, the exit was handled already, or the host has booted since: then
+    // `start_at_boot` decides.
     if engine.layout.run_container(&record.id).exists() {
         restart::schedule(&engine.layout, record, exit, exit.run_time())?;
     }
     end_run(engine, record).and(synced)
 }
 
-/// Makes the exit status durable: a job that has succeeded must not run again after a power failure.
+/// Makes the exit status durable: a job that has succeeded must not run again after a power
+/// failure.
 fn sync_exit(engine: &Engine, record: &Record) -> Result<()> {
     if record.spec.is_temporary() {
         return Ok(());
@@ -328,20 +336,22 @@ fn sync_exit(engine: &Engine, record: &Record) -> Result<()> {
         .map_or(Ok(()), |()| json::sync_parent(&path))
 }
 
-/// Writes the exit status to the monitor's lock file. Clients that wait for the exit keep it open, and can read it even if the container is
-/// removed.
+/// Writes the exit status to the monitor's lock file. Clients that wait for the exit keep it open,
+/// and can read it even if the container is removed.
 fn record_exit(engine: &Engine, id: &str, exit: &ExitStatus) {
     if let Ok(bytes) = serde_json::to_vec(exit)
         && let Ok(file) = fs::File::options()
             .write(true)
             .open(engine.layout.monitor_lock(id))
     {
-        // Only a client that waits for a container with --rm needs it, and it reports an error if the file is empty.
+        // Only a client that waits for a container with --rm needs it, and it reports an error if
+        // the file is empty.
         let _ = io::Write::write_all(&mut &file, &bytes);
     }
 }
 
-/// Cleans up a container whose monitor was killed or that was running at a reboot. The caller holds its lock.
+/// Cleans up a container whose monitor was killed or that was running at a reboot. The caller holds
+/// its lock.
 pub(crate) fn mark_dead(engine: &Engine, id: &str, exit_code: i32, why: &str) -> Result<()> {
     let layout = &engine.layout;
     let Some(record) = records::read(layout, id)? else {

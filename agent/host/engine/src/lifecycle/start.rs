@@ -97,14 +97,16 @@ pub(crate) fn when_due(engine: &Engine, id: &str) -> Result<()> {
             return Ok(false);
         }
         if engine.layout.run_container(id).exists() {
-            // Another process has started it, and was killed. The end of that run decides about the next restart.
+            // Another process has started it, and was killed. The end of that run decides about the
+            // next restart.
             return restart::cancel(&engine.layout, id).map(|_| false);
         }
         Ok(true)
     })
 }
 
-/// Starts a container if `is_wanted`, which is called under its lock. A failure counts as an exit, so another attempt may follow.
+/// Starts a container if `is_wanted`, which is called under its lock. A failure counts as an exit,
+/// so another attempt may follow.
 fn by_policy(engine: &Engine, id: &str, is_wanted: impl FnOnce() -> Result<bool>) -> Result<()> {
     let layout = &engine.layout;
     let Ok(Some(found)) = records::read(layout, id) else {
@@ -157,7 +159,8 @@ fn start_locked(
 /// More than a start writes: the bundle's configuration and some small files.
 const RESERVED_SIZE: usize = 256 * 1024;
 
-/// Takes the room on the disk that a start needs, for as long as the file is open. It has no name, so that nothing is left of it.
+/// Takes the room on the disk that a start needs, for as long as the file is open. It has no name,
+/// so that nothing is left of it.
 pub(crate) fn reserve_space(engine: &Engine, record: &Record) -> Result<File> {
     let path = engine.layout.file(&record.id, "room");
     let held = File::create(&path).and_then(|mut file| {
@@ -186,8 +189,8 @@ fn started(
     })
 }
 
-/// Cleans up after a failed start and records the reason. Removes a container with `--rm`. A container that ran before keeps its exit
-/// status.
+/// Cleans up after a failed start and records the reason. Removes a container with `--rm`. A
+/// container that ran before keeps its exit status.
 fn give_up(
     engine: &Engine,
     record: &Record,
@@ -231,7 +234,8 @@ fn run_once(
 ) -> Result<(Option<AttachClient>, Vec<String>)> {
     let layout = &engine.layout;
     let id = &record.id;
-    // If this process is killed from here on, `heal` cleans up: the directory exists, and its locks are free.
+    // If this process is killed from here on, `heal` cleans up: the directory exists, and its locks
+    // are free.
     fs::create_dir_all(layout.run_container(id))
         .map_err(Error::io("make", layout.run_container(id)))?;
     let path = layout.monitor_lock(id);
@@ -323,7 +327,8 @@ fn write_files(engine: &Engine, record: &Record, network: &ContainerNetwork) -> 
     Ok(layout.container(&record.id))
 }
 
-/// Written in place, because the file may be mounted in this container and in those that share its network.
+/// Written in place, because the file may be mounted in this container and in those that share its
+/// network.
 pub(crate) fn write_file(engine: &Engine, record: &Record, name: &str, text: &str) -> Result<()> {
     let path = engine.layout.file(&record.id, name);
     write_in_place(&path, text)
@@ -334,8 +339,8 @@ pub(crate) fn write_file(engine: &Engine, record: &Record, name: &str, text: &st
 /// The most blank lines that take the place of text that was longer.
 const MAX_BLANK_LINES: usize = 64 << 10;
 
-/// Writes the text with one system call, so that the file is never empty, even if this process is killed. The rest of a longer text becomes
-/// blank lines, which are then truncated.
+/// Writes the text with one system call, so that the file is never empty, even if this process is
+/// killed. The rest of a longer text becomes blank lines, which are then truncated.
 fn write_in_place(path: &Path, text: &str) -> io::Result<()> {
     let mut file = File::options()
         .write(true)

@@ -1,7 +1,9 @@
-//! Stops a container and waits for its exit without polling. A pidfd reports the exit. The monitor's lock is free once the exit is recorded.
+//! Stops a container and waits for its exit without polling. A pidfd reports the exit. The
+//! monitor's lock is free once the exit is recorded.
 //!
-//! The monitor releases its lock when it executes the exit command. Either the exit command or a waiting client then cleans up, whichever
-//! takes the container's lock first. So the exit command may run after a stop has returned.
+//! The monitor releases its lock when it executes the exit command. Either the exit command or a
+//! waiting client then cleans up, whichever takes the container's lock first. So the exit command
+//! may run after a stop has returned.
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
@@ -125,8 +127,8 @@ pub(crate) fn end(engine: &Engine, record: &Record) -> Result<()> {
     wait_for_cleanup(engine, record)
 }
 
-/// Sends a signal to the first process. SIGKILL and the stop signal count as a stop; others, such as SIGHUP for a reload, leave the restart
-/// policy in force.
+/// Sends a signal to the first process. SIGKILL and the stop signal count as a stop; others, such
+/// as SIGHUP for a reload, leave the restart policy in force.
 pub(crate) fn kill(engine: &Engine, name: &str, signal: i32) -> Result<()> {
     let record = records::find(&engine.layout, name)?;
     let stop_signal = spec::signal::parse(&record.process.stop_signal)?;
@@ -157,7 +159,8 @@ fn wait_for(engine: &Engine, record: &Record) -> Result<ExitStatus> {
     let layout = &engine.layout;
     if let Some((mut file, path)) = monitor_lock(engine, record)? {
         wait_until_free(&file).map_err(Error::io("wait for the lock on", &path))?;
-        // The cleanup writes the exit status to the file. If the exit command hasn't done that yet, we do.
+        // The cleanup writes the exit status to the file. If the exit command hasn't done that yet,
+        // we do.
         for attempt in 0..2 {
             let mut word = Vec::new();
             file.rewind()
@@ -189,7 +192,8 @@ fn wait_for(engine: &Engine, record: &Record) -> Result<ExitStatus> {
     }
 }
 
-/// Waits until the monitor is done, and cleans up unless its exit command has done so. Doesn't wait for a container that runs again.
+/// Waits until the monitor is done, and cleans up unless its exit command has done so. Doesn't wait
+/// for a container that runs again.
 pub(crate) fn wait_for_cleanup(engine: &Engine, record: &Record) -> Result<()> {
     if let Some((file, path)) = monitor_lock(engine, record)?
         && run::status(&engine.runtime, &record.id).is_none()
@@ -200,8 +204,9 @@ pub(crate) fn wait_for_cleanup(engine: &Engine, record: &Record) -> Result<()> {
     Ok(())
 }
 
-/// Opens the file that the monitor has locked; `None` if the container doesn't run. Takes the container's lock: between the start and the
-/// moment when the monitor has its lock, other processes must not touch the file.
+/// Opens the file that the monitor has locked; `None` if the container doesn't run. Takes the
+/// container's lock: between the start and the moment when the monitor has its lock, other
+/// processes must not touch the file.
 fn monitor_lock(engine: &Engine, record: &Record) -> Result<Option<(File, PathBuf)>> {
     let Some(_lock) = Lock::wait(&engine.layout.container(&record.id))? else {
         return Ok(None);

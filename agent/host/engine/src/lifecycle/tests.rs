@@ -1,5 +1,5 @@
-//! The lifecycle of a container without a process: created from a real image, healed and removed. Needs root to
-//! inspect the root file system through an overlay.
+//! The lifecycle of a container without a process: created from a real image, healed and removed.
+//! Needs root to inspect the root file system through an overlay.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, symlink};

@@ -1,4 +1,5 @@
-//! Changing the limits and the restart policy of a container: immediately if it runs, and for its next start.
+//! Changing the limits and the restart policy of a container: immediately if it runs, and for its
+//! next start.
 
 use oci_spec::runtime::{LinuxCpu, LinuxMemory, LinuxResources};
 use spec::resources::Resources;
@@ -42,7 +43,8 @@ pub(crate) fn update(
     Ok(run::ignored_limit(&engine.runtime, &record.id, requested))
 }
 
-/// Changes the record and, if the container runs, the cgroup. The caller holds its lock. If the kernel refuses, nothing changes.
+/// Changes the record and, if the container runs, the cgroup. The caller holds its lock. If the
+/// kernel refuses, nothing changes.
 pub(crate) fn apply(engine: &Engine, before: &Record, requested: &Resources) -> Result<()> {
     let id = &before.id;
     let mut record = before.clone();

@@ -1,4 +1,5 @@
-//! The network of a container: its namespace, the networks that this is connected to, and the published ports.
+//! The network of a container: its namespace, the networks that this is connected to, and the
+//! published ports.
 
 use std::fs::File;
 use std::net::Ipv4Addr;
@@ -39,8 +40,9 @@ pub(crate) struct ContainerNetwork {
     pub(crate) warnings: Vec<String>,
 }
 
-/// Makes the network of a container: a namespace that is connected to its networks, or that of the host or of another container.
-/// `own` is the new network namespace of its user namespace, if it has one.
+/// Makes the network of a container: a namespace that is connected to its networks, or that of the
+/// host or of another container. `own` is the new network namespace of its user namespace, if it
+/// has one.
 pub(crate) fn set_up(
     engine: &Engine,
     record: &Record,
@@ -180,8 +182,8 @@ pub(crate) fn aliases(record: &Record, endpoint: &NetworkEndpoint) -> Vec<String
     aliases
 }
 
-/// Reserves the published ports: the sockets go to the monitor, which keeps them as long as the container lives. Notes them for
-/// networks that it is connected to later.
+/// Reserves the published ports: the sockets go to the monitor, which keeps them as long as the
+/// container lives. Notes them for networks that it is connected to later.
 fn reserve(
     engine: &Engine,
     record: &Record,

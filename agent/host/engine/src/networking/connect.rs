@@ -1,4 +1,5 @@
-//! The networks of a container that exists: joined and left at once while it runs, and kept for its next start.
+//! The networks of a container that exists: joined and left at once while it runs, and kept for its
+//! next start.
 
 use std::fs;
 use std::io::{self, Read};
@@ -47,7 +48,8 @@ pub(crate) fn connect(
     connected
 }
 
-/// Checks a new endpoint, also of a stopped container, so that a mistake is reported now and not at the next start.
+/// Checks a new endpoint, also of a stopped container, so that a mistake is reported now and not at
+/// the next start.
 pub(crate) fn check_endpoint(
     engine: &Engine,
     endpoint: &NetworkEndpoint,
@@ -87,8 +89,8 @@ pub(crate) fn disconnect(engine: &Engine, name: &str, network: &str) -> Result<(
     detach(engine, record, &network)
 }
 
-/// Disconnects a container from a network, even if it is only partly connected. Also undoes a connect that failed or was interrupted. The
-/// caller holds the container's lock.
+/// Disconnects a container from a network, even if it is only partly connected. Also undoes a
+/// connect that failed or was interrupted. The caller holds the container's lock.
 pub(crate) fn detach(engine: &Engine, record: Record, network: &str) -> Result<()> {
     let mut record = with_names(engine, record);
     // The record may have been written already.
@@ -101,7 +103,8 @@ pub(crate) fn detach(engine: &Engine, record: Record, network: &str) -> Result<(
         let present = engine.networks.endpoints_of(&record.id)?;
         let mut kept = present.clone();
         kept.retain(|endpoint| endpoint.network != network);
-        // Before the endpoint is removed: if this is interrupted, the next attempt still finds its address.
+        // Before the endpoint is removed: if this is interrupted, the next attempt still finds its
+        // address.
         update_files(engine, &record, &present, &kept)?;
         engine.networks.leave(&record.id, network, &namespace)?;
         if let Some(left) = present.iter().find(|endpoint| endpoint.network == network) {
@@ -223,8 +226,9 @@ fn free_ifname(present: &[Endpoint]) -> String {
     names.find(is_free).unwrap_or_default()
 }
 
-/// Updates /etc/hosts and /etc/resolv.conf of a running container when its networks change. Lines that were added to
-/// /etc/hosts by hand are kept, and so is all of a resolv.conf that was changed in the container.
+/// Updates /etc/hosts and /etc/resolv.conf of a running container when its networks change. Lines
+/// that were added to /etc/hosts by hand are kept, and so is all of a resolv.conf that was changed
+/// in the container.
 fn update_files(
     engine: &Engine,
     record: &Record,

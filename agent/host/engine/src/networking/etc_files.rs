@@ -92,7 +92,8 @@ pub(crate) fn resolv_conf(resolver: &Resolver<'_>) -> String {
             .flat_map(str::split_whitespace)
             .collect()
     };
-    // The network's resolver forwards other names to `dns`. If both were listed, the `dns` servers would be asked for names of the network.
+    // The network's resolver forwards other names to `dns`. If both were listed, the `dns` servers
+    // would be asked for names of the network.
     let mut servers: Vec<String> = match resolver.network {
         Some(network) => vec![network.to_string()],
         None => resolver.dns.iter().map(|own| own.0.to_string()).collect(),

@@ -23,8 +23,8 @@ const DEFAULT: [Capability; 14] = [
     Capability::SysChroot,
 ];
 
-/// All our capabilities if privileged; otherwise the default set with `--cap-drop` and `--cap-add` applied. The result may contain
-/// capabilities that we don't have: the runtime reports them.
+/// All our capabilities if privileged; otherwise the default set with `--cap-drop` and `--cap-add`
+/// applied. The result may contain capabilities that we don't have: the runtime reports them.
 pub(crate) fn effective(spec: &RunSpec, ours: &[Capability]) -> Vec<Capability> {
     if spec.container.privileged {
         return ours.to_vec();
@@ -56,7 +56,8 @@ pub(crate) fn effective(spec: &RunSpec, ours: &[Capability]) -> Vec<Capability> 
     result
 }
 
-/// The capabilities of a bit mask as in `CapEff` of /proc/self/status, by their numbers in linux/capability.h.
+/// The capabilities of a bit mask as in `CapEff` of /proc/self/status, by their numbers in
+/// linux/capability.h.
 pub(crate) fn of_mask(mask: u64) -> Vec<Capability> {
     NUMBERED
         .iter()

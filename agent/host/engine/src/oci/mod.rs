@@ -89,7 +89,8 @@ pub(crate) struct SharedIpc {
     pub(crate) shm: PathBuf,
 }
 
-/// Tells the runtime that the program (`minirun init`) handles signals itself. An extension: all signals are blocked when it starts.
+/// Tells the runtime that the program (`minirun init`) handles signals itself. An extension: all
+/// signals are blocked when it starts.
 const SIGNALS_WAIT: &str = "mini.signals-wait";
 const PATH: &str = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// What dockerd itself has under systemd.

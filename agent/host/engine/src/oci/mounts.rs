@@ -13,8 +13,8 @@ const SHM_SIZE: u64 = 64 << 20;
 /// Where `--init` finds its program.
 pub(crate) const INIT: &str = "/sbin/minirun-init";
 
-/// The root, the default file systems, our files and the requested mounts. A requested mount replaces a default one with the same target.
-/// Parents come before their children.
+/// The root, the default file systems, our files and the requested mounts. A requested mount
+/// replaces a default one with the same target. Parents come before their children.
 pub(crate) fn all(input: &Input<'_>) -> Vec<OciMount> {
     let mut own = default_mounts(input);
     own.extend(files(input));
@@ -61,13 +61,15 @@ fn root(input: &Input<'_>) -> OciMount {
     ];
     options.extend(images::Snapshot::OPTIONS.map(|(key, value)| format!("{key}={value}")));
     options.extend(input.host.in_user_namespace.then(|| "userxattr".to_owned()));
-    // The store syncs a step's files when they become a layer, so programs such as dpkg need not wait for the disk.
+    // The store syncs a step's files when they become a layer, so programs such as dpkg need not
+    // wait for the disk.
     options.extend(input.record.spec.build_step.then(|| "volatile".to_owned()));
     options.extend(idmap(input));
     mount("/", "overlay", "overlay", options)
 }
 
-/// The option that lets a container with a user namespace see our files with the owners that they have on the disk.
+/// The option that lets a container with a user namespace see our files with the owners that they
+/// have on the disk.
 fn idmap(input: &Input<'_>) -> Option<String> {
     input.record.id_range.map(|_| "idmap".to_owned())
 }
@@ -134,7 +136,8 @@ fn default_mounts(input: &Input<'_>) -> Vec<OciMount> {
     );
     match spec.container.ipc.0 {
         Sharing::Host | Sharing::Container(_) => {
-            // A new mount of mqueue shows the messages of the IPC namespace it is made in. The host itself may have no such mount.
+            // A new mount of mqueue shows the messages of the IPC namespace it is made in. The host
+            // itself may have no such mount.
             result.push(mqueue);
             let shared = input.namespaces.ipc.as_ref();
             let source = shared.map_or("/dev/shm".to_owned(), |ipc| ipc.shm.display().to_string());
@@ -156,8 +159,8 @@ fn default_mounts(input: &Input<'_>) -> Vec<OciMount> {
     result
 }
 
-/// `resolv.conf`, `hostname` and `hosts`, writable as with Docker. A build step can't write to the other two, because its changes would be
-/// lost; its `hostname` is a file of the image.
+/// `resolv.conf`, `hostname` and `hosts`, writable as with Docker. A build step can't write to the
+/// other two, because its changes would be lost; its `hostname` is a file of the image.
 fn files(input: &Input<'_>) -> Vec<OciMount> {
     let is_step = input.record.spec.build_step;
     ["resolv.conf", "hostname", "hosts"]

@@ -71,7 +71,8 @@ pub(crate) fn resume(engine: &Engine, record: &Record) -> Result<()> {
     Ok(())
 }
 
-/// Removes the runtime's state and cgroups, and kills remaining processes. Does nothing if there are none.
+/// Removes the runtime's state and cgroups, and kills remaining processes. Does nothing if there
+/// are none.
 pub(crate) fn delete(runtime: &Runtime, id: &str) -> Result<()> {
     runtime
         .delete(&container_id(id)?, true)

@@ -1,4 +1,5 @@
-//! The IDs of the user namespace: the user becomes root, and the user's subordinate IDs (subuid(5)) become 1, 2, 3 and so on.
+//! The IDs of the user namespace: the user becomes root, and the user's subordinate IDs (subuid(5))
+//! become 1, 2, 3 and so on.
 
 use std::fs;
 use std::io;
@@ -13,7 +14,8 @@ const USUAL_COUNT: u32 = 65536;
 /// The first subordinate ID, as in login.defs(5).
 const USUAL_START: u32 = 100_000;
 
-/// The arguments of newuidmap(1) and newgidmap(1): for each range its first ID inside, its first ID outside, and its length.
+/// The arguments of newuidmap(1) and newgidmap(1): for each range its first ID inside, its first ID
+/// outside, and its length.
 #[derive(Debug)]
 pub(super) struct Mappings {
     users: Vec<[u32; 3]>,
@@ -68,7 +70,8 @@ impl Mappings {
     }
 }
 
-/// Maps `own` to 0, and the ranges of the user with these names to the IDs after it. `None` if the user has no ranges.
+/// Maps `own` to 0, and the ranges of the user with these names to the IDs after it. `None` if the
+/// user has no ranges.
 fn mapping(text: &str, names: [&str; 2], own: u32) -> Option<Vec<[u32; 3]>> {
     let mut mapping = vec![[0, own, 1]];
     let mut next: u32 = 1;

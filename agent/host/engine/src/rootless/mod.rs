@@ -1,7 +1,8 @@
 //! Containers of an ordinary user.
 //!
-//! [`enter`] makes the calling process root of a user namespace and a mount namespace that all processes of this user's engine share. After
-//! that, the engine works as it does for root. The process stays in the host's network namespace; see [`network::Networks::rootless`].
+//! [`enter`] makes the calling process root of a user namespace and a mount namespace that all
+//! processes of this user's engine share. After that, the engine works as it does for root. The
+//! process stays in the host's network namespace; see [`network::Networks::rootless`].
 //!
 //! ```text
 //! minictl ── joins the user's user and mount namespaces, through any process that is still in them; or creates them, with newuidmap
@@ -11,8 +12,9 @@
 //!    └─ minirun monitor                               as for root; with the delegated cgroup, or with none
 //! ```
 //!
-//! The private network namespace is mounted in the shared mount namespace, so no process exists just to keep any of them. The roots are
-//! `$XDG_DATA_HOME/mini` and `$XDG_RUNTIME_DIR/mini`. Overlays are mounted with `userxattr`. `docs/guides/rootless.md` has what users see.
+//! The private network namespace is mounted in the shared mount namespace, so no process exists
+//! just to keep any of them. The roots are `$XDG_DATA_HOME/mini` and `$XDG_RUNTIME_DIR/mini`.
+//! Overlays are mounted with `userxattr`. `docs/guides/rootless.md` has what users see.
 
 mod ids;
 mod namespaces;
@@ -38,11 +40,13 @@ pub fn is_rootless() -> bool {
     user_namespace::ordinary_user().is_some()
 }
 
-/// Makes an ordinary user root of that user's own namespaces, so that [`Engine::open`](crate::Engine::open) can follow. Does nothing for
-/// root, or if it was done before. The calling process must have one thread.
+/// Makes an ordinary user root of that user's own namespaces, so that
+/// [`Engine::open`](crate::Engine::open) can follow. Does nothing for root, or if it was done
+/// before. The calling process must have one thread.
 ///
 /// # Errors
-/// [`Error::Environment`] says what the host lacks and how to add it, or that the directories of `config` are another user's.
+/// [`Error::Environment`] says what the host lacks and how to add it, or that the directories of
+/// `config` are another user's.
 pub fn enter(config: &Config) -> Result<()> {
     let (uid, gid) = (geteuid(), getegid());
     if uid.is_root() {
@@ -54,7 +58,8 @@ pub fn enter(config: &Config) -> Result<()> {
     namespaces::enter(&config.run_root, || ids::Mappings::of(uid, gid))
 }
 
-/// Whether containers get cgroups. Without them, they can't have limits, be paused or be measured. Call [`enter`] first.
+/// Whether containers get cgroups. Without them, they can't have limits, be paused or be measured.
+/// Call [`enter`] first.
 pub fn has_cgroups(config: &Config) -> bool {
     runtime::cgroup::is_usable(&config.cgroup_parent)
 }
@@ -68,7 +73,8 @@ pub fn cgroup_problem(config: &Config) -> Option<String> {
     })
 }
 
-/// What an ordinary user can't do on this host although it could be enabled: one sentence each, with what to do.
+/// What an ordinary user can't do on this host although it could be enabled: one sentence each,
+/// with what to do.
 pub fn problems(config: &Config) -> Vec<String> {
     let Some(uid) = user_namespace::ordinary_user() else {
         return Vec::new();

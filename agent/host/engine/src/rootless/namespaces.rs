@@ -1,7 +1,9 @@
-//! The namespaces that all processes of a user's engine share: commands, monitors, the resolver and the uplink.
+//! The namespaces that all processes of a user's engine share: commands, monitors, the resolver and
+//! the uplink.
 //!
-//! No process exists just to keep them. A command joins the user and mount namespaces of any process that is still in them, or creates new
-//! ones if there is none. The private network namespace is mounted in the mount namespace, so it lasts as long as that does.
+//! No process exists just to keep them. A command joins the user and mount namespaces of any
+//! process that is still in them, or creates new ones if there is none. The private network
+//! namespace is mounted in the mount namespace, so it lasts as long as that does.
 
 use std::env;
 use std::fs::{self, File};
@@ -28,7 +30,8 @@ use crate::error::{Error, Result};
 use crate::state::json;
 use crate::state::private::private_directory;
 
-/// The inode numbers of the namespaces. The kernel reuses them, so a process must also have the network namespace mounted to be ours.
+/// The inode numbers of the namespaces. The kernel reuses them, so a process must also have the
+/// network namespace mounted to be ours.
 #[derive(Debug, Serialize, Deserialize)]
 struct Inodes {
     user: u64,
@@ -36,7 +39,8 @@ struct Inodes {
     network: u64,
 }
 
-/// Joins the namespaces of the engine with this run root. `mappings` is called if they have to be created.
+/// Joins the namespaces of the engine with this run root. `mappings` is called if they have to be
+/// created.
 pub(super) fn enter(run_root: &Path, mappings: impl FnOnce() -> Result<Mappings>) -> Result<()> {
     let directory = run_root.join("rootless");
     private_directory(&directory).map_err(Error::io("make", &directory))?;
@@ -67,7 +71,8 @@ pub(super) fn enter(run_root: &Path, mappings: impl FnOnce() -> Result<Mappings>
     json::write(&record, &inodes, Durable::No)
 }
 
-/// The path of the private network namespace, if this process has entered the namespaces of an ordinary user.
+/// The path of the private network namespace, if this process has entered the namespaces of an
+/// ordinary user.
 pub(crate) fn private_network(run_root: &Path) -> Option<PathBuf> {
     let path = mount_point(run_root);
     let is_mounted = statfs(&path).is_ok_and(|found| found.filesystem_type() == NSFS_MAGIC);
@@ -97,16 +102,19 @@ fn find(inodes: &Inodes, netns: &Path) -> Option<(File, File)> {
             let file = File::open(process.path().join(name)).ok()?;
             (file.metadata().ok()?.ino() == inode).then_some(file)
         };
-        // This comes first: in another mount namespace, such as a container's, the last path could lead anywhere.
+        // This comes first: in another mount namespace, such as a container's, the last path could
+        // lead anywhere.
         let mount = open("ns/mnt".as_ref(), inodes.mount)?;
         let user = open("ns/user".as_ref(), inodes.user)?;
         open(&netns, inodes.network)?;
-        // With a /run of its own, another engine can have the same path, and get the same inode numbers after ours have ended.
+        // With a /run of its own, another engine can have the same path, and get the same inode
+        // numbers after ours have ended.
         (identity(&process.path().join(&netns))? == own_directory).then_some((user, mount))
     })
 }
 
-/// Creates a user namespace with these mappings. A child is in it for the moment, because the mappings are written from outside.
+/// Creates a user namespace with these mappings. A child is in it for the moment, because the
+/// mappings are written from outside.
 fn new_user_namespace(mappings: &Mappings) -> Result<File> {
     let mut command = Command::new("/bin/cat");
     command.stdin(Stdio::piped()).stdout(Stdio::null());
@@ -148,7 +156,8 @@ fn forbidden() -> Error {
 }
 
 fn join_user_namespace(namespace: &File) -> Result<()> {
-    // The kernel refuses a process with several threads, and still counts a thread for a moment after it was joined.
+    // The kernel refuses a process with several threads, and still counts a thread for a moment
+    // after it was joined.
     for _ in 0..100 {
         match setns(namespace, CloneFlags::CLONE_NEWUSER) {
             Err(Errno::EINVAL) => sleep(Duration::from_millis(5)),
@@ -171,7 +180,8 @@ fn join_mount_namespace(namespace: &File) -> Result<()> {
     setns(namespace, CloneFlags::CLONE_NEWNS)
         .map_err(Error::errno("join", "the mount namespace"))?;
     if path.and_then(env::set_current_dir).is_err() {
-        // Relative paths must not start from `/` instead. This only fails for a directory in which they could not be used anyway.
+        // Relative paths must not start from `/` instead. This only fails for a directory in which
+        // they could not be used anyway.
         let _ = fchdir(directory);
     }
     Ok(())

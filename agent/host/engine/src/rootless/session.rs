@@ -1,4 +1,5 @@
-//! What the login session gives a user: directories (XDG Base Directory Specification), and the cgroup that systemd delegates.
+//! What the login session gives a user: directories (XDG Base Directory Specification), and the
+//! cgroup that systemd delegates.
 
 use std::env;
 use std::fs;
@@ -37,8 +38,9 @@ impl Defaults {
     }
 }
 
-/// Moves this process from its login session to a scope of the user's systemd. The session's cgroup belongs to root, so from there no
-/// process could be put into a container's cgroup. If this fails, containers run without cgroups.
+/// Moves this process from its login session to a scope of the user's systemd. The session's cgroup
+/// belongs to root, so from there no process could be put into a container's cgroup. If this fails,
+/// containers run without cgroups.
 pub(super) fn join_user_manager(uid: u32, cgroup_parent: &str) {
     let (manager, runtime) = (manager_cgroup(uid), runtime_directory(uid));
     let has_joined = || {
@@ -72,7 +74,8 @@ pub(super) fn join_user_manager(uid: u32, cgroup_parent: &str) {
     }
 }
 
-/// Whether systemd stops the user's processes and removes the runtime directory after the last session.
+/// Whether systemd stops the user's processes and removes the runtime directory after the last
+/// session.
 pub(super) fn ends_at_logout(uid: u32) -> bool {
     let lingers = |user: User| {
         Path::new("/var/lib/systemd/linger")

@@ -30,7 +30,8 @@ impl Layout {
         ]
     }
 
-    /// Other files and directories directly below the roots that may exist already. Only root may read them.
+    /// Other files and directories directly below the roots that may exist already. Only root may
+    /// read them.
     pub(crate) fn made_later(&self) -> [PathBuf; 4] {
         [
             self.data.join("networks"),
@@ -63,7 +64,8 @@ impl Layout {
         self.container(id).join("removed.json")
     }
 
-    /// Exists from the start to the cleanup. If it exists after a reboot, the container was running.
+    /// Exists from the start to the cleanup. If it exists after a reboot, the container was
+    /// running.
     pub(crate) fn started_mark(&self, id: &str) -> PathBuf {
         self.container(id).join("started")
     }
@@ -215,7 +217,8 @@ impl Layout {
         self.run.join("runtime")
     }
 
-    /// Exists if `heal` has run completely since the last boot. Two lines: the boot ID and the data root.
+    /// Exists if `heal` has run completely since the last boot. Two lines: the boot ID and the data
+    /// root.
     pub(crate) fn boot_mark(&self) -> PathBuf {
         self.run.join("checked-since-boot")
     }

@@ -13,7 +13,8 @@ use crate::error::{Error, Result};
 pub(crate) struct Lock(sys::lock::Lock);
 
 impl Lock {
-    /// Waits for the lock on a file or directory; `None` if it doesn't exist or is removed meanwhile.
+    /// Waits for the lock on a file or directory; `None` if it doesn't exist or is removed
+    /// meanwhile.
     pub(crate) fn wait(path: &Path) -> Result<Option<Lock>> {
         take(path, |file| sys::lock::Lock::wait(file).map(Some))
     }

@@ -1,5 +1,6 @@
-//! Permissions: only root may open our files. The data root and the run root themselves are not changed, because they may contain other
-//! files (`--data-root /srv`), and the daemon's socket is below the run root. The entries directly below them are closed to others.
+//! Permissions: only root may open our files. The data root and the run root themselves are not
+//! changed, because they may contain other files (`--data-root /srv`), and the daemon's socket is
+//! below the run root. The entries directly below them are closed to others.
 
 use std::fs::{self, Permissions};
 use std::io;

@@ -1,5 +1,6 @@
-//! The first use of an empty volume: the image's files at its target are copied into it, as Docker does. The source is a
-//! detached, read-only mount of the root file system, walked by descriptor; no name in it can lead out of it.
+//! The first use of an empty volume: the image's files at its target are copied into it, as Docker
+//! does. The source is a detached, read-only mount of the root file system, walked by descriptor;
+//! no name in it can lead out of it.
 
 use std::fs::{self, File};
 use std::io;
@@ -30,11 +31,11 @@ pub(crate) fn source(root: &OwnedFd, target: &Path) -> Result<Option<OwnedFd>> {
     }
 }
 
-/// Copies `source`, which is at `target` of the image, into the volume at `volume` if that is empty.
-/// The caller holds the lock on the volume.
+/// Copies `source`, which is at `target` of the image, into the volume at `volume` if that is
+/// empty. The caller holds the lock on the volume.
 ///
-/// The copy is completed beside the volume's files and then moved there. So an interruption leaves no
-/// partial file in the volume, and nothing in it is ever deleted or replaced.
+/// The copy is completed beside the volume's files and then moved there. So an interruption leaves
+/// no partial file in the volume, and nothing in it is ever deleted or replaced.
 pub(crate) fn copy_up(source: &OwnedFd, target: &Path, volume: &Path) -> Result<()> {
     let [data, draft, complete] = ["_data", "copying", "copied"].map(|name| volume.join(name));
     json::remove_tree(&draft)?;
@@ -73,7 +74,8 @@ fn move_content(from: &Path, to: &Path) -> io::Result<()> {
     target.sync_all()
 }
 
-/// The same for a mounted volume, at `data`. Others may write there too, so nothing is removed: an interrupted copy stays as it is.
+/// The same for a mounted volume, at `data`. Others may write there too, so nothing is removed: an
+/// interrupted copy stays as it is.
 pub(crate) fn copy_up_shared(source: &OwnedFd, target: &Path, data: &Path) -> Result<()> {
     match is_empty(data)? {
         true => copy(source, target, data),

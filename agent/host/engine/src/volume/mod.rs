@@ -51,8 +51,8 @@ impl Volume {
         self.anonymous_of.is_some() || self.labels.contains_key(Self::ANONYMOUS_LABEL)
     }
 
-    /// Refuses this volume if it was created with other options than the requested ones: it has other files. Without options, any volume
-    /// with this name is accepted.
+    /// Refuses this volume if it was created with other options than the requested ones: it has
+    /// other files. Without options, any volume with this name is accepted.
     pub(crate) fn check_options(&self, options: &VolumeOptions) -> Result<()> {
         if options.is_empty() || self.options == *options {
             return Ok(());
@@ -222,7 +222,8 @@ pub(crate) fn remove(
     }
     // It keeps `sweep` away.
     let _lock = Lock::attempt(&path)?;
-    // First the name, in one step; then the files, which may take long and may be broken off: `sweep` finishes.
+    // First the name, in one step; then the files, which may take long and may be broken off:
+    // `sweep` finishes.
     let beside = volumes.join(format!(".{}", id::random_id()?));
     match fs::rename(&path, &beside) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(true),

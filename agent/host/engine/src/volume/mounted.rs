@@ -1,8 +1,10 @@
-//! Volumes with options: something is mounted for them, in the containers that have them and nowhere on the host.
+//! Volumes with options: something is mounted for them, in the containers that have them and
+//! nowhere on the host.
 //!
-//! The mount is made before the container is, with the host's network and devices, and its monitor keeps a descriptor of it. A
-//! container that gets the volume meanwhile is given the same mount, so that both see the same files whatever the file system is.
-//! The kernel unmounts it with the last of them, however that ends: nothing has to be healed.
+//! The mount is made before the container is, with the host's network and devices, and its monitor
+//! keeps a descriptor of it. A container that gets the volume meanwhile is given the same mount, so
+//! that both see the same files whatever the file system is. The kernel unmounts it with the last
+//! of them, however that ends: nothing has to be healed.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -38,9 +40,9 @@ pub(crate) struct PreparedVolumes {
     pub(crate) locks: Vec<Lock>,
 }
 
-/// Mounts the volumes of `record` that have options. This can take minutes if a server doesn't respond, so the caller must not hold the
-/// container's lock yet. A process that holds the lock of a startable container must not wait for the lock of such a volume: that would be
-/// a deadlock.
+/// Mounts the volumes of `record` that have options. This can take minutes if a server doesn't
+/// respond, so the caller must not hold the container's lock yet. A process that holds the lock of
+/// a startable container must not wait for the lock of such a volume: that would be a deadlock.
 pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolumes> {
     let volumes = engine.layout.volumes();
     // Sorted by name: everybody locks them in the same order, which prevents deadlocks.
@@ -86,8 +88,8 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
     Ok(mounted)
 }
 
-/// Containers share the mount of a volume with options by its descriptor. That can't be mapped to the IDs of one of them, nor be given to
-/// another runtime.
+/// Containers share the mount of a volume with options by its descriptor. That can't be mapped to
+/// the IDs of one of them, nor be given to another runtime.
 fn check_shareable(record: &Record, volume: &str) -> Result<()> {
     let option = match (record.id_range, &record.spec.runtime) {
         (Some(_), _) => "--userns auto",
@@ -99,7 +101,8 @@ fn check_shareable(record: &Record, volume: &str) -> Result<()> {
     )))
 }
 
-/// Clones what a running container has mounted at `path`, detached. `namespace` is its mount namespace.
+/// Clones what a running container has mounted at `path`, detached. `namespace` is its mount
+/// namespace.
 pub(crate) fn clone_from(namespace: &OwnedFd, path: &str) -> Result<OwnedFd> {
     on_own_thread(|| {
         // This also changes the root, so that no link leads out of the container.
@@ -116,7 +119,8 @@ pub(crate) fn clone_from(namespace: &OwnedFd, path: &str) -> Result<OwnedFd> {
     })
 }
 
-/// Mounts a volume, detached; `None` for a local directory. The caller holds the lock on the volume.
+/// Mounts a volume, detached; `None` for a local directory. The caller holds the lock on the
+/// volume.
 pub(crate) fn mount(engine: &Engine, volume: &Volume) -> Result<Option<OwnedFd>> {
     if volume.options.is_empty() {
         return Ok(None);
@@ -169,7 +173,8 @@ fn address_of(host: &str) -> io::Result<IpAddr> {
     }
 }
 
-/// Clones the mount of a volume from a running container; `None` if it doesn't run or doesn't have the volume.
+/// Clones the mount of a volume from a running container; `None` if it doesn't run or doesn't have
+/// the volume.
 fn mount_of(engine: &Engine, record: &Record, volume: &str) -> Option<OwnedFd> {
     let mount = record
         .mounts

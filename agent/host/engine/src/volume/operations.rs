@@ -34,7 +34,8 @@ impl Engine {
         Ok(volume::readable(&self.layout.volumes())?.0)
     }
 
-    /// One error for each volume that [`volumes`](Self::volumes) leaves out because its record is damaged.
+    /// One error for each volume that [`volumes`](Self::volumes) leaves out because its record is
+    /// damaged.
     pub fn damaged_volumes(&self) -> Result<Vec<Error>> {
         Ok(volume::readable(&self.layout.volumes())?.1)
     }
@@ -47,7 +48,8 @@ impl Engine {
         })
     }
 
-    /// Creates a volume (`None` generates a name), or returns the existing one. Fails if that was created with other options.
+    /// Creates a volume (`None` generates a name), or returns the existing one. Fails if that was
+    /// created with other options.
     pub fn create_volume(&self, name: Option<&str>, spec: &VolumeSpec) -> Result<Volume> {
         let mut spec = spec.clone();
         if name.is_none() {
@@ -59,7 +61,8 @@ impl Engine {
         Ok(volume)
     }
 
-    /// Removes a volume that no container uses; with `force` it need not exist, and its record may be damaged.
+    /// Removes a volume that no container uses; with `force` it need not exist, and its record may
+    /// be damaged.
     pub fn remove_volume(&self, name: &str, force: bool) -> Result<()> {
         self.sweep_volumes();
         match self.volume(name) {
@@ -81,7 +84,8 @@ impl Engine {
         })
     }
 
-    /// Returns the volume of this name, and creates it if it is missing. `owner` is the container of an anonymous volume.
+    /// Returns the volume of this name, and creates it if it is missing. `owner` is the container
+    /// of an anonymous volume.
     pub(crate) fn ensure_volume(
         &self,
         name: Option<&str>,

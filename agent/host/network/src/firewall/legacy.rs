@@ -1,4 +1,5 @@
-//! The tables of `iptables-legacy`. They are accessed through that program, and the kernel sends no notification when they change.
+//! The tables of `iptables-legacy`. They are accessed through that program, and the kernel sends no
+//! notification when they change.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -26,7 +27,8 @@ const PROGRAMS: [(Family, &str, &str); 2] = [
 ];
 /// Where to look for the program, even without `PATH`.
 const DIRECTORIES: [&str; 4] = ["/usr/sbin", "/sbin", "/usr/local/sbin", "/usr/bin"];
-/// How many seconds the program may wait for others that change its tables: meanwhile no container gets a network.
+/// How many seconds the program may wait for others that change its tables: meanwhile no container
+/// gets a network.
 const PATIENCE: &str = "5";
 
 /// What is to be changed, and a sentence for each family whose tables can't be looked at.

@@ -1,10 +1,14 @@
-//! Other firewalls: ufw, firewalld, what Docker leaves behind, rules of the administrator. A packet passes only if each of them lets it
-//! pass, so an accept in our own tables doesn't help where another chain drops. Such a chain gets our rules, as it gets those of Docker.
+//! Other firewalls: ufw, firewalld, what Docker leaves behind, rules of the administrator. A packet
+//! passes only if each of them lets it pass, so an accept in our own tables doesn't help where
+//! another chain drops. Such a chain gets our rules, as it gets those of Docker.
 //!
-//! Our rules come after all specific rules, just before the chain drops the rest, so a blocked address stays blocked for containers. Each is identified by its comment. They are removed with the last endpoint, or when this host no longer shares networks.
+//! Our rules come after all specific rules, just before the chain drops the rest, so a blocked
+//! address stays blocked for containers. Each is identified by its comment. They are removed with
+//! the last endpoint, or when this host no longer shares networks.
 //!
-//! [`plan`] decides. nftables, which `iptables` writes to as well on current systems, is changed over netlink; the tables of
-//! `iptables-legacy` are changed by that program, since the kernel offers no other way.
+//! [`plan`] decides. nftables, which `iptables` writes to as well on current systems, is changed
+//! over netlink; the tables of `iptables-legacy` are changed by that program, since the kernel
+//! offers no other way.
 
 mod legacy;
 mod opening;
@@ -71,7 +75,8 @@ struct Change {
 }
 
 impl Networks {
-    /// Adds the accept rules that are needed now to other firewalls, and removes our rules that are no longer needed. The lock must not be held.
+    /// Adds the accept rules that are needed now to other firewalls, and removes our rules that are
+    /// no longer needed. The lock must not be held.
     pub fn pass_firewalls(&self) -> Result<FirewallProblems> {
         // Check without the lock first: usually there is nothing to do.
         let needs = self.needs()?;
@@ -107,13 +112,15 @@ impl Networks {
         })
     }
 
-    /// Other programs' chains that drop forwarded packets unless our rules are added, each in words. Changes nothing.
+    /// Other programs' chains that drop forwarded packets unless our rules are added, each in
+    /// words. Changes nothing.
     pub fn dropping_chains(&self) -> Result<Vec<String>> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(Networks::dropping_chains);
         }
         let mut chains = BTreeSet::new();
-        // Such a chain would have to be changed either for endpoints or for none, depending on whether it has our rules now.
+        // Such a chain would have to be changed either for endpoints or for none, depending on
+        // whether it has our rules now.
         for endpoints in [true, false] {
             let needs = Needs {
                 endpoints,
@@ -147,7 +154,8 @@ impl Networks {
         })
     }
 
-    /// Replaces the set of published TCP ports that a process of this host serves. Other firewalls are opened for them.
+    /// Replaces the set of published TCP ports that a process of this host serves. Other firewalls
+    /// are opened for them.
     pub fn open_ports(&self, ports: &BTreeSet<u16>) -> Result<()> {
         if self.state.open_ports()? == *ports {
             return Ok(());
@@ -211,7 +219,8 @@ impl Change {
         }
     }
 
-    /// Explains to a person that the change was refused. Newer versions of firewalld don't let other programs change their table.
+    /// Explains to a person that the change was refused. Newer versions of firewalld don't let
+    /// other programs change their table.
     fn failure(&self, error: &Error) -> String {
         let (chain, openings) = (&self.chain, &self.edit.add);
         let (what, then) = match self.hook {

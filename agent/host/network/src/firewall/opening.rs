@@ -109,7 +109,8 @@ impl Opening {
         self.note.strip_prefix(OURS).unwrap_or(&self.note)
     }
 
-    /// The option for `firewall-cmd`. None for openings on our links, which are trusted as interfaces.
+    /// The option for `firewall-cmd`. None for openings on our links, which are trusted as
+    /// interfaces.
     pub(super) fn added_port(&self) -> Option<String> {
         let (protocol, port) = self.port.filter(|_| self.link == Link::Any)?;
         Some(format!("--add-port={port}/{protocol}"))

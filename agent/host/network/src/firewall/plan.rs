@@ -42,7 +42,8 @@ pub(crate) struct Edit {
 /// How deep chains may lead into each other: more than the kernel allows.
 const DEPTH: usize = 16;
 
-/// The edit after which a chain accepts what is wanted and has none of our other rules; `None` if it already does. `rules` are those of the whole table. `drops` is the chain's policy.
+/// The edit after which a chain accepts what is wanted and has none of our other rules; `None` if
+/// it already does. `rules` are those of the whole table. `drops` is the chain's policy.
 pub(super) fn edit(rules: &[Rule], chain: &str, drops: bool, wanted: Vec<Opening>) -> Option<Edit> {
     let own: Vec<&Rule> = rules.iter().filter(|rule| rule.chain == chain).collect();
     let place = match end(rules, chain, DEPTH) {
@@ -96,7 +97,8 @@ fn end(rules: &[Rule], chain: &str, depth: usize) -> ChainEnd {
     ChainEnd::Returns(length)
 }
 
-/// ufw logs packets just before it drops them. Our rules go first, so that accepted packets aren't logged.
+/// ufw logs packets just before it drops them. Our rules go first, so that accepted packets aren't
+/// logged.
 fn before_it_is_logged(own: &[&Rule], place: usize) -> usize {
     let logs = |rule: &&Rule| matches!(&rule.outcome, Outcome::JumpsTo(chain) if chain.starts_with("ufw-after-logging-"));
     own[..place].iter().position(logs).unwrap_or(place)
@@ -109,7 +111,8 @@ mod tests {
     use super::*;
     use crate::nft::wire::Family;
 
-    /// Rules as `chain: words`: `open`, `drop`, `accept`, `return`, `to CHAIN`, or one of ours by its note.
+    /// Rules as `chain: words`: `open`, `drop`, `accept`, `return`, `to CHAIN`, or one of ours by
+    /// its note.
     fn rules(lines: &[&str]) -> Vec<Rule> {
         let read = |(index, line): (usize, &&str)| {
             let (chain, words) = line.split_once(": ").unwrap();
@@ -147,7 +150,8 @@ mod tests {
 
     #[test]
     fn rules_stand_before_the_rest_is_dropped() {
-        // The place of the new rules: `None` when nothing is to be done, otherwise the handle behind them.
+        // The place of the new rules: `None` when nothing is to be done, otherwise the handle
+        // behind them.
         let check = |lines: &[&str], drops: bool, expected: Option<(&[u64], Option<u64>)>| {
             let found = edit(&rules(lines), "f", drops, needed(true));
             let expected = expected.map(|(remove, before)| Edit {

@@ -145,7 +145,8 @@ fn what_others_change_is_mended() {
         assert_eq!(before, None, "{change}");
         host.on(|networks| networks.mend()).unwrap();
         assert!(passes(&host, &web) && ask(), "{change}");
-        // A second repair changes nothing; otherwise the monitors would trigger each other for ever.
+        // A second repair changes nothing; otherwise the monitors would trigger each other for
+        // ever.
         let generation = || host.on(|_| Nft::open().unwrap().generation().unwrap());
         let settled = generation();
         assert!(!host.on(|networks| networks.mend()).unwrap(), "{change}");

@@ -1,4 +1,5 @@
-//! Small servers and clients in network namespaces. The crate `fabric` includes this file for its own tests.
+//! Small servers and clients in network namespaces. The crate `fabric` includes this file for its
+//! own tests.
 
 use std::ffi::OsString;
 use std::io::{Read, Write};

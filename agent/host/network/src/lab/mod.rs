@@ -1,4 +1,5 @@
-//! For tests that need the kernel: hosts made of network namespaces, and small servers and clients inside them.
+//! For tests that need the kernel: hosts made of network namespaces, and small servers and clients
+//! inside them.
 
 mod faults;
 mod firewalls;

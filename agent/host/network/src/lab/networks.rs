@@ -302,7 +302,8 @@ fn udp_clients_follow_the_port() {
     let Some(host) = Host::new() else {
         return;
     };
-    // A client that keeps its port keeps its "connection" alive, before and after the port changes hands.
+    // A client that keeps its port keeps its "connection" alive, before and after the port changes
+    // hands.
     let client = inside(&host.outside, || {
         UdpSocket::bind("192.0.2.20:4000").unwrap()
     });

@@ -75,7 +75,8 @@ impl Route {
         }
     }
 
-    /// Makes the kernel notice at once that a link has a carrier. Otherwise that takes up to a second, during which the link drops outgoing packets.
+    /// Makes the kernel notice at once that a link has a carrier. Otherwise that takes up to a
+    /// second, during which the link drops outgoing packets.
     pub(crate) fn notice_carrier(&mut self, name: &str) -> Result<()> {
         // Querying the link makes the kernel update its state.
         self.link(name).map(drop)
@@ -89,7 +90,8 @@ impl Route {
         Ok(answers.into_iter().filter_map(read_link).collect())
     }
 
-    /// Makes a bridge, which is not up yet. It forwards from the first frame (no spanning tree, no delay).
+    /// Makes a bridge, which is not up yet. It forwards from the first frame (no spanning tree, no
+    /// delay).
     pub(crate) fn create_bridge(&mut self, name: &str, mac: MacAddr, mtu: u32) -> Result<()> {
         let mut message = by_name(name);
         message
@@ -134,8 +136,9 @@ impl Route {
             .map_err(Error::system("create wireguard link", name))
     }
 
-    /// Makes a veth pair: one end up and a port of the bridge, the other *created* in the namespace (to move it there
-    /// afterwards costs the kernel several grace periods) and still down, since it is made first and has no peer yet.
+    /// Makes a veth pair: one end up and a port of the bridge, the other *created* in the namespace
+    /// (to move it there afterwards costs the kernel several grace periods) and still down, since
+    /// it is made first and has no peer yet.
     pub(crate) fn create_veth(&mut self, veth: &Veth<'_>) -> Result<()> {
         let mut peer = by_name(veth.name);
         peer.attributes

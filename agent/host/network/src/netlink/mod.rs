@@ -1,4 +1,5 @@
-//! rtnetlink, synchronously: one request, its answers, nothing else in flight (RFC 3549, `rtnetlink(7)`).
+//! rtnetlink, synchronously: one request, its answers, nothing else in flight (RFC 3549,
+//! `rtnetlink(7)`).
 
 mod links;
 mod monitor;
@@ -30,7 +31,8 @@ pub use routes::{HostRoute, MAIN_TABLE, OnlinkRoute};
 pub use rules::{Action, Rule};
 pub use vxlan::Vxlan;
 
-/// Marks routes and rules as ours (`rtm_protocol`, `FRA_PROTOCOL`): a number that no other program uses, the letter m.
+/// Marks routes and rules as ours (`rtm_protocol`, `FRA_PROTOCOL`): a number that no other program
+/// uses, the letter m.
 pub(crate) const OURS: u8 = b'm';
 
 /// A request that is only acknowledged.
@@ -43,11 +45,13 @@ pub struct Request {
     object: String,
 }
 
-/// How many requests are sent before their replies are read, so that the replies fit into the socket's buffer.
+/// How many requests are sent before their replies are read, so that the replies fit into the
+/// socket's buffer.
 const AT_ONCE: usize = 64;
 
-/// The kernel has one lock for the links of all namespaces (RTNL). A process that sends a netlink message sleeps until it is free; one that writes
-/// an IPv6 setting tries again and again, and keeps a processor busy. So threads that do either take turns.
+/// The kernel has one lock for the links of all namespaces (RTNL). A process that sends a netlink
+/// message sleeps until it is free; one that writes an IPv6 setting tries again and again, and
+/// keeps a processor busy. So threads that do either take turns.
 pub(crate) fn rtnl_turn() -> MutexGuard<'static, ()> {
     static TURN: Mutex<()> = Mutex::new(());
     TURN.lock().unwrap_or_else(PoisonError::into_inner)
@@ -73,7 +77,8 @@ impl Route {
         })
     }
 
-    /// Opens a socket in `netns`, for use from wherever the caller is: a netlink socket belongs to the namespace that it was made in.
+    /// Opens a socket in `netns`, for use from wherever the caller is: a netlink socket belongs to
+    /// the namespace that it was made in.
     pub fn open_in(netns: &OwnedFd) -> Result<Route> {
         Netns::enter(netns, Route::open)
     }
@@ -90,8 +95,8 @@ impl Route {
         refused.into_iter().next().map_or(Ok(()), Err)
     }
 
-    /// Carries out requests that do not depend on each other, many in one message to the kernel. Returns the refusals, each of which is
-    /// about one request.
+    /// Carries out requests that do not depend on each other, many in one message to the kernel.
+    /// Returns the refusals, each of which is about one request.
     pub fn apply_each(&mut self, requests: Vec<Request>) -> Result<Vec<Error>> {
         let mut requests = requests.into_iter().peekable();
         let mut refused = Vec::new();
@@ -182,7 +187,8 @@ impl Route {
             let mut rest = &buffer[..received];
             while let Some((one, next)) = split_message(rest) {
                 rest = next;
-                // A message that the library can't parse is about a kind of link or route that we don't use.
+                // A message that the library can't parse is about a kind of link or route that we
+                // don't use.
                 let Ok(message) = NetlinkMessage::<RouteNetlinkMessage>::deserialize(one) else {
                     continue;
                 };
@@ -211,7 +217,8 @@ pub fn receive(socket: &Socket, buffer: &mut [u8]) -> io::Result<usize> {
     }
 }
 
-/// Takes one netlink message off the front of a datagram (`netlink(7)`: length first, aligned to 4).
+/// Takes one netlink message off the front of a datagram (`netlink(7)`: length first, aligned to
+/// 4).
 pub fn split_message(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let length = u32::from_ne_bytes(bytes.get(..4)?.try_into().ok()?) as usize;
     if length < 16 {

@@ -15,7 +15,8 @@ const TABLES: u32 = 7;
 const LINKS: u32 = 1;
 const ADDRESSES: u32 = 5;
 
-/// Watches one kind of object in the network namespace that it was opened in. Its descriptor is readable if there were changes since the last [`drain`](Monitor::drain), including our own.
+/// Watches one kind of object in the network namespace that it was opened in. Its descriptor is
+/// readable if there were changes since the last [`drain`](Monitor::drain), including our own.
 pub struct Monitor(Socket);
 
 impl Monitor {

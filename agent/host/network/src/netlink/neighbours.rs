@@ -14,14 +14,16 @@ use crate::error::{Error, Result};
 /// A permanent neighbour entry in the kernel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Neighbour {
-    /// A forwarding entry of a VXLAN link: frames to this Ethernet address are carried to that host.
+    /// A forwarding entry of a VXLAN link: frames to this Ethernet address are carried to that
+    /// host.
     Fdb(MacAddr, Ipv4Addr),
     /// An ARP or NDP entry: this address has that Ethernet address.
     Arp(IpAddr, MacAddr),
 }
 
 impl Neighbour {
-    /// Adds or replaces the entry on a link. Frames to another host leave by the link `over`, if there is one.
+    /// Adds or replaces the entry on a link. Frames to another host leave by the link `over`, if
+    /// there is one.
     pub fn put(&self, link: u32, over: Option<u32>) -> Request {
         Request {
             message: RouteNetlinkMessage::NewNeighbour(self.message(link, over)),
@@ -111,7 +113,8 @@ impl Route {
         self.apply_all(neighbours.iter().map(forget).collect())
     }
 
-    /// The permanent neighbours on a link, except hosts whose frames leave by another link than `over`.
+    /// The permanent neighbours on a link, except hosts whose frames leave by another link than
+    /// `over`.
     pub fn neighbours(&mut self, link: u32, over: Option<u32>) -> Result<Vec<Neighbour>> {
         let mut found = Vec::new();
         for family in [

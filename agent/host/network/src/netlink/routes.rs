@@ -47,7 +47,8 @@ pub struct OnlinkRoute {
 
 /// The routing table for this host's own addresses.
 const LOCAL_TABLE: u8 = 255;
-/// The lowest metric of routes to `::1` on our links. The route on `lo`, which the host itself uses, comes first.
+/// The lowest metric of routes to `::1` on our links. The route on `lo`, which the host itself
+/// uses, comes first.
 const LATE: u32 = 4096;
 
 impl OnlinkRoute {
@@ -160,7 +161,8 @@ impl Route {
         ))
     }
 
-    /// Adds the default route, unless the namespace has one; returns whether it was added. Where a link is named, the gateway is taken to be a neighbour on it.
+    /// Adds the default route, unless the namespace has one; returns whether it was added. Where a
+    /// link is named, the gateway is taken to be a neighbour on it.
     pub fn add_default_route(
         &mut self,
         gateway: impl Into<IpAddr>,
@@ -239,7 +241,8 @@ impl Route {
         Ok(answers.into_iter().filter_map(read_address).collect())
     }
 
-    /// Gives a link exactly these IPv6 addresses, besides link-local ones. Also lets this host send from `::1` on the link, and receive the replies.
+    /// Gives a link exactly these IPv6 addresses, besides link-local ones. Also lets this host send
+    /// from `::1` on the link, and receive the replies.
     pub fn set_ipv6(&mut self, link: &Link, wanted: &BTreeSet<(Ipv6Addr, u8)>) -> Result<()> {
         let found = self.addresses_of(AddressFamily::Inet6)?.into_iter();
         let found: BTreeSet<(Ipv6Addr, u8)> = found
@@ -333,7 +336,8 @@ fn read_address(message: RouteNetlinkMessage) -> Option<(u32, IpAddr, u8)> {
     let RouteNetlinkMessage::NewAddress(message) = message else {
         return None;
     };
-    // The kernel sets `Local` for all IPv4 addresses, but for IPv6 only on point-to-point addresses.
+    // The kernel sets `Local` for all IPv4 addresses, but for IPv6 only on point-to-point
+    // addresses.
     let of = |attribute: &AddressAttribute| match attribute {
         AddressAttribute::Local(address) => Some(*address),
         AddressAttribute::Address(address @ IpAddr::V6(_)) => Some(*address),

@@ -10,7 +10,8 @@ use super::links::{by_name, is_gone};
 use super::{MacAddr, Route};
 use crate::error::{Error, Result};
 
-/// A VXLAN link that learns nothing: it carries frames only to hosts that it has [forwarding entries](super::Neighbour::Fdb) for.
+/// A VXLAN link that learns nothing: it carries frames only to hosts that it has [forwarding
+/// entries](super::Neighbour::Fdb) for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Vxlan {
     /// The VXLAN network identifier (VNI).
@@ -21,7 +22,8 @@ pub struct Vxlan {
     pub local: Option<Ipv4Addr>,
     /// The link's own Ethernet address.
     pub mac: MacAddr,
-    /// The index of the link that carries all its packets, regardless of routes. Deleting that link deletes this one.
+    /// The index of the link that carries all its packets, regardless of routes. Deleting that link
+    /// deletes this one.
     pub over: Option<u32>,
 }
 
@@ -51,7 +53,8 @@ impl Route {
         .map_err(Error::system("create vxlan link", name))
     }
 
-    /// The settings of the VXLAN link with this name; `None` if it is missing or has learning enabled.
+    /// The settings of the VXLAN link with this name; `None` if it is missing or has learning
+    /// enabled.
     pub fn vxlan(&mut self, name: &str) -> Result<Option<Vxlan>> {
         match self.get(RouteNetlinkMessage::GetLink(by_name(name))) {
             Ok(answer) => Ok(answer.and_then(read)),

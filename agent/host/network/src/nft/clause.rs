@@ -1,4 +1,5 @@
-//! The parts of a rule: what is matched, what is done. Each has a text and an encoding as kernel expressions.
+//! The parts of a rule: what is matched, what is done. Each has a text and an encoding as kernel
+//! expressions.
 
 use std::fmt;
 
@@ -101,17 +102,20 @@ pub enum Clause {
     MarkOfFlow,
     /// The packet has no mark from here on.
     Unmark,
-    /// Packets that begin connections are tracked in the zone that a map has for the frame's sender.
+    /// Packets that begin connections are tracked in the zone that a map has for the frame's
+    /// sender.
     ZoneOfSender(&'static str),
     /// Translate the destination to a map's value for `address . protocol . port`.
     ToAddressAndPortOf(&'static str),
     /// Translate the destination to a map's value for `protocol . port`.
     ToPortOf(&'static str),
-    /// Translate the destination to a map's value for `address . random number below`; the port stays.
+    /// Translate the destination to a map's value for `address . random number below`; the port
+    /// stays.
     ToOneOfAddress(u32, &'static str),
     /// Translate the destination to a map's value for `protocol . port . random number below`.
     ToOneOfPort(u32, &'static str),
-    /// Translate the destination to a map's value for `address . protocol . port . random number below`.
+    /// Translate the destination to a map's value for
+    /// `address . protocol . port . random number below`.
     ToOneOfAddressAndPort(u32, &'static str),
     /// Translate the source to the address of the output link.
     Masquerade,

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use super::table::{Chain, Element, Set, Table, add_elements, delete_elements};
 use super::wire::Batch;
 
-/// The messages that turn the kernel's table `from` into `to`; empty if they are equal. If a difference can't be applied in place (a set's type, a chain's hook), they replace the whole table.
+/// The messages that turn the kernel's table `from` into `to`; empty if they are equal. If a
+/// difference can't be applied in place (a set's type, a chain's hook), they replace the whole
+/// table.
 pub(crate) fn delta(from: &Table, to: &Table) -> Batch<'static> {
     let chains = Difference::of(&from.chains, &to.chains);
     let shape = |table: &Table| {
@@ -26,7 +28,8 @@ pub(crate) fn delta(from: &Table, to: &Table) -> Batch<'static> {
     for chain in &chains.new {
         chain.create(&mut batch);
     }
-    // Delete elements first: a key may be deleted and added again, and elements may refer to chains.
+    // Delete elements first: a key may be deleted and added again, and elements may refer to
+    // chains.
     let both = || from.sets.iter().zip(&to.sets);
     for (old, new) in both() {
         delete_elements(&mut batch, old.name, without(old, new));
@@ -117,7 +120,8 @@ mod tests {
         }
     }
 
-    /// Small tables that have much in common: a set of ports, a map from ports to chains that are there, and rules.
+    /// Small tables that have much in common: a set of ports, a map from ports to chains that are
+    /// there, and rules.
     fn tables() -> impl Strategy<Value = Table> {
         let chains = btree_map(0..CHAINS.len(), 1..4u16, 0..4);
         let parts = (btree_set(1..9u16, 0..6), btree_set(1..9u16, 0..6), chains);

@@ -1,5 +1,5 @@
-//! The kernel's expressions that clauses are made of (`linux/netfilter/nf_tables.h`). Registers are counted in words of
-//! 4 bytes from 0.
+//! The kernel's expressions that clauses are made of (`linux/netfilter/nf_tables.h`). Registers are
+//! counted in words of 4 bytes from 0.
 
 use ipnet::IpNet;
 

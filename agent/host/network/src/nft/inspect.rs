@@ -26,7 +26,9 @@ impl Nft {
         })
     }
 
-    /// Whether the kernel holds this table: all elements and all rules in their order, and no others. What rules put into sets is left out, and so are chains and sets that other programs added.
+    /// Whether the kernel holds this table: all elements and all rules in their order, and no
+    /// others. What rules put into sets is left out, and so are chains and sets that other programs
+    /// added.
     pub fn holds(&mut self, table: &Table) -> Result<bool> {
         for _ in 0..TRIES {
             let before = self.generation()?;

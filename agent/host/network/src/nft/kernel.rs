@@ -42,8 +42,8 @@ impl Nft {
         self.commit("write", table.replace())
     }
 
-    /// Replaces our table by as much of this one as the kernel takes: elements that it refuses are taken out of `table`. Returns a
-    /// sentence on each of them.
+    /// Replaces our table by as much of this one as the kernel takes: elements that it refuses are
+    /// taken out of `table`. Returns a sentence on each of them.
     pub fn replace_most(&mut self, table: &mut Table) -> Result<Vec<String>> {
         let refused: Vec<(usize, Element, io::Error)> = {
             let (batch, singles) = table.replace_one_by_one();
@@ -133,8 +133,8 @@ impl Nft {
         self.is_found(Kind::GetTable, family, &question.bytes)
     }
 
-    /// Whether our table is there and knows this network. Tables are only ever replaced whole, so it then holds every
-    /// rule of it.
+    /// Whether our table is there and knows this network. Tables are only ever replaced whole, so
+    /// it then holds every rule of it.
     pub(crate) fn knows(&mut self, network: &Network) -> Result<bool> {
         let (set, elements) = Ruleset::markers_of(network);
         for element in &elements {
@@ -220,8 +220,9 @@ impl Nft {
         Err(failed(operation, &batch, subject, refusal))
     }
 
-    /// Sends a batch and returns what the kernel says of single messages, by their sequence numbers: a refusal, or none for an
-    /// acknowledgement. The kernel does all work and queues all answers before `send` returns.
+    /// Sends a batch and returns what the kernel says of single messages, by their sequence
+    /// numbers: a refusal, or none for an acknowledgement. The kernel does all work and queues all
+    /// answers before `send` returns.
     fn exchange(&mut self, batch: &Batch<'_>) -> io::Result<Vec<(u32, Option<io::Error>)>> {
         if batch.bytes.len() > 64 * 1024 {
             setsockopt(&self.socket, sockopt::SndBufForce, &(2 * batch.bytes.len()))?;

@@ -1,11 +1,13 @@
 //! Our tables: what they hold, how they are written to the kernel, how they read as text.
 //!
-//! - `ruleset` decides, purely, what is in `ip mini`: networks and endpoints become a [`table::Table`].
-//! - [`table`] and [`clause`] are a table's parts; each knows its text (as `nft list table` shows it, in `text`) and
-//!   its encoding (`linux/netfilter/nf_tables.h`, in `expression` for rules).
+//! - `ruleset` decides, purely, what is in `ip mini`: networks and endpoints become a
+//!   [`table::Table`].
+//! - [`table`] and [`clause`] are a table's parts; each knows its text (as `nft list table` shows
+//!   it, in `text`) and its encoding (`linux/netfilter/nf_tables.h`, in `expression` for rules).
 //! - `delta` is what changes one table into another, in one batch.
-//! - [`wire`] packs attributes and messages, `kernel` sends them in one atomic batch, `inspect` reads back whether
-//!   the kernel still holds what it was sent, `others` reads and changes other programs' tables.
+//! - [`wire`] packs attributes and messages, `kernel` sends them in one atomic batch, `inspect`
+//!   reads back whether the kernel still holds what it was sent, `others` reads and changes other
+//!   programs' tables.
 
 pub mod clause;
 mod delta;

@@ -1,4 +1,5 @@
-//! For tests: applies batches to tables without a kernel. As strict as the kernel about missing objects.
+//! For tests: applies batches to tables without a kernel. As strict as the kernel about missing
+//! objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,9 @@
 //! What the table says, as a pure function of the networks in use and their endpoints.
 //!
-//! Of a network of the cluster it holds only the ports that its endpoints publish on this host, and those of the resolver. What keeps such
-//! networks apart, and their way out, is in tables of their own ([`CLUSTER_TABLE`](super::table::CLUSTER_TABLE)). If one is encrypted, this table
-//! also drops packets to it that would leave unencrypted, from before its first endpoint is there.
+//! Of a network of the cluster it holds only the ports that its endpoints publish on this host, and
+//! those of the resolver. What keeps such networks apart, and their way out, is in tables of their
+//! own ([`CLUSTER_TABLE`](super::table::CLUSTER_TABLE)). If one is encrypted, this table also drops
+//! packets to it that would leave unencrypted, from before its first endpoint is there.
 //!
 //! | concern | where |
 //! |---|---|
@@ -28,8 +29,9 @@ use crate::protocol::Protocol;
 use crate::targets::targets;
 use crate::transport::ENCRYPTED_LINK;
 
-/// Where the resolver listens, on the gateway of each user-made network. Packets to port 53 are brought here, so that
-/// neither a name server of the host nor an endpoint that publishes port 53 stands in the way.
+/// Where the resolver listens, on the gateway of each user-made network. Packets to port 53 are
+/// brought here, so that neither a name server of the host nor an endpoint that publishes port 53
+/// stands in the way.
 pub(crate) const RESOLVER_PORT: u16 = 10053;
 
 pub(crate) const BRIDGES: &str = "bridges";
@@ -248,7 +250,8 @@ type Entries = BTreeMap<Vec<Datum>, Vec<Datum>>;
 /// The maps for the ports of one address, or for those of all addresses.
 #[derive(Default)]
 struct PortMaps {
-    /// The newest target of each port. Shared ports are here too, so that an endpoint that adds one meets a conflict, and rewrites the table.
+    /// The newest target of each port. Shared ports are here too, so that an endpoint that adds one
+    /// meets a conflict, and rewrites the table.
     newest: Entries,
     /// The numbered targets of the ports that have several.
     shared: Entries,
@@ -269,8 +272,8 @@ impl PortMaps {
         self.newest.extend(newest);
     }
 
-    /// One rule for each size, the largest first. If the random number is too high for a port, the lookup fails and the next rule draws
-    /// again, so all targets of a port are equally likely.
+    /// One rule for each size, the largest first. If the random number is too high for a port, the
+    /// lookup fails and the next rule draws again, so all targets of a port are equally likely.
     fn rules(&self, choose: impl Fn(u32) -> Clause) -> Vec<Vec<Clause>> {
         let sizes = self.sizes.iter().rev();
         sizes.map(|size| vec![choose(*size)]).collect()
@@ -311,7 +314,8 @@ pub(crate) struct PortElements {
 }
 
 impl PortElements {
-    /// The keys in both maps; they differ in their length, so none is taken for one of the other map.
+    /// The keys in both maps; they differ in their length, so none is taken for one of the other
+    /// map.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Vec<Datum>> {
         self.ports
             .iter()

@@ -44,7 +44,8 @@ pub struct Set {
     pub key: &'static [Type],
     /// Empty for a set, otherwise what the map's values are made of.
     pub value: &'static [Type],
-    /// Seconds after which elements that rules have added expire. Such a set starts empty, and only the kernel fills it.
+    /// Seconds after which elements that rules have added expire. Such a set starts empty, and only
+    /// the kernel fills it.
     pub timeout: Option<u32>,
     /// What is in it.
     pub elements: BTreeSet<Element>,
@@ -158,8 +159,9 @@ impl Table {
         self.replace_with(|batch, set| add_elements(batch, set.name, &set.elements))
     }
 
-    /// The same with a message for each element, since the kernel says of each message whether it refuses it. With the sequence
-    /// number of each such message: the index of the set and the element.
+    /// The same with a message for each element, since the kernel says of each message whether it
+    /// refuses it. With the sequence number of each such message: the index of the set and the
+    /// element.
     pub(super) fn replace_one_by_one(&self) -> (Batch<'static>, BTreeMap<u32, (usize, &Element)>) {
         let (mut singles, mut index) = (BTreeMap::new(), 0..);
         let batch = self.replace_with(|batch, set| {
@@ -259,7 +261,8 @@ fn elements_message<'a>(
 pub(super) const ENDS: u32 = 1;
 
 impl Element {
-    /// Appends the element to a message's list; a range is two, its beginning and what follows its end.
+    /// Appends the element to a message's list; a range is two, its beginning and what follows its
+    /// end.
     pub(crate) fn list(&self, list: &mut Attributes) {
         for (key, flags) in self.ends() {
             list.nest(1, |element| {
@@ -357,7 +360,8 @@ impl Type {
         }
     }
 
-    /// The number by which the `nft` tool knows the type (for listings alone; the kernel looks at that of verdicts only).
+    /// The number by which the `nft` tool knows the type (for listings alone; the kernel looks at
+    /// that of verdicts only).
     fn number(self, family: Family) -> u32 {
         match self {
             Type::Address | Type::Range if family == Family::Ip6 => 8,
@@ -424,8 +428,9 @@ impl Set {
                 a.put_u64(11, 1000 * u64::from(seconds));
             }
             a.put_u32(10, index as u32 + 1);
-            // For listings: what `nft` shall read in the host's byte order (`NFTNL_UDATA_SET_KEYBYTEORDER` and `..DATA..`), and of
-            // what types it shall take it to be (`NFTNL_UDATA_SET_KEY_TYPEOF` and `..DATA..`).
+            // For listings: what `nft` shall read in the host's byte order
+            // (`NFTNL_UDATA_SET_KEYBYTEORDER` and `..DATA..`), and of what types it shall take it
+            // to be (`NFTNL_UDATA_SET_KEY_TYPEOF` and `..DATA..`).
             let mut native = Vec::new();
             if self.key == [Type::Link] {
                 native.extend([[0, 4].as_slice(), &1u32.to_ne_bytes()].concat());

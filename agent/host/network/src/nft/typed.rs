@@ -1,4 +1,5 @@
-//! Types that the `nft` tool has no name for. They are declared with `typeof` and an expression, so that `nft` can parse its own listing.
+//! Types that the `nft` tool has no name for. They are declared with `typeof` and an expression, so
+//! that `nft` can parse its own listing.
 
 use super::table::{Set, Type};
 use super::wire::Family;

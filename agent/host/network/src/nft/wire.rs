@@ -163,7 +163,8 @@ impl<'a> Batch<'a> {
         batch
     }
 
-    /// Adds a message about the family; the first one asks to be acknowledged, which says that all took effect.
+    /// Adds a message about the family; the first one asks to be acknowledged, which says that all
+    /// took effect.
     pub(crate) fn push(
         &mut self,
         kind: Kind,

@@ -52,7 +52,8 @@ pub(crate) fn answer(question: &Message, zone: &Zone, turn: usize) -> Resolution
             }
         }
     }
-    // On an internal network, lookups by the host would leak data. A client may still use its own servers.
+    // On an internal network, lookups by the host would leak data. A client may still use its own
+    // servers.
     if zone.way_out || !zone.dns.is_empty() {
         Resolution::Forward
     } else {
@@ -117,7 +118,8 @@ fn respond(question: &Message) -> Message {
     response.metadata.recursion_desired = question.metadata.recursion_desired;
     response.metadata.recursion_available = true;
     response.metadata.authoritative = true;
-    // Only one question is answered, and repeating many could make the response larger than the query.
+    // Only one question is answered, and repeating many could make the response larger than the
+    // query.
     response.add_queries(question.queries.iter().take(1).cloned());
     if question.edns.is_some() {
         let mut edns = Edns::new();
@@ -139,7 +141,8 @@ fn reverse(name: &str) -> Option<Ipv4Addr> {
     Some(Ipv4Addr::new(a, b, c, d))
 }
 
-/// The IPv4 address that belongs to the IPv6 address in `f.4.2.0. ... .d.f.ip6.arpa`, if that is in the zone.
+/// The IPv4 address that belongs to the IPv6 address in `f.4.2.0. ... .d.f.ip6.arpa`, if that is in
+/// the zone.
 fn reverse_ipv6(name: &str, zone: &Zone) -> Option<Ipv4Addr> {
     let digits: Vec<&str> = name.strip_suffix(".ip6.arpa")?.split('.').collect();
     if digits.len() != 32 || digits.iter().any(|digit| digit.len() != 1) {

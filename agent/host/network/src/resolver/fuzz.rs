@@ -10,7 +10,8 @@ use super::answer::{Resolution, answer, pack, read_question};
 use super::relay::{answers, server_failure};
 use super::zone::Zone;
 
-/// Answers a question as a client on a network of two endpoints. Returns whether it is answered here, and not passed on.
+/// Answers a question as a client on a network of two endpoints. Returns whether it is answered
+/// here, and not passed on.
 ///
 /// # Panics
 /// When an answer is longer than the client takes, can't be read, or is one to another question.

@@ -1,15 +1,18 @@
 //! Names on user-made networks: one small server per host.
 //!
-//! It runs while a user-made network has endpoints and listens on each such network's gateway (the table brings port
-//! 53 to it). What it knows is read from the endpoint records and the file of shared names, which it watches; so it holds no state, and after a
-//! `kill -9` the monitors of containers have it started again, or the next connect or heal does.
+//! It runs while a user-made network has endpoints and listens on each such network's gateway (the
+//! table brings port 53 to it). What it knows is read from the endpoint records and the file of
+//! shared names, which it watches; so it holds no state, and after a `kill -9` the monitors of
+//! containers have it started again, or the next connect or heal does.
 //!
 //! - `zone`: which names and addresses an asking endpoint sees. Pure.
 //! - `shared`: the names on networks that hosts share, as the caller has written them.
 //! - `answer`: answers a query from a zone, or decides to forward it. Pure.
-//! - `upstream`: the servers that other questions are passed on to: the client's own name servers, or those of the host.
+//! - `upstream`: the servers that other questions are passed on to: the client's own name servers,
+//!   or those of the host.
 //! - `resolv_conf`: the host's own name servers.
-//! - `server`: the sockets and the loop; `tcp`: connections, one thread each; `relay`: UDP questions passed on.
+//! - `server`: the sockets and the loop; `tcp`: connections, one thread each; `relay`: UDP
+//!   questions passed on.
 
 mod answer;
 #[cfg(any(test, feature = "fuzz"))]

@@ -92,7 +92,8 @@ impl Relay {
                 if !answers(&buffer, &self.question) {
                     return Progress::Waiting;
                 }
-                // If a server fails or refuses, try the next one. The last server's response is returned.
+                // If a server fails or refuses, try the next one. The last server's response is
+                // returned.
                 let unable = matches!(buffer[3] & 0x0f, 2 | 4 | 5);
                 if unable && self.turn < self.upstream.servers.len() {
                     self.next(now)
@@ -119,8 +120,8 @@ impl Relay {
     }
 }
 
-/// Sends the question to the next server that can be sent to; a socket of its own for each, so that the kernel picks
-/// an unguessable port and lets through nothing but that server's answer.
+/// Sends the question to the next server that can be sent to; a socket of its own for each, so that
+/// the kernel picks an unguessable port and lets through nothing but that server's answer.
 fn ask_in_turn(question: &[u8], upstream: &Upstream, turn: &mut usize) -> Option<UdpSocket> {
     let servers = &upstream.servers;
     while *turn < servers.len() * ROUNDS {
@@ -135,7 +136,8 @@ fn ask_in_turn(question: &[u8], upstream: &Upstream, turn: &mut usize) -> Option
     None
 }
 
-/// Whether a datagram is the answer to this question: same id, marked as a response, the same question in it.
+/// Whether a datagram is the answer to this question: same id, marked as a response, the same
+/// question in it.
 pub(crate) fn answers(datagram: &[u8], question: &[u8]) -> bool {
     let (Some(head), Some(question_head)) = (datagram.get(..12), question.get(..12)) else {
         return false;

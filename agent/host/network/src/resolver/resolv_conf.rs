@@ -18,7 +18,8 @@ impl NameServers {
         NameServers::parse(&fs::read_to_string(RESOLV_CONF).unwrap_or_default())
     }
 
-    /// The `nameserver` lines. A zone (`fe80::1%eth0`) cannot be kept and such a server is left out.
+    /// The `nameserver` lines. A zone (`fe80::1%eth0`) cannot be kept and such a server is left
+    /// out.
     pub(crate) fn parse(text: &str) -> NameServers {
         let servers = text.lines().filter_map(|line| {
             let mut words = line.split_whitespace();
@@ -46,7 +47,8 @@ pub(crate) struct ResolvConf {
     path: PathBuf,
     seen: Option<SystemTime>,
     servers: NameServers,
-    /// Stands for the servers on the host's loopback, if this process is in another network namespace.
+    /// Stands for the servers on the host's loopback, if this process is in another network
+    /// namespace.
     loopback_proxy: Option<Ipv4Addr>,
 }
 

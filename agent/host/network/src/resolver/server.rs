@@ -75,7 +75,8 @@ impl Server {
             relays: Vec::new(),
             shared,
         };
-        // At the start, a failure to bind is returned to the caller. Later, binding is retried with every change.
+        // At the start, a failure to bind is returned to the caller. Later, binding is retried with
+        // every change.
         server.reload()?;
         Ok(server)
     }
@@ -184,7 +185,8 @@ impl Server {
             Ok(_) | Err(nix::errno::Errno::EINTR) => {}
             Err(errno) => return Err(Error::system("poll", "sockets")(errno)),
         }
-        // The watch comes first: a question that follows an endpoint's record is answered out of it.
+        // The watch comes first: a question that follows an endpoint's record is answered out of
+        // it.
         let ready = descriptors
             .iter()
             .map(|d| d.any().unwrap_or(false))

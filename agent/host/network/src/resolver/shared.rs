@@ -1,4 +1,5 @@
-//! Names on networks that this host shares with others. The caller writes them into one file, which the server watches.
+//! Names on networks that this host shares with others. The caller writes them into one file, which
+//! the server watches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -20,7 +21,8 @@ pub struct NetworkNames {
     pub network: String,
     /// Its whole range. Reverse lookups in it are never forwarded.
     pub subnet: Ipv4Net,
-    /// The addresses of each name, in lower case. One that has none is known, and nothing serves it now.
+    /// The addresses of each name, in lower case. One that has none is known, and nothing serves it
+    /// now.
     pub names: BTreeMap<String, BTreeSet<Ipv4Addr>>,
     /// The name of each address.
     pub addresses: BTreeMap<Ipv4Addr, String>,

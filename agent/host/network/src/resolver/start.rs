@@ -18,8 +18,9 @@ use crate::error::{Error, Result};
 use crate::model::Endpoint;
 use crate::state::{State, make_dir};
 
-/// Serves names for the user-made networks of `run_root` until the last endpoint is gone, or returns at once if another process does. It is
-/// to be started [in the background](sys::background).
+/// Serves names for the user-made networks of `run_root` until the last endpoint is gone, or
+/// returns at once if another process does. It is to be started [in the
+/// background](sys::background).
 ///
 /// `rootless` says that this process is in the private network namespace of an ordinary user.
 pub fn serve(run_root: &Path, rootless: bool) -> Result<()> {
@@ -55,12 +56,14 @@ fn only_one(state: &State) -> Result<Option<Lock>> {
         .map_err(Error::system("lock", path.display()))
 }
 
-/// How long a resolver may take to start, or to learn of a new endpoint. That can be seconds on a slow or busy machine. A resolver that can't start reports it at once.
+/// How long a resolver may take to start, or to learn of a new endpoint. That can be seconds on a
+/// slow or busy machine. A resolver that can't start reports it at once.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// The longest timeout of one query. It must exceed the response time of a busy resolver.
 const LONGEST_WAIT: Duration = Duration::from_secs(3);
 
-/// Queries the server until it knows this endpoint, and starts it if necessary. Also returns if the endpoint is released meanwhile.
+/// Queries the server until it knows this endpoint, and starts it if necessary. Also returns if the
+/// endpoint is released meanwhile.
 pub(crate) fn ensure(command: &[OsString], state: &State, endpoint: &Endpoint) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     let failed = |reason: String| Error::Resolver {
@@ -75,7 +78,8 @@ pub(crate) fn ensure(command: &[OsString], state: &State, endpoint: &Endpoint) -
                 endpoint.gateway
             )));
         }
-        // If the lock is free, no server runs. It is released at once; if several servers start, one wins.
+        // If the lock is free, no server runs. It is released at once; if several servers start,
+        // one wins.
         if only_one(state)?.is_some() {
             start(command).map_err(failed)?;
         } else {

@@ -1,4 +1,5 @@
-//! Questions over TCP (RFC 7766): a thread for each connection, with a bound on how long and how many.
+//! Questions over TCP (RFC 7766): a thread for each connection, with a bound on how long and how
+//! many.
 
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream, UdpSocket};

@@ -19,15 +19,17 @@ const PORT: u16 = 53;
 pub(crate) struct Upstream {
     /// In the order in which they are asked.
     pub(crate) servers: Vec<IpAddr>,
-    /// The client's network namespace where the servers are the client's own: they may be on a network that the host does
-    /// not reach, or be the client itself.
+    /// The client's network namespace where the servers are the client's own: they may be on a
+    /// network that the host does not reach, or be the client itself.
     pub(crate) netns: Option<u64>,
-    /// Whether the client has a way out, so that the host may ask servers in its place that need IPv6.
+    /// Whether the client has a way out, so that the host may ask servers in its place that need
+    /// IPv6.
     way_out: bool,
 }
 
 impl Upstream {
-    /// The client's own servers, or else the host's. One of our gateways in the list stands for the host's servers.
+    /// The client's own servers, or else the host's. One of our gateways in the list stands for the
+    /// host's servers.
     pub(crate) fn of(zone: &Zone, is_ours: impl Fn(&IpAddr) -> bool, host: Vec<IpAddr>) -> Self {
         let without_ours = |mut servers: Vec<IpAddr>| {
             servers.retain(|server| !is_ours(server));
@@ -69,8 +71,8 @@ impl Upstream {
         })
     }
 
-    /// Endpoints of this host's own networks have no IPv6, and the host may have: it stands in for them, as it does for what
-    /// they send by IPv4.
+    /// Endpoints of this host's own networks have no IPv6, and the host may have: it stands in for
+    /// them, as it does for what they send by IPv4.
     fn reach<T: Send>(
         &self,
         server: IpAddr,
@@ -94,7 +96,8 @@ fn has_no_route(error: &io::Error) -> bool {
     )
 }
 
-/// Caches a process of each namespace. The namespace itself is not kept open, because that would keep its links alive.
+/// Caches a process of each namespace. The namespace itself is not kept open, because that would
+/// keep its links alive.
 static SEEN: Mutex<BTreeMap<u64, u32>> = Mutex::new(BTreeMap::new());
 const MOST_SEEN: usize = 4096;
 

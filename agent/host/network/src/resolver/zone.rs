@@ -11,7 +11,8 @@ use crate::networks::DEFAULT_NETWORK;
 
 use super::shared::{NetworkNames, SharedNames};
 
-/// The endpoints of every user-made network, and the names of those networks that are shared with other hosts.
+/// The endpoints of every user-made network, and the names of those networks that are shared with
+/// other hosts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Directory {
     endpoints: Vec<Endpoint>,
@@ -22,8 +23,8 @@ pub(crate) struct Directory {
 /// What one client is told.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Zone {
-    /// Lower-case names of endpoints of this host, with and without the network's name behind them; without those that
-    /// are known of all hosts.
+    /// Lower-case names of endpoints of this host, with and without the network's name behind them;
+    /// without those that are known of all hosts.
     pub(crate) names: BTreeMap<String, BTreeSet<Ipv4Addr>>,
     /// The name of each address of this host's endpoints.
     pub(crate) addresses: BTreeMap<Ipv4Addr, String>,
@@ -35,7 +36,8 @@ pub(crate) struct Zone {
     pub(crate) subnets: Vec<Ipv4Net>,
     /// Whether other names may be looked up outside.
     pub(crate) way_out: bool,
-    /// The client's own name servers for other names, and the network namespace from which it reaches them.
+    /// The client's own name servers for other names, and the network namespace from which it
+    /// reaches them.
     pub(crate) dns: Vec<IpAddr>,
     pub(crate) netns: u64,
 }
@@ -69,7 +71,10 @@ impl Directory {
         self.endpoints.iter().map(|e| e.netns).collect()
     }
 
-    /// The zone for a client that queries `gateway`: the names of all its networks; for the host itself, those of the gateway's network. Other machines that route to the gateway see nothing. `is_own` says whether an address is the host's: on some networks, its queries from a gateway address are masqueraded.
+    /// The zone for a client that queries `gateway`: the names of all its networks; for the host
+    /// itself, those of the gateway's network. Other machines that route to the gateway see
+    /// nothing. `is_own` says whether an address is the host's: on some networks, its queries from
+    /// a gateway address are masqueraded.
     pub(crate) fn zone(
         &self,
         gateway: Ipv4Addr,
@@ -150,7 +155,8 @@ impl Zone {
             }
             let long = format!("{name}.{network}");
             own.get_or_insert_with(|| long.clone());
-            // A shared name has the addresses on all hosts; the local ones alone would be incomplete.
+            // A shared name has the addresses on all hosts; the local ones alone would be
+            // incomplete.
             if shared.is_some_and(|shared| shared.names.contains_key(&name)) {
                 continue;
             }

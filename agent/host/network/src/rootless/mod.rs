@@ -1,8 +1,9 @@
 //! The networks of an ordinary user, who may not change the host's.
 //!
-//! Bridges, nftables and the resolver are in a private network namespace of that user. The calling process stays in the host's: each
-//! operation that changes the kernel's state runs on a thread that enters the private one. A background process, the [uplink], connects
-//! the two while there are endpoints.
+//! Bridges, nftables and the resolver are in a private network namespace of that user. The calling
+//! process stays in the host's: each operation that changes the kernel's state runs on a thread
+//! that enters the private one. A background process, the [uplink], connects the two while there
+//! are endpoints.
 
 mod relay;
 mod slirp;
@@ -34,8 +35,8 @@ pub(crate) struct Rootless {
 }
 
 impl Networks {
-    /// Keeps all networks in the network namespace that is mounted at `netns`. `uplink` is the command that calls
-    /// [`serve_uplink`](Self::serve_uplink) in the background.
+    /// Keeps all networks in the network namespace that is mounted at `netns`. `uplink` is the
+    /// command that calls [`serve_uplink`](Self::serve_uplink) in the background.
     pub fn rootless(mut self, netns: PathBuf, uplink: Vec<OsString>) -> Networks {
         let networks = self.clone();
         self.rootless = Some(Arc::new(Rootless {
@@ -46,8 +47,8 @@ impl Networks {
         self
     }
 
-    /// Connects the private network namespace to the host until the last endpoint is gone. It is to be started
-    /// [in the background](sys::background).
+    /// Connects the private network namespace to the host until the last endpoint is gone. It is to
+    /// be started [in the background](sys::background).
     ///
     /// # Errors
     /// If these are not the networks of an ordinary user, or slirp4netns can't be started.
@@ -72,7 +73,8 @@ impl Rootless {
         done
     }
 
-    /// [`Networks::connect`], which also fails if the endpoint has no way out, or its ports can't be published.
+    /// [`Networks::connect`], which also fails if the endpoint has no way out, or its ports can't
+    /// be published.
     pub(crate) fn connect(&self, spec: &EndpointSpec<'_>) -> Result<Attachment> {
         let attachment = self.enter(|networks| networks.connect(spec))?;
         let updated = self.update_uplink().and_then(|problems| {
@@ -106,8 +108,8 @@ impl Rootless {
     }
 }
 
-/// Lets the uplink bind a port that these sockets reserve, and returns those that may stay open. A UDP socket would take a share of the
-/// datagrams, so it is closed.
+/// Lets the uplink bind a port that these sockets reserve, and returns those that may stay open. A
+/// UDP socket would take a share of the datagrams, so it is closed.
 pub(crate) fn share_with_uplink(sockets: Vec<OwnedFd>, protocol: Protocol) -> Result<Vec<OwnedFd>> {
     if protocol == Protocol::Udp {
         return Ok(Vec::new());

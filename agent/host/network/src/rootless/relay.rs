@@ -1,7 +1,8 @@
 //! Relays the published ports of the host to endpoints in the private network namespace.
 //!
-//! A socket belongs to the namespace in which it was created. So the caller binds the ports, and a thread that has entered the private
-//! namespace runs the [`Proxy`]. An endpoint sees its gateway as the client.
+//! A socket belongs to the namespace in which it was created. So the caller binds the ports, and a
+//! thread that has entered the private namespace runs the [`Proxy`]. An endpoint sees its gateway
+//! as the client.
 
 use std::collections::BTreeMap;
 use std::fs::File;

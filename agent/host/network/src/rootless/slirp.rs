@@ -1,4 +1,5 @@
-//! slirp4netns(1): a network stack in user space. It turns the packets that leave the private namespace into ordinary sockets of the host.
+//! slirp4netns(1): a network stack in user space. It turns the packets that leave the private
+//! namespace into ordinary sockets of the host.
 
 use std::fs::File;
 use std::io::{self, PipeWriter, Read};

@@ -1,7 +1,11 @@
-//! The uplink: a background process that connects the private network namespace to the host. It runs [slirp4netns](super::slirp) for the
-//! way out, and the [relay](super::relay) of published ports.
+//! The uplink: a background process that connects the private network namespace to the host. It
+//! runs [slirp4netns](super::slirp) for the way out, and the [relay](super::relay) of published
+//! ports.
 //!
-//! The endpoints' records say what it has to do. A process that has changed them connects to its socket: the uplink reads them again and answers with the ports that it can't publish. If there are no endpoints, it removes the socket and exits. Clients take turns, so none meets an uplink that is about to exit.
+//! The endpoints' records say what it has to do. A process that has changed them connects to its
+//! socket: the uplink reads them again and answers with the ports that it can't publish. If there
+//! are no endpoints, it removes the socket and exits. Clients take turns, so none meets an uplink
+//! that is about to exit.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -127,7 +131,8 @@ fn is_needed(state: &State) -> Result<bool> {
     Ok(!state.endpoints()?.is_empty() || !state.lingering()?.is_empty())
 }
 
-/// The socket is named through this descriptor, because its path may be too long for a socket address.
+/// The socket is named through this descriptor, because its path may be too long for a socket
+/// address.
 fn open_run_directory(state: &State) -> Result<File> {
     make_dir(state.run_dir())?;
     open(state.run_dir())

@@ -1,9 +1,10 @@
-//! IPv6 on networks that hosts share mirrors IPv4. On a network that has IPv6, each IPv4 address has an IPv6 address that ends in the same
-//! 32 bits, after the network's prefix. So slices, virtual addresses, routes and tables of IPv6 follow from those of IPv4, and need no messages.
+//! IPv6 on networks that hosts share mirrors IPv4. On a network that has IPv6, each IPv4 address
+//! has an IPv6 address that ends in the same 32 bits, after the network's prefix. So slices,
+//! virtual addresses, routes and tables of IPv6 follow from those of IPv4, and need no messages.
 //! Pure.
 //!
-//! Hosts carry each other's packets over IPv4 only. To be next hops, and sources of what they send themselves, they have
-//! such IPv6 addresses too, with a prefix that is the same in every cluster.
+//! Hosts carry each other's packets over IPv4 only. To be next hops, and sources of what they send
+//! themselves, they have such IPv6 addresses too, with a prefix that is the same in every cluster.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -158,7 +159,8 @@ impl Mirror {
         }
     }
 
-    /// The entries for the links to other hosts. Forwarding entries are for both families, and have no mirror.
+    /// The entries for the links to other hosts. Forwarding entries are for both families, and have
+    /// no mirror.
     pub(crate) fn entries(&self, entries: &BTreeSet<Entry>) -> BTreeSet<Entry> {
         let mirrored = entries.iter().filter_map(|entry| match *entry {
             Entry::Neighbour(_, Neighbour::Fdb(..)) => None,

@@ -1,7 +1,8 @@
 //! The encrypted transport: a WireGuard tunnel, and the VXLAN link within it.
 //!
-//! The VXLAN link is bound to the tunnel: its frames leave by that or not at all, whatever the routes say. When the tunnel's link is deleted, the
-//! kernel deletes the VXLAN link too, and the routes by it.
+//! The VXLAN link is bound to the tunnel: its frames leave by that or not at all, whatever the
+//! routes say. When the tunnel's link is deleted, the kernel deletes the VXLAN link too, and the
+//! routes by it.
 
 use network::transport::{ENCRYPTED_LINK, TUNNEL_LINK, tunnel_mtu};
 
@@ -64,7 +65,8 @@ impl Links {
         Ok(())
     }
 
-    /// Whether the links of the encrypted transport are there if they are needed, and as large as they can be.
+    /// Whether the links of the encrypted transport are there if they are needed, and as large as
+    /// they can be.
     pub(super) fn is_encryption_current(
         &mut self,
         programmed: &Programmed,

@@ -1,7 +1,10 @@
-//! The links of the fabric: a VXLAN link, and another one within the tunnel if a network is encrypted; the [entries](plan) for them in the kernel's
-//! tables; the bridges of networks that have endpoints here, and the kernel's settings for routing between them.
+//! The links of the fabric: a VXLAN link, and another one within the tunnel if a network is
+//! encrypted; the [entries](plan) for them in the kernel's tables; the bridges of networks that
+//! have endpoints here, and the kernel's settings for routing between them.
 //!
-//! Entries are replaced, never deleted and recreated, so packets in flight are not affected. The programmed state is remembered, so only differences are sent. [`Links::resync`] checks everything.
+//! Entries are replaced, never deleted and recreated, so packets in flight are not affected. The
+//! programmed state is remembered, so only differences are sent. [`Links::resync`] checks
+//! everything.
 
 mod encrypted;
 pub(crate) mod plan;
@@ -103,10 +106,11 @@ impl Links {
         })
     }
 
-    /// Programs the links for a fabric. What was programmed before and has not changed is not checked, unless a link is
-    /// missing. Returns warnings for people, one sentence each.
+    /// Programs the links for a fabric. What was programmed before and has not changed is not
+    /// checked, unless a link is missing. Returns warnings for people, one sentence each.
     ///
-    /// A failure that concerns one network or one host is one of the [problems](Self::problems), and does not stop the rest.
+    /// A failure that concerns one network or one host is one of the [problems](Self::problems),
+    /// and does not stop the rest.
     pub(crate) fn program(&mut self, fabric: &Fabric) -> Result<Vec<String>> {
         // After an error the state is unknown, and found out by the next call.
         let programmed = match self.programmed.take() {
@@ -167,7 +171,8 @@ impl Links {
         self.program(fabric)
     }
 
-    /// The networks that are not routed, since this host uses their ranges for something else; none while that is not known.
+    /// The networks that are not routed, since this host uses their ranges for something else; none
+    /// while that is not known.
     pub(crate) fn refused(&self) -> Option<BTreeSet<String>> {
         let refused = self.programmed.as_ref()?.refused.iter();
         Some(refused.map(|(id, _)| id.clone()).collect())
@@ -185,7 +190,8 @@ impl Links {
         all.collect()
     }
 
-    /// Takes this host out of the fabric. The definitions of networks stay, and bridges while they have endpoints.
+    /// Takes this host out of the fabric. The definitions of networks stay, and bridges while they
+    /// have endpoints.
     pub(crate) fn remove(&mut self) -> Result<()> {
         self.programmed = None;
         let rules = self.route.rules()?;
@@ -222,7 +228,8 @@ impl Links {
         Ok(true)
     }
 
-    /// Sets up the plain VXLAN link, the bridges and the host's settings, and reads the entries that are there.
+    /// Sets up the plain VXLAN link, the bridges and the host's settings, and reads the entries
+    /// that are there.
     fn find(&mut self, fabric: &Fabric) -> Result<Programmed> {
         let underlay = self.underlay(fabric.own.address)?;
         let own = fabric.own.address;
@@ -271,7 +278,8 @@ impl Links {
         Ok(neighbours.chain(routes).collect())
     }
 
-    /// When networks or this host's slices have changed: updates the slices, and refuses networks that this host can't route.
+    /// When networks or this host's slices have changed: updates the slices, and refuses networks
+    /// that this host can't route.
     fn update_slices(&mut self, mut programmed: Programmed, fabric: &Fabric) -> Result<Programmed> {
         let slices = plan::slices(fabric, fabric.own.number);
         if programmed.checked != slices {
@@ -284,7 +292,8 @@ impl Links {
         Ok(programmed)
     }
 
-    /// The link that carries packets between hosts: it has the host's address, or else the default route.
+    /// The link that carries packets between hosts: it has the host's address, or else the default
+    /// route.
     fn underlay(&mut self, address: Ipv4Addr) -> Result<Underlay> {
         let mut ours = Vec::new();
         for transport in Transport::ALL {

@@ -17,8 +17,9 @@ use network::transport::Transport;
 
 use crate::model::{Fabric, Host};
 
-/// The upper bits of the mark of packets that must return through a host. The next bit selects encryption, and the rest is the host's
-/// number. The mark is also the number of that host's routing table.
+/// The upper bits of the mark of packets that must return through a host. The next bit selects
+/// encryption, and the rest is the host's number. The mark is also the number of that host's
+/// routing table.
 pub(crate) const RETURN_MARK: u32 = 0x6d00_0000;
 /// The bits that tell such a mark from others.
 pub(crate) const RETURN_MASK: u32 = 0xffe0_0000;
@@ -27,7 +28,8 @@ const ENCRYPTED: u32 = 0x0010_0000;
 /// The bits that tell the marks of one transport from others.
 pub(crate) const TRANSPORT_MASK: u32 = RETURN_MASK | ENCRYPTED;
 
-// Priorities of rules: before every table but that of the host's own addresses, before VRFs (1000) and what VPNs add (5200 and above).
+// Priorities of rules: before every table but that of the host's own addresses, before VRFs (1000)
+// and what VPNs add (5200 and above).
 const SKIP_UNMARKED: u32 = 900;
 const BY_MARK: u32 = 901;
 const SKIPPED_TO: u32 = 902;
@@ -62,7 +64,8 @@ impl LinkIndexes {
     }
 }
 
-/// The mark of packets that are to go back by the host of this number, and the number of its routing table.
+/// The mark of packets that are to go back by the host of this number, and the number of its
+/// routing table.
 pub(crate) fn return_mark(transport: Transport, host: u32) -> u32 {
     return_marks(transport) | host & !TRANSPORT_MASK
 }
@@ -156,8 +159,8 @@ fn rule(priority: u32, mark: Option<(u32, u32)>, action: Action) -> Rule {
     }
 }
 
-/// The requests that turn the entries that were found into those that are wanted. Additions come before removals: a route that changes its
-/// next hop is never missing.
+/// The requests that turn the entries that were found into those that are wanted. Additions come
+/// before removals: a route that changes its next hop is never missing.
 pub(crate) fn changes(
     wanted: &BTreeSet<Entry>,
     found: &BTreeSet<Entry>,
@@ -195,8 +198,8 @@ pub(crate) fn slices(fabric: &Fabric, host: u32) -> BTreeMap<String, Vec<Ipv4Net
         .collect()
 }
 
-/// The networks whose range this host uses for something else: their IDs, each with a sentence for people. Networks that have endpoints `here` were
-/// checked when those came.
+/// The networks whose range this host uses for something else: their IDs, each with a sentence for
+/// people. Networks that have endpoints `here` were checked when those came.
 pub(crate) fn overlaps(
     fabric: &Fabric,
     here: &BTreeSet<String>,

@@ -59,7 +59,8 @@ fn entries_of_hosts_and_slices() {
     }
     let own = [("10.20.1.0/24", 1)];
     check(&fabric(&own, &[]), &[], &[]);
-    // Nothing for the host itself, for a host that isn't known, and for a network that can't be routed.
+    // Nothing for the host itself, for a host that isn't known, and for a network that can't be
+    // routed.
     check(&fabric(&own, &[1]), &[], &[]);
     let rules = [
         "900: not from all fwmark 0x6d000000/0xffe00000 goto 902",

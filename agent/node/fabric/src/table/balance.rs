@@ -63,7 +63,8 @@ impl Balance {
             (key, targets.collect::<Vec<_>>())
         });
         let ports: Vec<_> = ports.collect();
-        // If a host reaches its own endpoints through another host, packets would return with its own source.
+        // If a host reaches its own endpoints through another host, packets would return with its
+        // own source.
         let backends = fabric.services.values().flat_map(|s| s.backends.values());
         let itself = backends.flat_map(|backend| {
             let host = fabric.peers.get(&backend.host).map(|host| host.address);

@@ -145,9 +145,10 @@ pub(super) fn untrack_incoming(own: Ipv4Addr) -> Vec<Clause> {
     ]
 }
 
-/// Only hosts may send our VXLAN packets, whatever the firewall allows: any other sender could enter every unencrypted network. The
-/// kernel decapsulates packets to any local address, broadcasts too, so all are covered. Other VXLAN, such as Docker Swarm's, passes
-/// unless an endpoint sends it.
+/// Only hosts may send our VXLAN packets, whatever the firewall allows: any other sender could
+/// enter every unencrypted network. The kernel decapsulates packets to any local address,
+/// broadcasts too, so all are covered. Other VXLAN, such as Docker Swarm's, passes unless an
+/// endpoint sends it.
 pub(super) fn drop_vxlan_of_strangers(fabric: &Fabric) -> Vec<Vec<Clause>> {
     let [port, id] = our_vxlan();
     let mut rules = vec![
@@ -164,7 +165,8 @@ pub(super) fn drop_vxlan_of_strangers(fabric: &Fabric) -> Vec<Vec<Clause>> {
     rules
 }
 
-/// An endpoint's packets would get this host's source, so drop other VXLAN to known hosts, and ours to any outside address.
+/// An endpoint's packets would get this host's source, so drop other VXLAN to known hosts, and ours
+/// to any outside address.
 pub(super) fn drop_forwarded_vxlan() -> [Vec<Clause>; 2] {
     let [port, id] = our_vxlan();
     let to_hosts = vec![
@@ -277,7 +279,8 @@ fn balancing() -> [Chain; 2] {
     ]
 }
 
-/// During a change, a packet may still use the old backend count. It then falls back to the first backend.
+/// During a change, a packet may still use the old backend count. It then falls back to the first
+/// backend.
 fn choose_one_of(name: String, of: usize, to_one_of: fn(u32) -> Clause) -> Chain {
     let mut rules = vec![vec![to_one_of(of as u32)]];
     if of > 1 {
@@ -299,8 +302,8 @@ fn drop_to_departed() -> Vec<Clause> {
     vec![Clause::New, Clause::DestinationIn(DEPARTED), Clause::Drop]
 }
 
-/// Several CPUs run these rules at once. The sets are read in the opposite order of writing, so a port that one CPU is adding to both
-/// never looks to another like a port whose shield is over.
+/// Several CPUs run these rules at once. The sets are read in the opposite order of writing, so a
+/// port that one CPU is adding to both never looks to another like a port whose shield is over.
 fn shield() -> Chain {
     let rules = vec![
         vec![
@@ -433,8 +436,8 @@ pub(super) fn neighbours() -> Vec<Clause> {
     vec![Clause::Untracked, Clause::Accept]
 }
 
-/// IPv6 only: the client may be the backend's own host, using an address that other hosts don't know. It would deliver the reply
-/// locally instead of sending it back.
+/// IPv6 only: the client may be the backend's own host, using an address that other hosts don't
+/// know. It would deliver the reply locally instead of sending it back.
 pub(super) fn masquerade_forwarded(fabric: &Fabric) -> Vec<Vec<Clause>> {
     let mut rules = vec![vec![Clause::SourceIn(SUBNETS), Clause::Accept]];
     rules.extend(transports(fabric).map(|transport| {

@@ -1,4 +1,5 @@
-//! The table `ip mini-cluster`, as a pure function of the fabric; and `ip6 mini-cluster`, which mirrors it.
+//! The table `ip mini-cluster`, as a pure function of the fabric; and `ip6 mini-cluster`, which
+//! mirrors it.
 //!
 //! | concern | where |
 //! |---|---|
@@ -18,11 +19,13 @@
 //! | a reply loses its mark when it leaves | `leave` |
 //! | an endpoint that reaches itself, 127.0.0.1, the way out | `postrouting` |
 //!
-//! IPv6 adds two concerns: neighbour discovery passes (`arrive`); and a host masquerades outside requests that it forwards to
-//! another host (`postrouting`), because it can't tell which clients are hosts too.
+//! IPv6 adds two concerns: neighbour discovery passes (`arrive`); and a host masquerades outside
+//! requests that it forwards to another host (`postrouting`), because it can't tell which clients
+//! are hosts too.
 //!
-//! Rules are the same for one service and for thousands: backends are elements of maps, and a change of them is a few
-//! elements. A map's key ends in the number of a backend among those of its service, which a rule draws.
+//! Rules are the same for one service and for thousands: backends are elements of maps, and a
+//! change of them is a few elements. A map's key ends in the number of a backend among those of its
+//! service, which a rule draws.
 
 mod balance;
 mod chains;
@@ -85,10 +88,12 @@ const REFUSING: &str = "refusing";
 const SHIELDED: &str = "shielded";
 const DEPARTED: &str = "departed";
 
-/// Seconds for which a backend's refusals are kept from clients: longer than it takes until it is withdrawn everywhere.
+/// Seconds for which a backend's refusals are kept from clients: longer than it takes until it is
+/// withdrawn everywhere.
 const SHIELD: u32 = 2;
-/// Seconds after the first refusal until refusals are hidden again. In between they pass, so clients of a closed port see one when they
-/// retry after 1 and 3 s. A longer time would expose a backend that refused during startup and dies soon after.
+/// Seconds after the first refusal until refusals are hidden again. In between they pass, so
+/// clients of a closed port see one when they retry after 1 and 3 s. A longer time would expose a
+/// backend that refused during startup and dies soon after.
 const UNSHIELDED: u32 = 5;
 
 /// The table for this fabric, and for addresses of this host whose backends died a moment ago.

@@ -70,8 +70,8 @@ pub(crate) fn service(
     }
 }
 
-/// Host 1 of three, with a network that has a way out and one that has none: a service with tasks on each host, one on
-/// host 1 that drains; and one with none at all.
+/// Host 1 of three, with a network that has a way out and one that has none: a service with tasks
+/// on each host, one on host 1 that drains; and one with none at all.
 pub(crate) fn three_hosts() -> Fabric {
     let web = service(
         &[("front", "10.20.0.3")],

@@ -11,7 +11,8 @@ use hyper::client::conn::http1;
 use super::record::Record;
 use crate::upload::{Progress, Upload};
 
-/// The body of a response. At its end the connection to the task is free for the next request, and the request is logged.
+/// The body of a response. At its end the connection to the task is free for the next request, and
+/// the request is logged.
 #[derive(Debug)]
 pub(crate) struct Download {
     content: Content,

@@ -31,7 +31,8 @@ pub(crate) enum Failure {
     NoTask,
     /// No task is reachable.
     Unreachable,
-    /// The connection broke before a response came, and the request can't be retried or has no retries left.
+    /// The connection broke before a response came, and the request can't be retried or has no
+    /// retries left.
     Broken,
     /// No response in time.
     Late,
@@ -50,8 +51,8 @@ thread_local! {
     static TURN: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Tries tasks in turn until one answers or the route's timeout expires. `next_target` returns the current target, because the tasks may
-/// have changed since the first try.
+/// Tries tasks in turn until one answers or the route's timeout expires. `next_target` returns the
+/// current target, because the tasks may have changed since the first try.
 pub(crate) async fn exchange(
     target: &Arc<Target>,
     next_target: impl Fn(&mut Record) -> Arc<Target>,
@@ -141,7 +142,8 @@ async fn attempts(
                             (Some(unsent), _) => {
                                 request = unsent;
                                 if used {
-                                    // The connection was closed while idle, so this try doesn't count.
+                                    // The connection was closed while idle, so this try doesn't
+                                    // count.
                                     record.tries -= 1;
                                     continue;
                                 }

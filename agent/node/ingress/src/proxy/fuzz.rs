@@ -25,7 +25,8 @@ use crate::server::connection::reader;
 /// The client's address.
 const CLIENT: &str = "192.0.2.7";
 
-/// Reads what a client sends, as a published port does. Returns whether any request would be forwarded.
+/// Reads what a client sends, as a published port does. Returns whether any request would be
+/// forwarded.
 ///
 /// # Panics
 /// If a client could send a task headers that only a proxy may set, or smuggle a request.

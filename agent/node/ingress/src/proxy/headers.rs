@@ -17,7 +17,8 @@ pub(crate) fn is_idempotent(method: &Method) -> bool {
     )
 }
 
-/// The protocol that a request upgrades to, if any. Never HTTP/2: later requests would bypass the route's rules.
+/// The protocol that a request upgrades to, if any. Never HTTP/2: later requests would bypass the
+/// route's rules.
 pub(crate) fn upgrade(version: Version, headers: &HeaderMap) -> Option<HeaderValue> {
     if version != Version::HTTP_11 || !lists(headers, "upgrade") {
         return None;
@@ -42,8 +43,8 @@ fn lists(headers: &HeaderMap, wanted: &str) -> bool {
     })
 }
 
-/// Whether a body has a transfer coding besides `chunked`, or that one twice (RFC 9112, 6.1). `Transfer-Encoding` is not passed on, so
-/// the receiver couldn't decode such a body.
+/// Whether a body has a transfer coding besides `chunked`, or that one twice (RFC 9112, 6.1).
+/// `Transfer-Encoding` is not passed on, so the receiver couldn't decode such a body.
 pub(crate) fn is_coded(headers: &HeaderMap) -> bool {
     let mut codings = headers.get_all(TRANSFER_ENCODING).iter();
     codings
@@ -52,8 +53,8 @@ pub(crate) fn is_coded(headers: &HeaderMap) -> bool {
         || codings.next().is_some()
 }
 
-/// Removes hop-by-hop headers and those that `Connection` lists, except a few that a client must not be able to hide from a
-/// task.
+/// Removes hop-by-hop headers and those that `Connection` lists, except a few that a client must
+/// not be able to hide from a task.
 fn strip_hop(headers: &mut HeaderMap) {
     if let Some(listed) = headers.get(CONNECTION) {
         // Nearly all messages have just `close` or `keep-alive`.
@@ -96,7 +97,8 @@ pub(crate) struct Origin<'a> {
     pub(crate) host: &'a HeaderValue,
 }
 
-/// Rewrites a client's headers for the request to a task. `trailers`: whether the task may send some.
+/// Rewrites a client's headers for the request to a task. `trailers`: whether the task may send
+/// some.
 pub(crate) fn to_backend(headers: &mut HeaderMap, origin: &Origin<'_>, trailers: bool) {
     strip_hop(headers);
     let wants_trailers = headers.remove(TE).is_some_and(|te| {
@@ -130,8 +132,8 @@ pub(crate) fn to_backend(headers: &mut HeaderMap, origin: &Origin<'_>, trailers:
     headers.insert(HOST, origin.host.clone());
 }
 
-/// Whether a client's header may be forwarded. CGI, WSGI, Rack and PHP map `x-real-ip`, `x_real_ip` and `x.real.ip` to one variable, so all
-/// spellings are blocked together.
+/// Whether a client's header may be forwarded. CGI, WSGI, Rack and PHP map `x-real-ip`, `x_real_ip`
+/// and `x.real.ip` to one variable, so all spellings are blocked together.
 fn may_pass(name: &str) -> bool {
     let is_odd = |letter: char| !letter.is_ascii_alphanumeric() && letter != '-';
     if name.contains(is_odd) {
@@ -145,8 +147,8 @@ fn may_pass(name: &str) -> bool {
     match name {
         // The ingress adds the client to it.
         "x-forwarded-for" => true,
-        // Meant for the ingress. `expect` is answered when the task asks for the body, and trailers are not passed
-        // on.
+        // Meant for the ingress. `expect` is answered when the task asks for the body, and trailers
+        // are not passed on.
         "expect" | "http2-settings" | "proxy-authorization" | "trailer" => false,
         // Headers that proxies set. Many applications trust them from any sender.
         "client-ip"
@@ -169,7 +171,8 @@ fn may_pass(name: &str) -> bool {
         | "x-script-name"
         | "x-sendfile-type"
         | "x-url-scheme" => false,
-        // It would become HTTP_PROXY, which sets a CGI program's outgoing proxy (https://httpoxy.org).
+        // It would become HTTP_PROXY, which sets a CGI program's outgoing proxy
+        // (https://httpoxy.org).
         "proxy" => false,
         _ => !name.starts_with("x-forwarded"),
     }
@@ -201,7 +204,8 @@ fn join_cookies(headers: &mut HeaderMap) {
     }
 }
 
-/// Rewrites a task's headers for the response to a client. Returns the task's keep-alive timeout in milliseconds, if it sent one.
+/// Rewrites a task's headers for the response to a client. Returns the task's keep-alive timeout in
+/// milliseconds, if it sent one.
 pub(crate) fn to_client(headers: &mut HeaderMap) -> Option<u64> {
     let keep = headers
         .get(KEEP_ALIVE)
@@ -347,7 +351,8 @@ mod tests {
             "x-real-ip",
             "x-rewrite-url",
         ] {
-            // All servers treat `_` like `-`; PHP also `.`, and lighttpd any non-alphanumeric character.
+            // All servers treat `_` like `-`; PHP also `.`, and lighttpd any non-alphanumeric
+            // character.
             for hyphen in ["-", "_", ".", "~"] {
                 let name = name.replace('-', hyphen);
                 assert!(!may_pass(&name), "{name}");

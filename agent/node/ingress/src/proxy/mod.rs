@@ -52,7 +52,8 @@ enum Outcome {
     Switched(Response<Download>, OnUpgrade, OnUpgrade),
 }
 
-/// Answers a request. Its connection counts as busy from this call on, not only when the future is polled.
+/// Answers a request. Its connection counts as busy from this call on, not only when the future is
+/// polled.
 pub(crate) fn serve(
     client: Arc<ClientConnection>,
     request: Request<Incoming>,
@@ -245,7 +246,8 @@ fn requested(parts: &Parts) -> Result<(HeaderValue, PathAndQuery), ErrorResponse
         (None, None) => return Err(bad("no Host header")),
     };
     let path = match parts.uri.path_and_query() {
-        // An empty path compares equal to `/`, but would be sent as nothing (RFC 9112, section 3.2.1).
+        // An empty path compares equal to `/`, but would be sent as nothing (RFC 9112, section
+        // 3.2.1).
         Some(path) if path != "/" => path.clone(),
         _ => PathAndQuery::from_static("/"),
     };

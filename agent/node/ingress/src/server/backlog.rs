@@ -1,7 +1,8 @@
 //! Keeps a thread from reading new HTTP/2 requests faster than it starts them.
 //!
-//! Each request of an HTTP/2 connection becomes a task at the end of the thread's queue. A client with many connections could fill that
-//! queue with thousands of requests before the first one is checked against a limit.
+//! Each request of an HTTP/2 connection becomes a task at the end of the thread's queue. A client
+//! with many connections could fill that queue with thousands of requests before the first one is
+//! checked against a limit.
 
 use std::cell::Cell;
 use std::future::poll_fn;

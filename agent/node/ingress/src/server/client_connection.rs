@@ -93,7 +93,8 @@ impl ClientConnection {
         self.reserve(self.activity().requests() as usize * BYTES_PER_STREAM);
     }
 
-    /// Counts buffers of this many bytes against the client's share. Returns `false` if there is no room for them.
+    /// Counts buffers of this many bytes against the client's share. Returns `false` if there is no
+    /// room for them.
     pub(crate) fn reserve(&self, bytes: usize) -> bool {
         let needed = bytes / BYTES_PER_PERMIT;
         if needed == 0 {

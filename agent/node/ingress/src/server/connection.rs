@@ -75,7 +75,8 @@ pub(crate) async fn serve(thread: usize, accepted: Accepted, counted: Counted) {
         permit,
         counted,
     ));
-    // Boxed, so that a connection has no memory for a protocol that it doesn't use, nor before it is started.
+    // Boxed, so that a connection has no memory for a protocol that it doesn't use, nor before it
+    // is started.
     if !secure {
         let stream = Metered::new(stream, connection.clone());
         return Box::pin(requests(connection, &port, TokioIo::new(stream))).await;

@@ -1,5 +1,5 @@
-//! A client's socket that charges for long heads. The buffer that holds a head stays as long as its connection, so a connection with a long
-//! head counts as several.
+//! A client's socket that charges for long heads. The buffer that holds a head stays as long as its
+//! connection, so a connection with a long head counts as several.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -31,7 +31,8 @@ impl Metered {
         }
     }
 
-    /// Reserves memory for what was received, if it is all part of a head: no request has begun with it, and more is read.
+    /// Reserves memory for what was received, if it is all part of a head: no request has begun
+    /// with it, and more is read.
     fn charge(&mut self) -> io::Result<()> {
         let requests = self.client.requests_begun();
         if std::mem::replace(&mut self.requests, requests) != requests {

@@ -61,15 +61,15 @@ impl Options {
     }
 }
 
-/// Serves until it is stopped or replaced, and has finished its open requests. `detached`: as a process [in the
-/// background](sys::background), whose starter waits until it serves.
+/// Serves until it is stopped or replaced, and has finished its open requests. `detached`: as a
+/// process [in the background](sys::background), whose starter waits until it serves.
 pub(crate) fn run(options: &Options, detached: bool) -> io::Result<()> {
     if detached {
         background::detach()?;
     }
     raise_limit();
-    // With huge pages, the allocator needs almost twice the memory for the same connections. This process starts no others that would
-    // inherit the setting.
+    // With huge pages, the allocator needs almost twice the memory for the same connections. This
+    // process starts no others that would inherit the setting.
     let _ = nix::sys::prctl::set_thp_disable(true);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -1,7 +1,9 @@
-//! The limit on connections of clients. When it is reached, the client that has the most loses one: no client can keep others out.
+//! The limit on connections of clients. When it is reached, the client that has the most loses one:
+//! no client can keep others out.
 //!
-//! A client is an IP address. Many users may share one (a proxy, an office), so it may use all spare permits, but not for idle connections:
-//! each takes about 25 KB. Every additional request on an HTTP/2 connection needs a permit too, because it costs as much as a connection.
+//! A client is an IP address. Many users may share one (a proxy, an office), so it may use all
+//! spare permits, but not for idle connections: each takes about 25 KB. Every additional request on
+//! an HTTP/2 connection needs a permit too, because it costs as much as a connection.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
@@ -81,8 +83,9 @@ impl Permits {
         lock(&self.open).connections.count(&address.into()) >= self.share
     }
 
-    /// Acquires a permit for this address. If none is left, evicts the longest idle connection of the client with the most. Returns `None`
-    /// if nothing can be evicted: a client never evicts one that has fewer connections. A client over its share loses one of its own idle
+    /// Acquires a permit for this address. If none is left, evicts the longest idle connection of
+    /// the client with the most. Returns `None` if nothing can be evicted: a client never evicts
+    /// one that has fewer connections. A client over its share loses one of its own idle
     /// connections.
     pub(crate) fn acquire(self: &Arc<Self>, address: IpAddr) -> Option<Permit> {
         let activity = Arc::new(Activity {
@@ -124,8 +127,8 @@ impl Permits {
 }
 
 impl OpenConnections {
-    /// Finds a connection to evict for this client: preferably an idle one whose client has at least as many, else a busy one whose
-    /// client has more.
+    /// Finds a connection to evict for this client: preferably an idle one whose client has at
+    /// least as many, else a busy one whose client has more.
     fn find_evictable(&mut self, client: Client) -> Option<u64> {
         // Count the new one too.
         let own = self.connections.count(&client) + 1;
@@ -145,8 +148,9 @@ impl OpenConnections {
         })
     }
 
-    /// The connection with the highest rank in the next sample, skipping those without a rank. `rank` gets the connection's client,
-    /// what the connection is doing, and how many its client has.
+    /// The connection with the highest rank in the next sample, skipping those without a rank.
+    /// `rank` gets the connection's client, what the connection is doing, and how many its client
+    /// has.
     fn pick<R: Ord>(
         &mut self,
         rank: impl Fn(Client, &Activity, usize) -> Option<R>,
@@ -206,19 +210,22 @@ impl Activity {
 }
 
 impl Permit {
-    /// Acquires a permit for an additional request on this connection. Evicting it closes the connection.
+    /// Acquires a permit for an additional request on this connection. Evicting it closes the
+    /// connection.
     pub(crate) fn for_stream(&self) -> Option<Permit> {
         self.permits
             .acquire_for(self.client, self.activity.clone(), usize::MAX)
     }
 
-    /// Acquires a permit for larger buffers of this connection. It counts against the client's share like an idle connection.
+    /// Acquires a permit for larger buffers of this connection. It counts against the client's
+    /// share like an idle connection.
     pub(crate) fn for_buffer(&self) -> Option<Permit> {
         self.permits
             .acquire_for(self.client, self.activity.clone(), self.permits.share)
     }
 
-    /// Queues an upload on this connection, which holds `held` bytes. Returns `None` if the client has too many.
+    /// Queues an upload on this connection, which holds `held` bytes. Returns `None` if the client
+    /// has too many.
     pub(crate) fn for_upload(&self, progress: Arc<Progress>, held: usize) -> Option<Ticket<'_>> {
         self.permits.uploads.add(self.client, progress, held)
     }
@@ -244,7 +251,8 @@ mod tests {
 
     #[test]
     fn who_has_the_most_gives_a_place_up() {
-        /// Checks which connection is evicted when `held` has all permits. `None` means the new one is refused.
+        /// Checks which connection is evicted when `held` has all permits. `None` means the new one
+        /// is refused.
         fn check(held: &[(u8, State)], comes: u8, expected: Option<usize>) {
             let permits = Arc::new(Permits::new(held.len()));
             let take = |client: u8| permits.acquire([192, 0, 2, client].into());

@@ -18,8 +18,8 @@ use crate::table::Table;
 pub(crate) struct PortContext {
     pub(crate) table: ArcSwap<Table<Arc<Target>>>,
     pub(crate) tls: ArcSwapOption<ServerConfig>,
-    /// Certificates are configured. If none is usable, the port refuses clients instead of using clear
-    /// text.
+    /// Certificates are configured. If none is usable, the port refuses clients instead of using
+    /// clear text.
     pub(crate) secure: AtomicBool,
     closed: AtomicBool,
     closing: watch::Sender<bool>,

@@ -294,7 +294,8 @@ impl State {
     }
 }
 
-/// Sets a port's certificates and returns their problems. If none is valid, the port keeps its old ones.
+/// Sets a port's certificates and returns their problems. If none is valid, the port keeps its old
+/// ones.
 fn show(context: &PortContext, port: u16, certificates: &[Certificate]) -> Vec<Problem> {
     let (tls, errors) = tls::server(certificates);
     let mut problems: Vec<Problem> = errors

@@ -1,4 +1,5 @@
-//! One process takes another one's place: it gets the listening sockets, so that no connection is refused.
+//! One process takes another one's place: it gets the listening sockets, so that no connection is
+//! refused.
 
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -87,7 +88,8 @@ impl OldProcess {
     }
 }
 
-/// Hands everything to the process at the other end. Returns once that serves; if it fails, this one goes on as before.
+/// Hands everything to the process at the other end. Returns once that serves; if it fails, this
+/// one goes on as before.
 pub(crate) async fn hand(mut stream: UnixStream, state: &State) -> io::Result<()> {
     let handed = async {
         let sockets = state.sockets();

@@ -1,7 +1,8 @@
 //! The limit on uploads: requests whose body has not arrived completely.
 //!
-//! An upload that is being forwarded holds a connection to a task, and about 65 KB. Each client has a share of those. Its other uploads
-//! wait in a short queue, where they take less, until one is complete or has stalled.
+//! An upload that is being forwarded holds a connection to a task, and about 65 KB. Each client has
+//! a share of those. Its other uploads wait in a short queue, where they take less, until one is
+//! complete or has stalled.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -21,8 +22,8 @@ const ALL: usize = 512;
 const BYTES_PER_UNIT: usize = 24 << 10;
 /// How often an upload checks its own progress.
 const CHECK_INTERVAL: Duration = Duration::from_millis(25);
-/// An upload has stalled if it waits for the same data at so many checks in a row. Checks are counted, not time: when a thread is slow,
-/// the data may have arrived long before it is read.
+/// An upload has stalled if it waits for the same data at so many checks in a row. Checks are
+/// counted, not time: when a thread is slow, the data may have arrived long before it is read.
 const STALLED_CHECKS: u32 = 5;
 
 /// The uploads of all clients, each client's in order of arrival.
@@ -46,7 +47,8 @@ pub(crate) struct Ticket<'a> {
 }
 
 impl Uploads {
-    /// Adds an upload that holds `held` bytes of headers and body. Returns `None` if its client's queue is full.
+    /// Adds an upload that holds `held` bytes of headers and body. Returns `None` if its client's
+    /// queue is full.
     pub(crate) fn add(
         &self,
         client: Client,
@@ -95,7 +97,8 @@ impl Ticket<'_> {
         let _ = (&mut self.admitted).await;
     }
 
-    /// Watches an upload while it is forwarded. Returns only if it has stalled and must make room for one in the queue.
+    /// Watches an upload while it is forwarded. Returns only if it has stalled and must make room
+    /// for one in the queue.
     pub(crate) async fn evicted(self) {
         let (mut last, mut checks) = (None, 0);
         while !self.progress.done() {

@@ -1,5 +1,5 @@
-//! The threads that serve connections. Each has its own loop and its own connections to tasks, so that a request never leaves its
-//! thread; a new connection goes to the one with the fewest.
+//! The threads that serve connections. Each has its own loop and its own connections to tasks, so
+//! that a request never leaves its thread; a new connection goes to the one with the fewest.
 
 use std::io;
 use std::sync::Arc;

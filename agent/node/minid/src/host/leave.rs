@@ -18,8 +18,8 @@ use crate::work;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Host {
-    /// Leaves the cluster. Stops the tasks before telling the managers, so that no task runs next to its replacement. Returns the ids of
-    /// containers that are still running.
+    /// Leaves the cluster. Stops the tasks before telling the managers, so that no task runs next
+    /// to its replacement. Returns the ids of containers that are still running.
     pub(super) async fn leave_cluster(&self, force: bool) -> Result<Vec<String>, Status> {
         let _changing = self.0.lock().await;
         let left = match self.0.phase() {
@@ -74,7 +74,8 @@ impl Host {
     }
 }
 
-/// Leaves the managers' group, if others can go on; a node that leaves by force leaves even if no manager answers.
+/// Leaves the managers' group, if others can go on; a node that leaves by force leaves even if no
+/// manager answers.
 async fn leave_group(member: &Member) {
     let Some(manager) = member.manager() else {
         return;
@@ -98,7 +99,8 @@ async fn leave_group(member: &Member) {
     );
 }
 
-/// Tells a manager that this node is about to leave. Returns whether its tasks will be stopped; `None` if no manager answers.
+/// Tells a manager that this node is about to leave. Returns whether its tasks will be stopped;
+/// `None` if no manager answers.
 async fn depart(member: &Member) -> Option<bool> {
     let answer = call(member, |mut managers| async move {
         let reply = managers.depart(DepartRequest {}).await?;
@@ -121,7 +123,8 @@ pub(super) async fn report_departure(member: &Member, left_running: bool) {
     }
 }
 
-/// Calls the managers in turn until one succeeds. Returns the last refusal if all refuse, and nothing if none answers.
+/// Calls the managers in turn until one succeeds. Returns the last refusal if all refuse, and
+/// nothing if none answers.
 async fn call<A, F>(
     member: &Member,
     request: impl Fn(DispatcherClient<Channel>) -> F,

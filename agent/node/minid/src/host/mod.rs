@@ -230,7 +230,8 @@ impl Host {
         )))
     }
 
-    /// Puts the identity and the state of a node on disk, and starts the node. Nothing is left when that fails.
+    /// Puts the identity and the state of a node on disk, and starts the node. Nothing is left when
+    /// that fails.
     async fn install(
         &self,
         identity: Identity,

@@ -90,7 +90,8 @@ impl Turn {
 }
 
 impl Distribution {
-    /// Adds a blob to `offer`, and downloads it unless the store has it. Returns a turn if this node is to get it from the registry.
+    /// Adds a blob to `offer`, and downloads it unless the store has it. Returns a turn if this
+    /// node is to get it from the registry.
     pub(super) async fn download(
         &self,
         offer: &Offer,
@@ -177,7 +178,8 @@ impl Distribution {
         }
     }
 
-    /// Writes the reply to one request to the store. The inner result is the store's, which checks size and digest.
+    /// Writes the reply to one request to the store. The inner result is the store's, which checks
+    /// size and digest.
     async fn write(
         &self,
         source: Channel,

@@ -12,7 +12,8 @@ use super::download::DownloadError;
 use super::state::Distribution;
 use crate::failure::Failure;
 
-/// How often a step is tried, and the pause in between. Together they outlast the election of another leader.
+/// How often a step is tried, and the pause in between. Together they outlast the election of
+/// another leader.
 const ATTEMPTS: u32 = 5;
 const PAUSE: Duration = Duration::from_secs(2);
 /// How many blobs are downloaded at once.

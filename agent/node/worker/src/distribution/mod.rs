@@ -1,10 +1,13 @@
 //! Exchanges images with other nodes.
 //!
-//! For each blob that it lacks, a node asks the leader for a source and downloads it from there (`download`); the source asks the leader
-//! before it sends (`send`). This is the same for the layers of a pull from a registry (`peers`) and for images that were pushed to the
-//! cluster (`fetch`). Those enter at a manager's host (`upload`), and the leader says which of them a node keeps (`sync`).
+//! For each blob that it lacks, a node asks the leader for a source and downloads it from there
+//! (`download`); the source asks the leader before it sends (`send`). This is the same for the
+//! layers of a pull from a registry (`peers`) and for images that were pushed to the cluster
+//! (`fetch`). Those enter at a manager's host (`upload`), and the leader says which of them a node
+//! keeps (`sync`).
 //!
-//! Other nodes are not trusted: digests come from the registry or from the leader, and every blob is checked against its digest.
+//! Other nodes are not trusted: digests come from the registry or from the leader, and every blob
+//! is checked against its digest.
 //!
 //! ```text
 //! node4 ── Download ──────▶ leader     may node4 have this image? It waits until a source is free: "node2"
@@ -13,10 +16,13 @@
 //! node4 ── Download ──────▶ leader     the digest is right: node4 is a source now. Otherwise it gets another source
 //! ```
 //!
-//! - **The origin sends a layer once.** It is the registry, or the manager that the image was pushed to. Only the leader knows who is downloading; if it is lost,
-//!   pulls go to the registry, and downloads of the cluster's own images ask the next leader.
-//! - **An image that was pushed to the cluster is an object** in the Raft log, with its digests and the nodes that have it. Each node reports its inventory
-//!   (`SyncImages`), and is told what to fetch or remove. That is how a push spreads, a manager catches up, and a rollout prepares its nodes.
+//! - **The origin sends a layer once.** It is the registry, or the manager that the image was
+//!   pushed to. Only the leader knows who is downloading; if it is lost, pulls go to the registry,
+//!   and downloads of the cluster's own images ask the next leader.
+//! - **An image that was pushed to the cluster is an object** in the Raft log, with its digests and
+//!   the nodes that have it. Each node reports its inventory (`SyncImages`), and is told what to
+//!   fetch or remove. That is how a push spreads, a manager catches up, and a rollout prepares its
+//!   nodes.
 
 mod download;
 mod fetch;

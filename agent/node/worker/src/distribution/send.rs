@@ -27,7 +27,8 @@ const MAX_REQUEST_BYTES: usize = 4 << 10;
 const MAX_BURST: Duration = Duration::from_millis(20);
 
 impl Distribution {
-    /// The service of the image port. `bandwidth` limits all downloads from this node together, in bytes per second.
+    /// The service of the image port. `bandwidth` limits all downloads from this node together, in
+    /// bytes per second.
     pub fn blob_service(self: Arc<Self>, bandwidth: Option<NonZeroU64>) -> Routes {
         let sender = BlobSender {
             distribution: self,
@@ -36,7 +37,8 @@ impl Distribution {
         Routes::new(BlobsServer::new(sender).max_decoding_message_size(MAX_REQUEST_BYTES))
     }
 
-    /// Opens a blob if it is a part of `image`. The leader allows downloads by image, and doesn't know the layers of a registry's image.
+    /// Opens a blob if it is a part of `image`. The leader allows downloads by image, and doesn't
+    /// know the layers of a registry's image.
     async fn open_blob(&self, image: String, digest: Digest) -> Result<File, Status> {
         let is_offered = self.is_offered(&image, &digest);
         let opened = self.blocking(move |engine| {
@@ -135,7 +137,8 @@ impl Pacer {
         }
     }
 
-    /// Returns when a chunk of this size may be sent, and delays later ones by the time that it takes.
+    /// Returns when a chunk of this size may be sent, and delays later ones by the time that it
+    /// takes.
     fn reserve(&mut self, bytes: usize, now: Instant) -> Instant {
         let Some(bandwidth) = self.bandwidth else {
             return now;

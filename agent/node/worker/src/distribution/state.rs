@@ -16,15 +16,18 @@ use crate::failure::Failure;
 /// Opens a channel to the image port of another node.
 pub type Dial = Arc<dyn Fn(&DownloadSource) -> Result<Channel, Status> + Send + Sync>;
 
-/// Downloads layers from other nodes, sends them layers, and keeps this node's copies of the cluster's images.
+/// Downloads layers from other nodes, sends them layers, and keeps this node's copies of the
+/// cluster's images.
 pub struct Distribution {
     engine: Arc<Engine>,
     /// That of the latest session.
     pub(super) link: watch::Sender<Option<Link>>,
     offers: Mutex<Vec<Weak<Offer>>>,
-    /// Held while an image of the cluster is fetched, so that tasks and rollouts that need the same image don't unpack it twice.
+    /// Held while an image of the cluster is fetched, so that tasks and rollouts that need the same
+    /// image don't unpack it twice.
     pub(super) fetching: tokio::sync::Mutex<()>,
-    /// Counts the tasks and pushes that have needed an image. An order to remove images is void if it has grown since they were listed.
+    /// Counts the tasks and pushes that have needed an image. An order to remove images is void if
+    /// it has grown since they were listed.
     pub(super) uses: tokio::sync::Mutex<u64>,
     /// Notified when this node has another image of the cluster.
     pub(super) changed: Notify,
@@ -37,7 +40,8 @@ pub(super) struct Link {
     pub(super) dial: Dial,
 }
 
-/// The blobs of an image that is not complete on this node yet. Other nodes may download them for as long as this exists.
+/// The blobs of an image that is not complete on this node yet. Other nodes may download them for
+/// as long as this exists.
 #[derive(Debug)]
 pub(super) struct Offer {
     pub(super) image: String,

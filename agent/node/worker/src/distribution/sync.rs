@@ -1,4 +1,5 @@
-//! Reports this node's images of the cluster to the leader, and fetches and removes images as it says.
+//! Reports this node's images of the cluster to the leader, and fetches and removes images as it
+//! says.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +12,8 @@ use tonic::Status;
 
 use super::state::{Distribution, store_failed};
 
-/// How often the images are listed although nothing has happened, because a person may have removed one.
+/// How often the images are listed although nothing has happened, because a person may have removed
+/// one.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 /// The pause after something has failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
@@ -20,7 +22,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 type Failures = BTreeMap<String, String>;
 
 impl Distribution {
-    /// Keeps the images that the leader wants on this node, and no others of the cluster. Never returns.
+    /// Keeps the images that the leader wants on this node, and no others of the cluster. Never
+    /// returns.
     pub async fn keep_in_sync(self: Arc<Self>) {
         let mut link = self.link.subscribe();
         let mut failures = Failures::new();
@@ -50,7 +53,8 @@ impl Distribution {
         }
     }
 
-    /// Waits until the leader has work for this node. Returns it with the count of uses at the time of the report.
+    /// Waits until the leader has work for this node. Returns it with the count of uses at the time
+    /// of the report.
     async fn report(&self, failures: &Failures) -> Result<(u64, SyncImagesReply), Status> {
         let mut leader = self.link()?.leader;
         let (uses, manifests) = {

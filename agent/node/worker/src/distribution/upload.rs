@@ -64,7 +64,8 @@ impl ImageUpload for Uploads {
             )));
         };
         let (id, manifest) = self.0.load(archive).await?;
-        // If the image were reported before the leader knows it, this node would be told to remove it.
+        // If the image were reported before the leader knows it, this node would be told to remove
+        // it.
         let mut uses = self.0.uses.lock().await;
         *uses += 1;
         let id = format!("{name}@{id}");

@@ -1,5 +1,6 @@
-//! Resolves conflicting assignments. The kernel would reject the whole update or keep the last entry, so one side is left out here
-//! and reported. Managers prevent such conflicts: this is the second line of defence.
+//! Resolves conflicting assignments. The kernel would reject the whole update or keep the last
+//! entry, so one side is left out here and reported. Managers prevent such conflicts: this is the
+//! second line of defence.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -11,7 +12,8 @@ use network::Ipv4Net;
 use super::AssignedState;
 
 impl AssignedState {
-    /// If nodes share an address, this node wins, or else the one with the highest number, which joined last.
+    /// If nodes share an address, this node wins, or else the one with the highest number, which
+    /// joined last.
     pub(super) fn settle_addresses(
         &self,
         own_id: &str,

@@ -124,7 +124,8 @@ impl AssignedState {
         })
     }
 
-    /// The problem with a node that only this one can't reach. It concerns the services that have no task elsewhere.
+    /// The problem with a node that only this one can't reach. It concerns the services that have
+    /// no task elsewhere.
     fn broken_link(&self, id: &String) -> Option<Problem> {
         let peer = self.peers.get(id)?;
         let cut_off = self.endpoints.values().filter(|service| {

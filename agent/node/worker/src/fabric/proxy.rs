@@ -11,8 +11,8 @@ use model::{EndpointState, HttpRules, PortSpec, PublishMode, ServiceEndpoints};
 use super::AssignedState;
 
 impl AssignedState {
-    /// The proxy's configuration. A service with invalid labels or a missing certificate is left out and reported, so that it is never
-    /// served in clear text by mistake.
+    /// The proxy's configuration. A service with invalid labels or a missing certificate is left
+    /// out and reported, so that it is never served in clear text by mistake.
     pub(super) fn proxy(&self, problems: &mut Vec<Problem>) -> Config {
         let mut listeners = BTreeMap::new();
         for service in self.endpoints.values() {

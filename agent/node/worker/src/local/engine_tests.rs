@@ -1,5 +1,5 @@
-//! Tests the contract with real containers, using an image from our own password-protected registry. Needs root and a built
-//! runtime.
+//! Tests the contract with real containers, using an image from our own password-protected
+//! registry. Needs root and a built runtime.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};

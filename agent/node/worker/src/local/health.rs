@@ -7,7 +7,8 @@ use model::Health;
 
 use crate::step::Observed;
 
-/// How many characters of a health check's output are reported: the last ones, which usually show the error.
+/// How many characters of a health check's output are reported: the last ones, which usually show
+/// the error.
 const MAX_REPORTED_CHARS: usize = 300;
 
 /// The observed state of a running container.

@@ -1,4 +1,5 @@
-//! Reads each log on its own thread, because following a log blocks and must not hold up other work.
+//! Reads each log on its own thread, because following a log blocks and must not hold up other
+//! work.
 
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;

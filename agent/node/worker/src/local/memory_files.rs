@@ -1,5 +1,5 @@
-//! Secrets and configs as files of containers: on a file system in memory, never on a disk. It is mounted when the first task needs
-//! it, and unmounted when none does any more.
+//! Secrets and configs as files of containers: on a file system in memory, never on a disk. It is
+//! mounted when the first task needs it, and unmounted when none does any more.
 
 use std::fs::{self, DirBuilder};
 use std::io::{self, Write};
@@ -102,7 +102,8 @@ impl MemoryFiles {
             .mode(0o700)
             .create(&self.root);
         made.map_err(failed("make"))?;
-        // Not MS_NOEXEC: scripts are configs too, and containers have the files by bind mounts, which inherit it.
+        // Not MS_NOEXEC: scripts are configs too, and containers have the files by bind mounts,
+        // which inherit it.
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
         if !self.is_mounted().map_err(failed("stat"))? {
             let attempt = |options: &str| {

@@ -1,4 +1,5 @@
-//! The executor that runs containers, with the engine of this node. Blocking work uses a few threads.
+//! The executor that runs containers, with the engine of this node. Blocking work uses a few
+//! threads.
 
 mod data;
 #[cfg(test)]
@@ -95,7 +96,8 @@ pub fn running_tasks(config: Config) -> Result<Vec<String>, Failure> {
 }
 
 impl EngineExecutor {
-    /// Opens the engine, and cleans up after a `kill -9` or a reboot. Needs root. `ingress` is the program of the HTTP proxy.
+    /// Opens the engine, and cleans up after a `kill -9` or a reboot. Needs root. `ingress` is the
+    /// program of the HTTP proxy.
     pub fn open(
         config: Config,
         node: impl Fn() -> NodeInfo + Send + Sync + 'static,
@@ -162,7 +164,8 @@ impl EngineExecutor {
         done.map_err(|_| Failure::Interrupted(what))?
     }
 
-    /// Reports the proxy's problems, usually a port that another process holds. The proxy's own ports are opened in other firewalls.
+    /// Reports the proxy's problems, usually a port that another process holds. The proxy's own
+    /// ports are opened in other firewalls.
     async fn report_proxy(
         &self,
         programmed: &mut NetworkReport,
@@ -182,8 +185,8 @@ impl EngineExecutor {
         Ok(())
     }
 
-    /// Withdraws a container as soon as its process has exited. One that we stopped already gets no new connections, and its last
-    /// bytes may still be in flight.
+    /// Withdraws a container as soon as its process has exited. One that we stopped already gets no
+    /// new connections, and its last bytes may still be in flight.
     async fn ended(&self, container: &str) {
         if self.0.stopping().contains(container) {
             return;
@@ -252,7 +255,8 @@ impl Inner {
         }
     }
 
-    /// Waits until an exit is recorded: before that, the container looks as if it was never started. After an exit, removes its files.
+    /// Waits until an exit is recorded: before that, the container looks as if it was never
+    /// started. After an exit, removes its files.
     fn settled(&self, mut container: Container) -> Result<Container, Failure> {
         if container.observed == Observed::Created {
             absent(self.engine.wait(&container.id))?;

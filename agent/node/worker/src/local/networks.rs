@@ -1,5 +1,5 @@
-//! Local copies of the cluster's networks: created for the first task, removed with the last. Later changes arrive when the node
-//! is programmed.
+//! Local copies of the cluster's networks: created for the first task, removed with the last. Later
+//! changes arrive when the node is programmed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -60,8 +60,8 @@ impl Networks {
         Ok(())
     }
 
-    /// Keeps these networks on this node even without tasks, replacing the previous set. Returns a one-sentence warning for each
-    /// network that this node can't have.
+    /// Keeps these networks on this node even without tasks, replacing the previous set. Returns a
+    /// one-sentence warning for each network that this node can't have.
     pub(super) fn offer(
         &self,
         engine: &Engine,

@@ -90,8 +90,8 @@ impl NetworkProgrammer {
         Ok(programmed)
     }
 
-    /// Opens the proxy's ports in other firewalls. Skips and returns those that another process holds, with the holder; there are
-    /// none if the proxy serves all.
+    /// Opens the proxy's ports in other firewalls. Skips and returns those that another process
+    /// holds, with the holder; there are none if the proxy serves all.
     pub(super) fn open_for_proxy(
         &self,
         mut ports: BTreeSet<u16>,
@@ -120,8 +120,8 @@ impl NetworkProgrammer {
         }
     }
 
-    /// See [`Executor::open_flows`](crate::Executor::open_flows). Programming does not wait for this: a busy host has a hundred
-    /// thousand flows.
+    /// See [`Executor::open_flows`](crate::Executor::open_flows). Programming does not wait for
+    /// this: a busy host has a hundred thousand flows.
     pub(super) fn open_flows(&self, addresses: &[IpAddr]) -> Result<usize, Failure> {
         let is_programmed = self.state().dataplane.is_some();
         match is_programmed && !addresses.is_empty() {
@@ -151,8 +151,8 @@ impl State {
         self.reservations.hold(engine.node_networks(), &wanted)
     }
 
-    /// Programs the kernel first, because a name that leads nowhere is worse than a missing one. Updates the names even if that
-    /// fails, since the old ones would point to removed tasks.
+    /// Programs the kernel first, because a name that leads nowhere is worse than a missing one.
+    /// Updates the names even if that fails, since the old ones would point to removed tasks.
     fn apply(
         &mut self,
         programmer: &NetworkProgrammer,

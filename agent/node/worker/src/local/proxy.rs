@@ -1,5 +1,5 @@
-//! The HTTP proxy of this node: a process of its own, started when there is something to serve and stopped when there is nothing
-//! any more. One that dies is started again.
+//! The HTTP proxy of this node: a process of its own, started when there is something to serve and
+//! stopped when there is nothing any more. One that dies is started again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -59,8 +59,8 @@ impl Proxy {
         }))
     }
 
-    /// Applies a configuration and returns its problems. A proxy that can't start is a problem too, not an error, because it misroutes
-    /// nothing.
+    /// Applies a configuration and returns its problems. A proxy that can't start is a problem too,
+    /// not an error, because it misroutes nothing.
     pub(super) async fn serve(&self, config: &Config) -> Result<Vec<ingress::Problem>, Failure> {
         let mut state = self.0.state.lock().await;
         if state.wanted.as_ref() != Some(config) {
@@ -193,8 +193,8 @@ impl Proxy {
     }
 }
 
-/// Converts the proxy's problems for the managers: `services` are those of each port, and `holders` has the ports that other processes
-/// have.
+/// Converts the proxy's problems for the managers: `services` are those of each port, and `holders`
+/// has the ports that other processes have.
 pub(super) fn problems(
     unserved: Vec<ingress::Problem>,
     services: &BTreeMap<u16, Vec<String>>,
@@ -238,7 +238,8 @@ fn without(config: &mut Config, withdrawn: &BTreeSet<String>) -> BTreeSet<String
     named
 }
 
-/// Starts the proxy again when its process has ended, if there is something to serve; the new process is watched in the same way.
+/// Starts the proxy again when its process has ended, if there is something to serve; the new
+/// process is watched in the same way.
 fn watch_process(proxy: Weak<Inner>, pid: u32) -> Pin<Box<dyn Future<Output = ()> + Send>> {
     Box::pin(restart(proxy, pid))
 }

@@ -1,4 +1,5 @@
-//! Gets the images of tasks, from other nodes or with a service's registry credentials. Pulls of one image run in turn, so later ones find it present.
+//! Gets the images of tasks, from other nodes or with a service's registry credentials. Pulls of
+//! one image run in turn, so later ones find it present.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};

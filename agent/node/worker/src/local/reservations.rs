@@ -1,5 +1,5 @@
-//! Published ports that the kernel answers on, held by sockets that are bound and never listen: no process of this node can take one
-//! without noticing.
+//! Published ports that the kernel answers on, held by sockets that are bound and never listen: no
+//! process of this node can take one without noticing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;
@@ -22,7 +22,8 @@ pub(super) struct Reservations {
 pub(super) struct PortConflicts {
     /// Ports that a local process or container holds, with the holder.
     pub(super) foreign: BTreeMap<Port, String>,
-    /// Ports that could not be held, and on which this node answers all the same: one sentence each.
+    /// Ports that could not be held, and on which this node answers all the same: one sentence
+    /// each.
     pub(super) warnings: Vec<String>,
 }
 

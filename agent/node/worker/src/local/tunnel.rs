@@ -6,7 +6,8 @@ use fabric::{PrivateKey, has_wireguard};
 
 use crate::failure::Failure;
 
-/// This node's end of the tunnel that encrypted networks use. Its key lasts until the next reboot, or until the node leaves.
+/// This node's end of the tunnel that encrypted networks use. Its key lasts until the next reboot,
+/// or until the node leaves.
 #[derive(Clone, Debug)]
 pub struct Tunnel {
     /// The directory for state that lasts until reboot.
@@ -14,7 +15,8 @@ pub struct Tunnel {
 }
 
 impl Tunnel {
-    /// This node's public key; the error says why it can't encrypt. The key is created if there is none.
+    /// This node's public key; the error says why it can't encrypt. The key is created if there is
+    /// none.
     pub fn public_key(&self) -> Result<Vec<u8>, Failure> {
         if !has_wireguard() {
             return Err(Failure::Invalid(

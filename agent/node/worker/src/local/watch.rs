@@ -16,7 +16,8 @@ use crate::failure::Failure;
 
 /// Registers a descriptor for readiness events.
 pub(super) fn registered<T: AsFd + AsRawFd>(owner: T) -> io::Result<AsyncFd<T>> {
-    // `AsFd` guarantees what the non-deprecated constructor requires: the descriptor lives as long as its owner.
+    // `AsFd` guarantees what the non-deprecated constructor requires: the descriptor lives as long
+    // as its owner.
     #[expect(deprecated)]
     AsyncFd::new(owner)
 }
@@ -42,7 +43,8 @@ impl Process {
     }
 }
 
-/// Watches files that are replaced by renaming, all with one inotify instance, since a host has few of them.
+/// Watches files that are replaced by renaming, all with one inotify instance, since a host has few
+/// of them.
 #[derive(Debug, Default)]
 pub(super) struct Replacements {
     watching: Mutex<Weak<Watching>>,

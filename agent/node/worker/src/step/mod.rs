@@ -1,5 +1,5 @@
-//! Decides a task's next step from its desired state, its status and its container's state. Pure; a task only moves forward,
-//! one step at a time.
+//! Decides a task's next step from its desired state, its status and its container's state. Pure; a
+//! task only moves forward, one step at a time.
 
 #[cfg(test)]
 mod tests;
@@ -11,7 +11,8 @@ use model::{Cause, Health, TaskState, TaskStatus};
 pub struct Desired {
     /// The state it shall reach.
     pub desired: TaskState,
-    /// Whether it is assigned to this node still. One that isn't is ended, and its container removed.
+    /// Whether it is assigned to this node still. One that isn't is ended, and its container
+    /// removed.
     pub assigned: bool,
     /// Whether it is draining: it gets no new connections, and open ones last until it exits.
     pub draining: bool,
@@ -106,7 +107,8 @@ fn ends(wanted: Desired) -> bool {
     !wanted.assigned || wanted.desired > TaskState::Running
 }
 
-/// Whether it may get traffic while it serves. Once it may not, all nodes forget its remaining connections.
+/// Whether it may get traffic while it serves. Once it may not, all nodes forget its remaining
+/// connections.
 fn is_sent_to(wanted: Desired) -> bool {
     let is_taken_out = wanted.draining && wanted.desired == TaskState::Shutdown;
     wanted.assigned && (wanted.desired == TaskState::Running || is_taken_out)

@@ -1,5 +1,5 @@
-//! Slices of networks: the parts of a network's range from which nodes give addresses to their tasks. They are allocated from the end of
-//! the range, addresses of services from its beginning.
+//! Slices of networks: the parts of a network's range from which nodes give addresses to their
+//! tasks. They are allocated from the end of the range, addresses of services from its beginning.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -14,8 +14,8 @@ use super::networks::{Networks, ids_by_name};
 use super::services::requested_addresses;
 use crate::Plan;
 
-/// How long a node keeps its slice after its last task there has ended, in milliseconds. Otherwise, late packets for the task could reach
-/// another node.
+/// How long a node keeps its slice after its last task there has ended, in milliseconds. Otherwise,
+/// late packets for the task could reach another node.
 const HOLD_MS: i64 = 60_000;
 /// The smallest slice, unless the range is smaller.
 const MAX_PREFIX: u8 = 28;
@@ -41,8 +41,8 @@ struct NetworkUse<'a> {
 /// By network id, by node id.
 type Uses<'a> = BTreeMap<String, BTreeMap<&'a str, NetworkUse<'a>>>;
 
-/// Allocates the slices that tasks need, and frees those of nodes without tasks. A node that is down keeps its slices, because its tasks
-/// may still run.
+/// Allocates the slices that tasks need, and frees those of nodes without tasks. A node that is
+/// down keeps its slices, because its tasks may still run.
 pub(super) fn allocate(
     view: &View,
     networks: &mut Networks,
@@ -82,7 +82,8 @@ pub(super) fn slice_length(range: Ipv4Net) -> u8 {
         .max((length + 2).min(30))
 }
 
-/// How many tasks a slice has addresses for: without its own address, the gateway, the last one, and one that is not reused yet.
+/// How many tasks a slice has addresses for: without its own address, the gateway, the last one,
+/// and one that is not reused yet.
 fn task_capacity(part: u8) -> usize {
     let size = 1_usize << (32 - part);
     size.saturating_sub(4).max(1)
@@ -135,8 +136,8 @@ fn keep(
     });
 }
 
-/// Allocates missing slices, and returns the nodes that did not get enough. On an attachable network, every node gets a slice if there are
-/// enough.
+/// Allocates missing slices, and returns the nodes that did not get enough. On an attachable
+/// network, every node gets a slice if there are enough.
 fn give<'a>(
     view: &'a View,
     network: &mut Network,
@@ -217,7 +218,8 @@ fn trouble(view: &View, range: Ipv4Net, missing: &[&str]) -> String {
     )
 }
 
-/// The free slices of a range, last first. The first one is never used, because services have their addresses there.
+/// The free slices of a range, last first. The first one is never used, because services have their
+/// addresses there.
 struct FreeSlices {
     first: u32,
     length: u8,

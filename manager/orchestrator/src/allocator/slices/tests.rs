@@ -4,7 +4,8 @@ use store::{Change, State, Transaction};
 use super::HOLD_MS;
 use crate::allocator::allocate;
 
-/// A cluster of nodes `n1`, `n2`, ... with one network `a`, and services that have a task for each time that a node is named.
+/// A cluster of nodes `n1`, `n2`, ... with one network `a`, and services that have a task for each
+/// time that a node is named.
 struct World {
     state: State,
     now_ms: i64,

@@ -13,7 +13,8 @@ fn sound() -> ServiceSpec {
     spec
 }
 
-/// Knows a node, a network `front`, a secret `key`, a config `conf` a service `old` on port 80, and `shop` by HTTP on 443.
+/// Knows a node, a network `front`, a secret `key`, a config `conf` a service `old` on port 80, and
+/// `shop` by HTTP on 443.
 fn view() -> State {
     let mut state = State::default();
     let network = Network {

@@ -249,7 +249,8 @@ fn waits_for(service: &Service, name: &str) -> bool {
     service.waiting.is_some() || service.spec.gate.always || !open
 }
 
-/// A digest of the parts of a node that matter to services, without its certificate and its place among the managers.
+/// A digest of the parts of a node that matter to services, without its certificate and its place
+/// among the managers.
 fn digest_node(node: &Node) -> u64 {
     let mut hasher = DefaultHasher::new();
     node.spec.encode_to_vec().hash(&mut hasher);

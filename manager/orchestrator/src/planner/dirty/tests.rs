@@ -14,7 +14,8 @@ struct World {
 }
 
 impl World {
-    /// A database that a blog waits for, an agent on every node, and a node with a task of the database; nothing is dirty.
+    /// A database that a blog waits for, an agent on every node, and a node with a task of the
+    /// database; nothing is dirty.
     fn new() -> Self {
         let mut world = World {
             state: State::default(),

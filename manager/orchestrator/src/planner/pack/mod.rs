@@ -193,7 +193,8 @@ pub(super) fn service_of(change: &Change) -> Option<&str> {
     }
 }
 
-/// The existing tasks that the changes alter, with the versions on which they are based. Nodes may be reporting on them at the same time.
+/// The existing tasks that the changes alter, with the versions on which they are based. Nodes may
+/// be reporting on them at the same time.
 pub(super) fn altered_tasks<'a>(
     view: &'a View,
     changes: &'a [Change],

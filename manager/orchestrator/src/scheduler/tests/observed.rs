@@ -179,7 +179,8 @@ fn events() -> impl Strategy<Value = Vec<(u8, u8, u8)>> {
 }
 
 proptest! {
-    /// Whatever happens, what is kept by events is what a new leader finds; nothing is set aside twice, no port given twice.
+    /// Whatever happens, what is kept by events is what a new leader finds; nothing is set aside
+    /// twice, no port given twice.
     #[test]
     fn a_scheduler_that_was_carried_on_is_one_that_is_built_anew(steps in events()) {
         let nodes = (0..4).map(|id| node(&format!("n{id}"), &[])).collect();

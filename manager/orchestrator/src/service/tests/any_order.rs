@@ -1,4 +1,5 @@
-//! Whatever happens in whatever order, and wherever a leader stops: the rules hold, and in the end everything runs.
+//! Whatever happens in whatever order, and wherever a leader stops: the rules hold, and in the end
+//! everything runs.
 
 use model::{
     Availability, NodeState, PortSpec, ServiceSpec, Task, TaskState, UpdateConfig, UpdateOrder,

@@ -1,4 +1,5 @@
-//! Services in a small world: the real store, scheduler and gates, with nodes and tasks moved by hand.
+//! Services in a small world: the real store, scheduler and gates, with nodes and tasks moved by
+//! hand.
 
 mod any_order;
 mod canaries;

@@ -130,7 +130,8 @@ impl World {
         slots.tasks().iter().map(|task| (*task).clone()).collect()
     }
 
-    /// Those that are meant to run, as `slot.revision state`, with the desired state where it is another than running.
+    /// Those that are meant to run, as `slot.revision state`, with the desired state where it is
+    /// another than running.
     pub(super) fn meant(&self, id: &str) -> Vec<String> {
         let tasks = self.tasks(id).into_iter();
         tasks
@@ -330,7 +331,8 @@ impl World {
         }
     }
 
-    /// A slot has at most one runnable task, or two during a replacement if the service allows them to overlap.
+    /// A slot has at most one runnable task, or two during a replacement if the service allows them
+    /// to overlap.
     fn check(&self) {
         for service in self.state.services().iter() {
             let slots = Slots::of(&self.state, &service.id);

@@ -14,7 +14,8 @@ use super::topology::Topology;
 /// Networks that every node has by itself.
 const NODE_NETWORKS: [&str; 2] = ["host", "none"];
 
-/// What was sent to a node: each object, and a digest of the parts that matter to the node. It exists for every node, so it is kept small.
+/// What was sent to a node: each object, and a digest of the parts that matter to the node. It
+/// exists for every node, so it is kept small.
 #[derive(Debug, Default)]
 pub(super) struct SentAssignments {
     /// Whether the full set has been sent.
@@ -48,7 +49,8 @@ impl SentAssignments {
         self.digest(kind, id).is_some()
     }
 
-    /// Whether the node has the current version of a task. For an ended task this is false, because other objects may no longer be needed.
+    /// Whether the node has the current version of a task. For an ended task this is false, because
+    /// other objects may no longer be needed.
     pub(super) fn has_current(&self, task: &Task) -> bool {
         let known = self.digest(Kind::Task, &task.id);
         !task.status.state().is_final() && known == is_for_node(task).then(|| digest(task))
@@ -64,7 +66,8 @@ fn find<'a>(sent_objects: &'a [SentObject], place: (Kind, &Key)) -> Option<&'a S
     found.ok().map(|at| &sent_objects[at])
 }
 
-/// The next message to a node: everything at first, then changes; `None` if there are none. The view must not be older than the topology.
+/// The next message to a node: everything at first, then changes; `None` if there are none. The
+/// view must not be older than the topology.
 pub(super) fn next(
     view: &View,
     topology: &Topology,

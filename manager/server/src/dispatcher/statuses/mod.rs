@@ -1,8 +1,8 @@
-//! Status reports of tasks, collected over all nodes and written together. They are written at once if no write is in progress, otherwise
-//! as soon as there are enough for a transaction.
+//! Status reports of tasks, collected over all nodes and written together. They are written at once
+//! if no write is in progress, otherwise as soon as there are enough for a transaction.
 //!
-//! The leader changes tasks too. Before it does, it claims them. Reports about claimed tasks wait, so that the two kinds of changes don't
-//! make each other void again and again.
+//! The leader changes tasks too. Before it does, it claims them. Reports about claimed tasks wait,
+//! so that the two kinds of changes don't make each other void again and again.
 
 mod report;
 mod write;
@@ -270,7 +270,8 @@ impl PendingReports {
     }
 }
 
-/// How long to wait with this number of reports, age of the oldest one, and number of writes in progress; `None` to write at once.
+/// How long to wait with this number of reports, age of the oldest one, and number of writes in
+/// progress; `None` to write at once.
 fn pause(reports: usize, oldest: Duration, in_flight: usize) -> Option<Duration> {
     const FOREVER: Duration = Duration::from_secs(3600);
     match (reports, in_flight) {

@@ -9,7 +9,8 @@ const MAX_TEXT_BYTES: usize = 1024;
 const MAX_NAME_BYTES: usize = 256;
 /// Most addresses of a task.
 const MAX_ADDRESSES: usize = 64;
-/// The maximum number of anonymous volumes of a task, and the maximum length of a path (`PATH_MAX`).
+/// The maximum number of anonymous volumes of a task, and the maximum length of a path
+/// (`PATH_MAX`).
 const MAX_VOLUMES: usize = 64;
 const MAX_PATH_BYTES: usize = 4096;
 
@@ -24,7 +25,8 @@ pub(crate) enum Report {
     New(TaskStatus),
 }
 
-/// Checks a report about a task. States only move forward, final states don't change, and fields of managers are ignored.
+/// Checks a report about a task. States only move forward, final states don't change, and fields of
+/// managers are ignored.
 pub(crate) fn check_report(
     view: &View,
     node_id: &str,

@@ -50,7 +50,8 @@ async fn write_together(manager: Manager, term: u64, batch: Vec<(String, Pending
                     break;
                 }
                 Some(refusal) if refusal.kind() == RefusalKind::Fenced => break,
-                // The write was overtaken, or a task is gone, so reports are compared with the current state.
+                // The write was overtaken, or a task is gone, so reports are compared with the
+                // current state.
                 Some(_) => {}
             },
             Err(status) => {

@@ -1,5 +1,5 @@
-//! Decides which node is reached at an address that several nodes have. If a host joins again, it becomes a new node with the address of
-//! the old one, which may still exist.
+//! Decides which node is reached at an address that several nodes have. If a host joins again, it
+//! becomes a new node with the address of the old one, which may still exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,8 @@ struct AddressClaim {
 }
 
 impl AddressOwners {
-    /// Sets a node's address. Returns the nodes, possibly including this one, that are now reached or no longer reached.
+    /// Sets a node's address. Returns the nodes, possibly including this one, that are now reached
+    /// or no longer reached.
     pub(super) fn put(&mut self, node: &Node) -> BTreeSet<String> {
         let address = &node.status.address;
         let claim = AddressClaim {

@@ -1,8 +1,10 @@
-//! What nodes have to know about each other and about services. It is computed once for all nodes, and updated by events. Pure.
+//! What nodes have to know about each other and about services. It is computed once for all nodes,
+//! and updated by events. Pure.
 //!
-//! A node is *on* a network if it has a slice of its range. Nodes on a network know each other, the network and its services. Every node
-//! knows the services with ports that are published on every node, and the network through which their tasks are reached. Nodes on such a
-//! network know all nodes, because any of them may forward a connection.
+//! A node is *on* a network if it has a slice of its range. Nodes on a network know each other, the
+//! network and its services. Every node knows the services with ports that are published on every
+//! node, and the network through which their tasks are reached. Nodes on such a network know all
+//! nodes, because any of them may forward a connection.
 
 mod addresses;
 mod changes;
@@ -23,7 +25,8 @@ pub(crate) struct Topology {
     version: u64,
     /// Nodes that have a number and an address.
     peers: BTreeMap<String, Digested<Peer>>,
-    /// Decides which node is reached if several have the same address. The others are not sent to nodes.
+    /// Decides which node is reached if several have the same address. The others are not sent to
+    /// nodes.
     address_owners: AddressOwners,
     /// Nodes whose tasks get traffic.
     up: BTreeSet<String>,
@@ -161,7 +164,8 @@ impl Topology {
         }
     }
 
-    /// Updates a peer. Returns the nodes that have changed for others. Nodes that wait for approval are ignored.
+    /// Updates a peer. Returns the nodes that have changed for others. Nodes that wait for approval
+    /// are ignored.
     fn put_node(&mut self, node: &Node) -> BTreeSet<String> {
         if node.pending {
             return self.forget_node(&node.id);

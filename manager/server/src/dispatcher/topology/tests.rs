@@ -5,8 +5,9 @@ use store::{Change, Event, State, Transaction};
 
 use super::{AffectedNodes, Topology};
 
-/// Nodes `n1` to `n5`. On network `front` are `n1` and `n2`, on `back` are `n2` and `n3`, on the internal `ingress` is `n4`. Service `web`
-/// is on `front` with a task on `n1`, service `db` on `back`.
+/// Nodes `n1` to `n5`. On network `front` are `n1` and `n2`, on `back` are `n2` and `n3`, on the
+/// internal `ingress` is `n4`. Service `web` is on `front` with a task on `n1`, service `db` on
+/// `back`.
 struct World {
     state: State,
     topology: Topology,

@@ -49,15 +49,16 @@ impl LogTarget {
         })
     }
 
-    /// Whether to skip a task without an error: the log of a node that has left or was removed is gone. If the task itself was requested,
-    /// this is an error.
+    /// Whether to skip a task without an error: the log of a node that has left or was removed is
+    /// gone. If the task itself was requested, this is an error.
     pub(super) fn passes_over(&self, view: &View, task: &Task) -> bool {
         let node = view.nodes().get(&task.node_id);
         let has_left = |node: &Arc<Node>| node.status.state() == NodeState::Disconnected;
         !matches!(self, LogTarget::Task(_)) && node.is_none_or(has_left)
     }
 
-    /// Whether nothing more will be printed: the target is gone, or is a single task that has ended.
+    /// Whether nothing more will be printed: the target is gone, or is a single task that has
+    /// ended.
     pub(super) fn is_over(&self, view: &View) -> bool {
         match self {
             LogTarget::Task(id) => view
@@ -70,7 +71,8 @@ impl LogTarget {
     }
 }
 
-/// Whether a task may have printed something. A container that isn't running yet has no log that could be followed.
+/// Whether a task may have printed something. A container that isn't running yet has no log that
+/// could be followed.
 pub(super) fn has_log(task: &Task) -> bool {
     let state = task.status.state();
     let printed = match state.is_final() {

@@ -166,7 +166,8 @@ pub(crate) fn find<'a>(view: &'a View, name_or_id: &str) -> Result<&'a Arc<Node>
     }
     let is_named = |node: &&Arc<Node>| node.description.hostname == name_or_id;
     let mut found: Vec<_> = view.nodes().iter().filter(is_named).collect();
-    // A node chooses its own name, so a name must not hide another node's short ID. One or two letters match IDs by chance.
+    // A node chooses its own name, so a name must not hide another node's short ID. One or two
+    // letters match IDs by chance.
     if found.is_empty() || name_or_id.len() > 2 {
         let by_id = view.nodes().with_prefix(name_or_id);
         found.extend(by_id.filter(|node| !is_named(node)));

@@ -25,8 +25,8 @@ pub(super) enum Step {
     Remove(Vec<Change>),
 }
 
-/// Decides the next step to remove a node, or why it can't be removed. `suspected` says that other nodes can't reach it and it is not down
-/// yet.
+/// Decides the next step to remove a node, or why it can't be removed. `suspected` says that other
+/// nodes can't reach it and it is not down yet.
 pub(super) fn next(
     view: &View,
     node: &Node,
@@ -54,7 +54,8 @@ pub(super) fn next(
     })
 }
 
-/// Marks a node as leaving. It gets no new tasks, and the orchestrator stops the others before it starts their successors.
+/// Marks a node as leaving. It gets no new tasks, and the orchestrator stops the others before it
+/// starts their successors.
 pub(crate) fn clear(node: &Node) -> Vec<Change> {
     if node.leaving_ms != 0 && node.spec.availability() == Availability::Drain {
         return Vec::new();
@@ -114,7 +115,8 @@ fn may_go(node: &Node, suspected: bool, force: bool) -> Result<(), Status> {
     Ok(())
 }
 
-/// Refuses to remove a node that does not answer, unless a person accepts that its tasks may run twice.
+/// Refuses to remove a node that does not answer, unless a person accepts that its tasks may run
+/// twice.
 fn in_doubt(view: &View, node: &Node, running: &[&Task]) -> Status {
     let name = &node.description.hostname;
     let mut names: Vec<String> = running

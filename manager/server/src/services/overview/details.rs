@@ -17,7 +17,8 @@ use crate::manager::Manager;
 use crate::services::problems::Problems;
 use crate::services::services::status_of;
 
-/// The maximum number of tasks, and of ended ones, in the details of a service. Those that don't run yet come first.
+/// The maximum number of tasks, and of ended ones, in the details of a service. Those that don't
+/// run yet come first.
 const MAX_TASKS: usize = 10;
 
 /// Fails with `NOT_FOUND` if the subject no longer exists.

@@ -21,11 +21,13 @@ use super::{alerts, nodes, services};
 use crate::clock::now_ms;
 use crate::manager::Manager;
 
-/// How often nodes and unsettled services are summarized again: usage, reachability and time change without events.
+/// How often nodes and unsettled services are summarized again: usage, reachability and time change
+/// without events.
 const REFRESH: Duration = Duration::from_secs(2);
 /// The minimum pause between two messages. Changes of that time are sent together.
 const MIN_PAUSE: Duration = Duration::from_millis(50);
-/// A pause is at least this many times as long as the work before it, so that a large cluster doesn't keep its leader busy.
+/// A pause is at least this many times as long as the work before it, so that a large cluster
+/// doesn't keep its leader busy.
 const PAUSE_FACTOR: u32 = 4;
 
 /// Streams the overview.
@@ -66,7 +68,8 @@ async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, 
     let (mut follower, mut version) = (manager.replica().follow(), manager.replica().version());
     let (mut sent, mut problems) = (Sent::default(), Problems::default());
     let mut refreshed: Option<Instant> = None;
-    // Summarize only when there is room, so that a slow client gets fewer messages and no stale ones.
+    // Summarize only when there is room, so that a slow client gets fewer messages and no stale
+    // ones.
     while let Ok(permit) = sender.reserve().await {
         // A leader that is cut off doesn't learn that it has a successor.
         if let Err(status) = manager.leader(Duration::ZERO, false).await {

@@ -20,7 +20,8 @@ const UNPLACED_MS: i64 = 10_000;
 pub(crate) struct Shown {
     /// Those that have not ended, and the last ended one of each slot while it matters.
     pub(super) tasks: Vec<TaskSummary>,
-    /// Why a slot needs a person. Unlike the status of the service, this stays while the next attempt runs.
+    /// Why a slot needs a person. Unlike the status of the service, this stays while the next
+    /// attempt runs.
     pub(crate) problem: Option<String>,
 }
 
@@ -82,7 +83,8 @@ pub(super) fn slot_of(task: &Task) -> (u64, &str) {
     (task.slot, if task.slot == 0 { &task.node_id } else { "" })
 }
 
-/// Whether the last two tasks of a slot have failed, or exited early, with the wanted revision, and the next one has not proven itself yet.
+/// Whether the last two tasks of a slot have failed, or exited early, with the wanted revision, and
+/// the next one has not proven itself yet.
 fn is_crash_loop(service: &Service, ended: &[&Task], open: &[&Task], now_ms: i64) -> bool {
     let [.., before, last] = ended else {
         return false;
@@ -206,7 +208,8 @@ mod tests {
     use super::*;
     use TaskState::{Complete, Failed, Ready, Running, Shutdown, Starting};
 
-    /// Each task is its node, its state and its desired state; all are of one slot, the oldest first.
+    /// Each task is its node, its state and its desired state; all are of one slot, the oldest
+    /// first.
     #[track_caller]
     fn check(tasks: &[(&str, TaskState, TaskState)], now_s: i64, expected: &[&str]) {
         let mut service = Service {

@@ -32,7 +32,8 @@ pub fn run(seed: u64, plan: &Plan) -> Report {
 
 /// The length of one step. Messages never arrive in the step in which they were sent.
 const TICK: Time = QUICKEST;
-/// The time limit for forming the group. The network already loses messages, and each lost request costs the administrator three seconds.
+/// The time limit for forming the group. The network already loses messages, and each lost request
+/// costs the administrator three seconds.
 const GATHERING: Time = 60_000;
 /// The time limit for a group without failures to recover.
 const RECOVERY: Time = 10_000;

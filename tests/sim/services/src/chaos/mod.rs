@@ -1,5 +1,5 @@
-//! Random tests of a cluster: a seed decides on services of all kinds, and on one failure after another. In the end all failures are
-//! repaired, and everything that should run has to run, once.
+//! Random tests of a cluster: a seed decides on services of all kinds, and on one failure after
+//! another. In the end all failures are repaired, and everything that should run has to run, once.
 
 mod end;
 mod services;
@@ -86,7 +86,8 @@ enum Event {
     Deploy(u64),
     RollBackStack,
     RemoveStack,
-    /// Sets the load that the tasks of `web` share, in tenths of a CPU, for a number of ticks of five seconds.
+    /// Sets the load that the tasks of `web` share, in tenths of a CPU, for a number of ticks of
+    /// five seconds.
     Load(u64, u64),
     Pass(i64),
 }

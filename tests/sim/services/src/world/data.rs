@@ -15,7 +15,8 @@ impl World {
         self.machine(node).disk.data.remove(source);
     }
 
-    /// The nodes on which a slot, such as `db.1`, has ever had a process, whatever the managers know.
+    /// The nodes on which a slot, such as `db.1`, has ever had a process, whatever the managers
+    /// know.
     pub fn has_run_on(&self, slot: &str) -> Vec<String> {
         let machines = self.machines.values();
         let used = machines.filter(|machine| machine.disk.started.contains(slot));

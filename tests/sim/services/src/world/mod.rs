@@ -252,7 +252,8 @@ impl World {
         self.commit(changes);
     }
 
-    /// From now on, this many slots of a service have to serve at any time, and nodes may only send requests to tasks that serve.
+    /// From now on, this many slots of a service have to serve at any time, and nodes may only send
+    /// requests to tasks that serve.
     pub fn guard(&mut self, name: &str, slots: usize) {
         self.guarded.insert(name.to_owned(), slots);
     }
@@ -280,7 +281,8 @@ impl World {
         self.step();
     }
 
-    /// Advances the time until every service has converged or failed, up to this many milliseconds. Returns whether all have converged.
+    /// Advances the time until every service has converged or failed, up to this many milliseconds.
+    /// Returns whether all have converged.
     pub fn settle(&mut self, most_ms: i64) -> bool {
         let end_ms = self.now_ms + most_ms;
         loop {

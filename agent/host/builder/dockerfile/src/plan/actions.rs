@@ -1,4 +1,5 @@
-//! Turns `RUN`, `COPY` and `ADD` into actions. Each function also returns the line for the image's history.
+//! Turns `RUN`, `COPY` and `ADD` into actions. Each function also returns the line for the image's
+//! history.
 
 use std::collections::BTreeMap;
 

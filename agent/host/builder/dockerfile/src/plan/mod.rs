@@ -40,11 +40,13 @@ pub struct Options {
 pub enum Planned {
     /// The plan is complete.
     Ready(Plan),
-    /// Plan again with the configurations of these images. Each comes with the first instruction that names it.
+    /// Plan again with the configurations of these images. Each comes with the first instruction
+    /// that names it.
     NeedsImages(BTreeMap<ImageName, Lines>),
 }
 
-/// Plans a build. `images` has the configurations that are known so far; their variables and `ONBUILD` triggers affect the plan.
+/// Plans a build. `images` has the configurations that are known so far; their variables and
+/// `ONBUILD` triggers affect the plan.
 ///
 /// # Errors
 /// The first mistake in a stage that the target needs.
@@ -271,7 +273,8 @@ impl Planner<'_> {
         Ok((base, state))
     }
 
-    /// What a name means in the stage `index`: an additional context, else an earlier stage, else an image.
+    /// What a name means in the stage `index`: an additional context, else an earlier stage, else
+    /// an image.
     fn input(
         &mut self,
         name: &str,
@@ -300,7 +303,8 @@ impl Planner<'_> {
         Ok(Input::Image(image))
     }
 
-    /// The input of `COPY --from` or of a mount's `from`. Unlike `FROM`, these also take the number of a stage.
+    /// The input of `COPY --from` or of a mount's `from`. Unlike `FROM`, these also take the number
+    /// of a stage.
     fn source(
         &mut self,
         name: &str,

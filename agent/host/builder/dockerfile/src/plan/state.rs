@@ -17,7 +17,8 @@ pub(super) struct State {
     pub(super) config: Config,
     pub(super) platform: String,
     pub(super) author: Option<String>,
-    /// `NAME=VALUE` from `ENV` and `ARG`; the later instruction wins. Only `ENV` also reaches the configuration.
+    /// `NAME=VALUE` from `ENV` and `ARG`; the later instruction wins. Only `ENV` also reaches the
+    /// configuration.
     pub(super) variables: Vec<String>,
     /// `NAME=VALUE` from `ARG`, for the history.
     pub(super) arguments: Vec<String>,
@@ -58,7 +59,8 @@ impl State {
         }
     }
 
-    /// Applies an instruction to the configuration. Returns its line for the history, and what it does to files.
+    /// Applies an instruction to the configuration. Returns its line for the history, and what it
+    /// does to files.
     pub(super) fn set(&mut self, setting: &Setting) -> Result<(String, Option<Action>), String> {
         let setting = setting.expanded(self.scope())?;
         let history = self.config.apply(&setting, &mut self.has_own_cmd)?;
@@ -80,7 +82,8 @@ impl State {
         Ok((history, action))
     }
 
-    /// Applies `ARG`, from left to right. The value is that of `--build-arg`, else the default, else that of a global argument.
+    /// Applies `ARG`, from left to right. The value is that of `--build-arg`, else the default,
+    /// else that of a global argument.
     pub(super) fn declare(
         &mut self,
         arguments: &[(String, Option<String>)],

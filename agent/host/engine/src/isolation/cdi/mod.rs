@@ -1,5 +1,6 @@
-//! Devices that their vendors describe in files: the Container Device Interface. Such a file says what a container needs to use a
-//! device: device nodes, libraries of the driver, variables, and programs that run before it starts.
+//! Devices that their vendors describe in files: the Container Device Interface. Such a file says
+//! what a container needs to use a device: device nodes, libraries of the driver, variables, and
+//! programs that run before it starts.
 
 mod yaml;
 

@@ -13,7 +13,8 @@ pub(super) const MAX_DELAY: Duration = Duration::from_secs(60);
 const STABLE_RUN: Duration = Duration::from_secs(10);
 
 impl Backoff {
-    /// The restart after `exit`. `ran` is how long the container has run; zero if it could not be started.
+    /// The restart after `exit`. `ran` is how long the container has run; zero if it could not be
+    /// started.
     pub(super) fn next(
         previous: Option<&Backoff>,
         exit: &ExitStatus,
@@ -32,7 +33,8 @@ impl Backoff {
         }
     }
 
-    /// The time until the restart. It is never longer than the delay, even if the clock was set back.
+    /// The time until the restart. It is never longer than the delay, even if the clock was set
+    /// back.
     pub fn remaining(&self, now: Timestamp) -> Duration {
         let left = Duration::try_from(self.due.duration_since(now));
         left.unwrap_or_default().min(self.delay)

@@ -1,8 +1,10 @@
 //! Restart policies, without a daemon.
 //!
-//! Whoever cleans up after an exit decides under the container's lock whether a restart follows, and marks it as [`pending`]. As a rule
-//! that is the monitor, which has become the exit command: it sleeps for the delay, and starts the container with a new monitor. If the
-//! monitor is killed, its watchdog cleans up. If the exit command is killed, the next command starts another one in its place.
+//! Whoever cleans up after an exit decides under the container's lock whether a restart follows,
+//! and marks it as [`pending`]. As a rule that is the monitor, which has become the exit command:
+//! it sleeps for the delay, and starts the container with a new monitor. If the monitor is killed,
+//! its watchdog cleans up. If the exit command is killed, the next command starts another one in
+//! its place.
 
 mod backoff;
 mod pending;
@@ -53,7 +55,8 @@ pub(crate) fn check(policy: RestartPolicy, spec: &RunSpec) -> Result<()> {
     )))
 }
 
-/// Marks a restart as pending if the policy asks for one after `exit`. `ran` is how long the container has run. The caller holds its lock.
+/// Marks a restart as pending if the policy asks for one after `exit`. `ran` is how long the
+/// container has run. The caller holds its lock.
 pub(crate) fn schedule(
     layout: &Layout,
     record: &Record,
@@ -66,7 +69,8 @@ pub(crate) fn schedule(
     let id = &record.id;
     let previous = backoff(layout, id);
     if !follows(layout, record, exit.exit_code, previous.as_ref()) {
-        // The restart that has just failed is still marked, or one whose process was killed right after the start.
+        // The restart that has just failed is still marked, or one whose process was killed right
+        // after the start.
         return cancel(layout, id).map(drop);
     }
     let next = Backoff::next(previous.as_ref(), exit, ran, Timestamp::now());
@@ -92,7 +96,8 @@ pub(crate) fn follows(
         && !layout.shutdown_mark(&record.id).exists()
 }
 
-/// The restarts so far. The file isn't synced to the disk, so one that can't be read counts as none.
+/// The restarts so far. The file isn't synced to the disk, so one that can't be read counts as
+/// none.
 pub(crate) fn backoff(layout: &Layout, id: &str) -> Option<Backoff> {
     json::read(&layout.backoff(id)).unwrap_or(None)
 }
@@ -111,14 +116,16 @@ pub(crate) fn cancel(layout: &Layout, id: &str) -> Result<bool> {
     pending::remove(&layout.pending_restart(id))
 }
 
-/// Forgets all restarts and stops, for a start by a person or at boot. The caller holds the container's lock.
+/// Forgets all restarts and stops, for a start by a person or at boot. The caller holds the
+/// container's lock.
 pub(crate) fn reset(layout: &Layout, id: &str) -> Result<()> {
     cancel(layout, id)?;
     json::remove(&layout.stopped_mark(id))?;
     json::remove(&layout.backoff(id))
 }
 
-/// Makes sure that the container stays down after its current run. Returns whether a restart was pending.
+/// Makes sure that the container stays down after its current run. Returns whether a restart was
+/// pending.
 pub(crate) fn prevent(layout: &Layout, record: &Record, by: StoppedBy) -> Result<bool> {
     let id = &record.id;
     let directory = layout.container(id);
@@ -164,7 +171,8 @@ pub(crate) fn sleep_until_due(layout: &Layout, id: &str) -> Result<Option<Pendin
     Ok(Some(pending))
 }
 
-/// Starts a process for a pending restart that has none. If two are started, the first one to get the container's lock restarts it.
+/// Starts a process for a pending restart that has none. If two are started, the first one to get
+/// the container's lock restarts it.
 pub(crate) fn attend(engine: &Engine, id: &str) -> Result<()> {
     let Watch::Unattended = Watch::open(&engine.layout.pending_restart(id))? else {
         return Ok(());

@@ -1,5 +1,6 @@
-//! The mark of a pending restart: a named pipe below the run root. The process that waits for the restart keeps it open for reading. So
-//! the kernel knows whether there is such a process, and a byte in the pipe wakes it.
+//! The mark of a pending restart: a named pipe below the run root. The process that waits for the
+//! restart keeps it open for reading. So the kernel knows whether there is such a process, and a
+//! byte in the pipe wakes it.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -17,7 +18,8 @@ use sys::files::if_there;
 use crate::error::{Error, Result};
 use crate::state::json;
 
-/// Marks a restart as pending. An earlier mark is replaced in one step, and the processes that wait for it are woken.
+/// Marks a restart as pending. An earlier mark is replaced in one step, and the processes that wait
+/// for it are woken.
 pub(super) fn create(path: &Path) -> Result<()> {
     let earlier = Pending::open(path)?;
     let draft = path.with_extension("new");
@@ -29,7 +31,8 @@ pub(super) fn create(path: &Path) -> Result<()> {
     earlier.map_or(Ok(()), |earlier| earlier.wake(path))
 }
 
-/// Removes the mark and wakes the processes that wait for the restart. Returns whether there was one.
+/// Removes the mark and wakes the processes that wait for the restart. Returns whether there was
+/// one.
 pub(super) fn remove(path: &Path) -> Result<bool> {
     let Some(pending) = Pending::open(path)? else {
         return Ok(false);

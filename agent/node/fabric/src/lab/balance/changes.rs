@@ -115,7 +115,8 @@ struct Load {
 }
 
 impl Load {
-    /// A client with a new connection for each question at each address, and one that keeps its connection.
+    /// A client with a new connection for each question at each address, and one that keeps its
+    /// connection.
     fn start(netns: &OwnedFd, targets: &[&str], keep: bool) -> Load {
         let stop = Arc::new(AtomicBool::new(false));
         let threads = targets.iter().flat_map(|to| {
@@ -248,7 +249,8 @@ fn a_death_refuses_nobody() {
     let stale = cluster.seen_by(1);
     cluster.on(1, |plane, _| plane.program(&stale).unwrap());
     assert_eq!(ask_names(&cluster.client, "192.0.2.1:8080"), ["two"]);
-    // Hosts with stale state still send there and aren't refused, whether the namespace exists or not.
+    // Hosts with stale state still send there and aren't refused, whether the namespace exists or
+    // not.
     let stale = |cluster: &Cluster| {
         for _ in 0..ASKED {
             match dial(&cluster.client, "192.0.2.2:8080", Duration::from_millis(50)) {

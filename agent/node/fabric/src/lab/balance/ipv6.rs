@@ -7,7 +7,8 @@ use testkit::wait;
 use super::*;
 
 impl Cluster {
-    /// Gives networks IPv6, and hosts and client addresses in 2001:db8::/64, which end in their numbers.
+    /// Gives networks IPv6, and hosts and client addresses in 2001:db8::/64, which end in their
+    /// numbers.
     fn with_ipv6(&mut self) {
         self.fabric = samples::with_ipv6(self.fabric.clone());
         let hosts = self.hosts.iter().map(|host| &host.netns);
@@ -81,8 +82,8 @@ fn ipv6_is_reached_as_ipv4_is() {
         ask(&three, "[fd00:14::a14:102]:80").1,
         of_three.parse::<IpAddr>().unwrap()
     );
-    // Published ports, on every host and from each of them; a backend on the host that was asked sees the
-    // client.
+    // Published ports, on every host and from each of them; a backend on the host that was asked
+    // sees the client.
     for number in 1..=3 {
         let to = format!("[2001:db8::{number}]:8080");
         for from in [

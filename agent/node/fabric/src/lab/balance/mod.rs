@@ -1,4 +1,5 @@
-//! Services on hosts made of namespaces: what reaches which backend, from where, and what clients notice of changes.
+//! Services on hosts made of namespaces: what reaches which backend, from where, and what clients
+//! notice of changes.
 
 mod changes;
 mod ipv6;
@@ -172,8 +173,8 @@ impl Cluster {
         }
     }
 
-    /// A service `web` with the virtual address 10.20.0.9 on `front` and port 8080 of every host; its backends by name,
-    /// host, address, readiness.
+    /// A service `web` with the virtual address 10.20.0.9 on `front` and port 8080 of every host;
+    /// its backends by name, host, address, readiness.
     fn web(&mut self, backends: &[(&str, u32, &str, bool)]) {
         let backends = backends.iter();
         let backends: Vec<_> = backends

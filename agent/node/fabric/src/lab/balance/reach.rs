@@ -95,7 +95,8 @@ fn every_host_answers_and_keeps_the_client() {
             "{number}"
         );
     }
-    // From endpoints, by the virtual address and any port of it, and by published ports of their host.
+    // From endpoints, by the virtual address and any port of it, and by published ports of their
+    // host.
     let gateway = "10.20.1.1";
     assert_eq!(ask_often(&three, "10.20.0.9:80"), both([&a3, &a3]));
     assert_eq!(ask_often(&three, "192.0.2.3:8080"), both([&a3, &a3]));
@@ -112,7 +113,8 @@ fn every_host_answers_and_keeps_the_client() {
     assert!(pings(&three, "10.20.0.9"));
     assert!(pings(&one, "10.20.0.9"));
 
-    // From an endpoint of a network that is this host's alone; and ports of one host, from everywhere.
+    // From an endpoint of a network that is this host's alone; and ports of one host, from
+    // everywhere.
     let local = Netns::create().unwrap();
     cluster
         .on(1, |_, networks| {
@@ -234,7 +236,8 @@ fn networks_are_apart() {
     let apart = |from: &OwnedFd, address: &str| {
         assert_eq!(ask_tcp(from, &to(address), IMPATIENCE), None, "{address}")
     };
-    // Within a network, on one host and across hosts; outbound, with the host's address; and on internal networks.
+    // Within a network, on one host and across hosts; outbound, with the host's address; and on
+    // internal networks.
     reach(&one, &a2, &format!("two {a1}"));
     reach(&two, &a1, &format!("one {a2}"));
     reach(&back, &a4, &format!("far {a3}"));
@@ -340,7 +343,8 @@ fn nobody_but_hosts_speaks_as_one() {
     };
     send(cluster.host(2), "192.0.2.1", "a host");
     assert_eq!(receive(), "a host");
-    // Neither an outsider nor an endpoint (local, or masqueraded by another host) can inject packets, to any address.
+    // Neither an outsider nor an endpoint (local, or masqueraded by another host) can inject
+    // packets, to any address.
     assert!(sh(cluster.host(1), "ip addr add 192.0.2.201/24 dev eth0"));
     for to in ["192.0.2.1", "192.0.2.201", "192.0.2.255"] {
         send(&cluster.client, to, "a stranger");
@@ -384,7 +388,8 @@ fn vxlan_of_others_passes() {
     cluster.end(&[]);
 }
 
-/// The first refusal of a port starts its shield. A second one, on another CPU at the same moment, must not slip through.
+/// The first refusal of a port starts its shield. A second one, on another CPU at the same moment,
+/// must not slip through.
 #[test]
 fn simultaneous_refusals_are_all_hidden() {
     const PORTS: u16 = 600;

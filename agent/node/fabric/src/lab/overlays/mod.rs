@@ -1,4 +1,5 @@
-//! Networks that hosts share, beneath the table that balances: hosts are namespaces on a switch, endpoints reach each other.
+//! Networks that hosts share, beneath the table that balances: hosts are namespaces on a switch,
+//! endpoints reach each other.
 
 mod changes;
 mod reach;
@@ -15,7 +16,8 @@ use super::*;
 use crate::links::Links;
 use crate::{Fabric, Overlay};
 
-/// Hosts on a switch, numbered from 1: host N has the address 192.0.2.N and the N-th /24 of each network's range.
+/// Hosts on a switch, numbered from 1: host N has the address 192.0.2.N and the N-th /24 of each
+/// network's range.
 struct Hosts {
     all: Vec<Member>,
     fabric: Fabric,

@@ -38,7 +38,8 @@ fn endpoints_of_several_hosts_reach_each_other() {
             );
         }
     }
-    // The largest packet passes whole; a larger one is refused where it is sent, not lost on the way.
+    // The largest packet passes whole; a larger one is refused where it is sent, not lost on the
+    // way.
     let largest = (MTU - 50 - 28) as usize;
     for target in ["10.20.2.2:53", "10.20.3.2:53", "10.20.1.3:53"] {
         assert!(fits(&one, target, largest).is_ok(), "{target}");

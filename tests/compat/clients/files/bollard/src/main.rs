@@ -1,4 +1,5 @@
-//! Pulls the image `$IMAGE`, runs a container, and reads all that bollard can say about it. bollard parses every response strictly.
+//! Pulls the image `$IMAGE`, runs a container, and reads all that bollard can say about it. bollard
+//! parses every response strictly.
 
 use bollard::Docker;
 use bollard::exec::{CreateExecOptions, StartExecResults};
@@ -34,17 +35,32 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let StartExecResults::Attached { output, .. } = docker.start_exec(&exec, None).await? else {
         return Err("the exec is not attached".into());
     };
-    assert_eq!(output.try_collect::<Vec<_>>().await?[0].to_string(), "/ready\n");
+    assert_eq!(
+        output.try_collect::<Vec<_>>().await?[0].to_string(),
+        "/ready\n"
+    );
     let logs = docker.logs(&id, Some(LogsOptionsBuilder::new().stdout(true).build()));
-    assert_eq!(logs.try_collect::<Vec<_>>().await?[0].to_string(), "hello\n");
+    assert_eq!(
+        logs.try_collect::<Vec<_>>().await?[0].to_string(),
+        "hello\n"
+    );
 
     let state = docker.inspect_container(&id, None).await?.state;
     assert_eq!(state.and_then(|state| state.running), Some(true));
     assert_eq!(docker.list_containers(None).await?.len(), 1);
     let stats = docker.stats(&id, Some(StatsOptionsBuilder::new().stream(false).build()));
-    assert!(stats.try_collect::<Vec<_>>().await?[0].memory_stats.is_some());
+    assert!(
+        stats.try_collect::<Vec<_>>().await?[0]
+            .memory_stats
+            .is_some()
+    );
     assert_eq!(docker.info().await?.containers_running, Some(1));
-    assert!(!docker.list_images(None::<ListImagesOptions>).await?.is_empty());
+    assert!(
+        !docker
+            .list_images(None::<ListImagesOptions>)
+            .await?
+            .is_empty()
+    );
     assert!(!docker.list_networks(None).await?.is_empty());
     docker.list_volumes(None::<ListVolumesOptions>).await?;
     docker.inspect_image(&image).await?;
