@@ -135,7 +135,7 @@ test-vm: VM_EXTENT := short
 test-vm: VM_BIN := $(DEV_BIN)
 test-vm: dev
 lab-test: VM_EXTENT := all
-lab-test: VM_BIN := $(RELEASE_BIN)
+lab-test: VM_BIN := $(DIST_BIN)
 lab-test: lab-tools
 test-vm lab-test:
 	@tests/setup/packages 'the tests in virtual machines' $(VM_PACKAGES)
@@ -164,9 +164,7 @@ clients: dev
 	    BOLLARD=$(abspath $(TARGET_DIR))/clients/debug/bollard-job tests/compat/clients/run $(JOBS)
 
 # ROWS selects rows, and DIVISOR=10 divides their rounds and sizes.
-bench: dist
-	$(CARGO) build --profile dist --package load --package tests --bin load --bin probe
-	@install -C $(TARGET_DIR)/dist/load $(TARGET_DIR)/dist/probe $(DIST_BIN)
+bench: lab-tools
 	$(CARGO) build --profile measure --package bench
 	@$(call bench,$(DIST_BIN),measure,$(or $(DIVISOR),1))
 
@@ -184,9 +182,9 @@ test-tools: dev
 	@CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_DEBUG=false $(MAKE) --no-print-directory fuzz SECONDS=1
 
 # Extra tools for tests in a lab: a server and a load generator.
-lab-tools: build
-	$(CARGO) build --release --package tests --bin probe
-	@install -D -C $(TARGET_DIR)/release/probe $(RELEASE_BIN)/probe
+lab-tools: dist
+	$(CARGO) build --profile dist --package load --package tests --bin load --bin probe
+	@install -C $(TARGET_DIR)/dist/load $(TARGET_DIR)/dist/probe $(DIST_BIN)
 
 # Injects seeded random faults into a lab under constant load. Reports unexpected failures, delays and the seed. SEED=17 MINUTES=1
 # ONLY=drained. The program itself is not a release build, which would abort on a panic before it takes the lab down.
@@ -194,7 +192,7 @@ chaos: lab-tools
 	@tests/setup/packages 'the chaos' $(TEST_PACKAGES)
 	$(CARGO) build --package tests --bin cluster-chaos
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
-	@$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' \
+	@$(SUDO) env MINI_BIN_DIR=$(DIST_BIN) MINI_CACHE='$(MINI_CACHE)' \
 	    $(TARGET_DIR)/debug/cluster-chaos $(if $(SEED),--seed $(SEED)) --minutes $(or $(MINUTES),10) --only '$(ONLY)'
 
 # Each seed in SCRIPTS gives one script. SHRINK=no prints failing scripts whole, which saves minutes.
