@@ -153,7 +153,7 @@ const PURE: &[&str] = &[
 const IMPURE: &[&str] = &["tokio", "nix", "libc", "rustix", "sys", "tonic", "rand"];
 
 /// Crates that may contain `unsafe` code.
-const MAY_BE_UNSAFE: &[&str] = &["sys", "runtime", "tests"];
+const MAY_BE_UNSAFE: &[&str] = &["sys", "runtime", "tests", "bench"];
 
 /// The maximum number of lines in a file.
 const LONGEST_FILE: usize = 600;

@@ -232,6 +232,8 @@ async fn http2_without_tls() {
                 .status()
         }));
     }
+    app.has_requests(21).await;
+    app.release();
     for one in all {
         assert_eq!(one.await.expect("joined"), 200);
     }

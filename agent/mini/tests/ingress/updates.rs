@@ -27,6 +27,12 @@ async fn a_killed_task_costs_no_request() {
     b.works().await;
     b.kill().await;
     c.works().await;
+    let mut wait = testkit::Wait::start();
+    while ingress.client.stats().await.expect("stats").services[0].backends[2].requests_per_second
+        <= 1.0
+    {
+        assert!(wait.pause_async().await, "no rate is reported");
+    }
     let (good, failures) = load.stop().await;
     assert_eq!(failures, Vec::<String>::new());
     assert!(good > 100, "{good}");
@@ -42,7 +48,6 @@ async fn a_killed_task_costs_no_request() {
         "{:?}",
         web.backends
     );
-    assert!(web.backends[2].requests_per_second > 1.0);
 }
 
 #[tokio::test]
@@ -303,6 +308,7 @@ async fn connections_to_tasks_are_used_again() {
         .await
         .expect("a page");
     assert!(head.head.contains("content-length: 1\r\n"), "{}", head.head);
+    app.release();
     assert_eq!(
         browser.get("/stream").await.expect("a page").body,
         "part ".repeat(5)
