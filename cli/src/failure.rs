@@ -119,6 +119,16 @@ pub(crate) fn warn(warning: &str) {
     print_error(&format!("warning: {warning}"));
 }
 
+/// For a detail that a command can do without, for example while there is no leader: warns that
+/// `what` is missing from the output, and why.
+pub(crate) fn or_warn<T: Default>(what: &str, result: Result<T, Failure>) -> T {
+    result.unwrap_or_else(|failure| {
+        let why = failure.message.unwrap_or_default();
+        warn(&format!("the output lacks {what}: {why}"));
+        T::default()
+    })
+}
+
 /// Prints to standard error, and ignores write errors.
 pub(crate) fn print_stderr(text: &str) {
     use io::Write as _;

@@ -1,16 +1,15 @@
 //! What configs and secrets have in common: a name, labels, and content that is not shown in lists.
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Read, stdin};
 
+use docker_objects::file::{FILTERS, File as StoredFile};
 use jiff::Timestamp;
-use model::{Config, Meta, Secret};
 use serde_json::{Value, json};
 
 use crate::failure::{Failure, Outcome, print};
-use crate::output::age::{ago, moment_of};
-use crate::output::filter::{has_label, parse_all, passes};
+use crate::output::age::ago;
+use crate::output::filter::{parse_all, passes};
 use crate::output::format::{Columns, listing};
 use crate::output::joined;
 
@@ -25,48 +24,6 @@ const COLUMNS: Columns = Columns {
     shown: &["ID", "Name", "CreatedAt", "UpdatedAt"],
 };
 
-/// A config or a secret, without its content.
-pub(crate) struct StoredFile {
-    id: String,
-    meta: Meta,
-    name: String,
-    labels: BTreeMap<String, String>,
-}
-
-impl From<Config> for StoredFile {
-    fn from(config: Config) -> Self {
-        StoredFile {
-            id: config.id,
-            meta: config.meta,
-            name: config.spec.name,
-            labels: config.spec.labels,
-        }
-    }
-}
-
-impl From<Secret> for StoredFile {
-    fn from(secret: Secret) -> Self {
-        StoredFile {
-            id: secret.id,
-            meta: secret.meta,
-            name: secret.spec.name,
-            labels: secret.spec.labels,
-        }
-    }
-}
-
-impl StoredFile {
-    pub(crate) fn details(&self) -> Value {
-        json!({
-            "ID": self.id,
-            "Version": { "Index": self.meta.version },
-            "CreatedAt": moment_of(self.meta.created_ms),
-            "UpdatedAt": moment_of(self.meta.updated_ms),
-            "Spec": { "Name": self.name, "Labels": self.labels },
-        })
-    }
-}
-
 /// Prints those that match the filters, by name; with `quiet` only their IDs.
 pub(crate) fn list<T: Into<StoredFile>>(
     filter: &[String],
@@ -74,16 +31,10 @@ pub(crate) fn list<T: Into<StoredFile>>(
     format: Option<&str>,
     fetch: impl FnOnce() -> Result<Vec<T>, Failure>,
 ) -> Outcome {
-    let filters = parse_all(filter, &["id", "name", "label"])?;
+    let filters = parse_all(filter, FILTERS)?;
     let mut files: Vec<StoredFile> = fetch()?.into_iter().map(Into::into).collect();
     files.sort_by(|one, other| one.name.cmp(&other.name));
-    files.retain(|file| {
-        passes(&filters, |key, value| match key {
-            "id" => file.id.starts_with(value),
-            "name" => file.name.starts_with(value),
-            _ => has_label(&file.labels, value),
-        })
-    });
+    files.retain(|file| passes(&filters, |key, value| file.matches(key, value)));
     if quiet {
         for file in files {
             print(&format!("{}\n", file.id))?;

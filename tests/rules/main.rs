@@ -80,12 +80,14 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "worker",
         ],
     ),
+    ("docker-objects", &["api", "model", "spec"]),
     (
         "docker-api",
         &[
             "api",
             "builder",
             "connections",
+            "docker-objects",
             "engine",
             "identity",
             "images",
@@ -105,6 +107,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "builder",
             "compose",
             "dashboard",
+            "docker-objects",
             "dockerfile",
             "engine",
             "identity",

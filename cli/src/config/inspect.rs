@@ -1,6 +1,7 @@
 //! `minictl config inspect`.
 
 use api::v1::GetConfigRequest;
+use docker_objects::file::File;
 use model::Config;
 use serde_json::Value;
 
@@ -8,7 +9,6 @@ use crate::container::inspect::several;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, for_each, print};
 use crate::remote::Client;
-use crate::stored_file::StoredFile;
 
 /// Show details of configs
 #[derive(Debug, clap::Args)]
@@ -57,14 +57,5 @@ fn get(client: &Client, name: &str) -> Result<Config, Failure> {
 
 /// The config of this name, as JSON; its content is base64, as Docker has it.
 pub(crate) fn object_of(client: &Client, name: &str) -> Result<Value, Failure> {
-    let config = get(client, name)?;
-    let data = base64(&config.spec.data);
-    let mut details = StoredFile::from(config).details();
-    details["Spec"]["Data"] = data.into();
-    Ok(details)
-}
-
-fn base64(bytes: &[u8]) -> String {
-    use ::base64::Engine;
-    ::base64::engine::general_purpose::STANDARD.encode(bytes)
+    Ok(File::from(get(client, name)?).show())
 }

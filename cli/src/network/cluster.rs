@@ -2,6 +2,7 @@
 
 use api::v1::control_client::ControlClient;
 use api::v1::{GetNetworkRequest, ListNetworksRequest, NetworkReply, RemoveNetworkRequest};
+use docker_objects::object::extended;
 use engine::PruneSpec;
 use model::Network;
 use model::network::INGRESS;
@@ -13,7 +14,6 @@ use super::members;
 use crate::container::view::moment;
 use crate::context::Context;
 use crate::failure::{Failure, print_error};
-use crate::output::age::moment_of;
 use crate::output::{joined, short_id};
 use crate::remote::{hint, once};
 
@@ -120,25 +120,12 @@ pub(crate) fn prune(
 
 /// In the shape of `network inspect`.
 fn object(network: &Network) -> Value {
-    let ipv4 = Some(network.subnet.clone()).filter(|subnet| !subnet.is_empty());
-    let subnets = ipv4.into_iter().chain(network.ipv6_subnet());
-    let config: Vec<Value> = subnets.map(|subnet| json!({ "Subnet": subnet })).collect();
-    json!({
-        "Name": network.spec.name,
-        "Id": network.id,
-        "Created": moment_of(network.meta.created_ms),
-        "Scope": "swarm",
-        "Driver": "overlay",
-        "EnableIPv6": network.spec.ipv6,
-        "Internal": network.spec.internal,
-        "Attachable": network.spec.attachable,
+    let extra = json!({
         "Encrypted": network.spec.encrypted,
-        "IPAM": { "Driver": "default", "Config": config },
-        "Labels": network.spec.labels,
-        "Options": network.spec.options,
         "StackID": network.stack_id,
         "Trouble": network.trouble,
-    })
+    });
+    extended(docker_objects::network::show(network, None), extra)
 }
 
 /// In the shape of a row of `network ls`.

@@ -1,5 +1,6 @@
 //! `minictl network ls`: lists the networks of this host, and those of the cluster if there is a manager.
 
+use engine::docker::filter::name_matches;
 use engine::{CLUSTER_NETWORK_LABEL, Network};
 use serde_json::{Value, json};
 
@@ -91,7 +92,7 @@ pub(crate) fn list(args: Args, context: &Context) -> Outcome {
             .map(|network| &network.labels)
             .or(shared.map(|network| &network.spec.labels));
         filter::passes(&filters, |key, value| match key {
-            "name" => text(row, "Name").contains(value),
+            "name" => name_matches(text(row, "Name"), value),
             "id" => id.starts_with(short_id(value, args.no_trunc)),
             "driver" => text(row, "Driver") == value,
             "scope" => text(row, "Scope") == value,

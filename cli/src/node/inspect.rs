@@ -1,6 +1,7 @@
 //! `minictl node inspect`.
 
-use api::v1::NodeView;
+use api::v1::{GetClusterRequest, NodeView};
+use docker_objects::object::extended;
 use jiff::Timestamp;
 use model::{Node, NodeRole};
 use serde_json::{Value, json};
@@ -9,7 +10,7 @@ use spec::units::binary;
 use super::requests::{get, membership};
 use crate::container::inspect::several;
 use crate::context::Context;
-use crate::failure::{Failure, Outcome, for_each, print};
+use crate::failure::{Failure, Outcome, for_each, or_warn, print};
 use crate::output::table::Table;
 use crate::remote::Client;
 
@@ -45,7 +46,12 @@ pub(crate) fn inspect(args: &Args, context: &Context) -> Outcome {
 /// The node of this name, as JSON.
 pub(crate) fn object_of(client: &Client, name: &str) -> Result<Value, Failure> {
     let (node, view) = get(client, name)?;
-    Ok(object(&node, &view))
+    let cluster = client.call(GetClusterRequest {}, |channel, request| async move {
+        api::control(channel).get_cluster(request).await
+    });
+    let roots_pem = or_warn("the root certificates", cluster).roots_pem;
+    let docker = docker_objects::node::show(&node, &view, &roots_pem);
+    Ok(extended(docker, extra(&node, &view)))
 }
 
 fn time(ms: i64) -> String {
@@ -54,38 +60,18 @@ fn time(ms: i64) -> String {
         .to_string()
 }
 
-/// In Docker's names.
-fn object(node: &Node, view: &NodeView) -> Value {
+/// What Docker doesn't show.
+fn extra(node: &Node, view: &NodeView) -> Value {
     let mut object = json!({
-        "ID": node.id,
-        "Version": { "Index": node.meta.version },
-        "CreatedAt": time(node.meta.created_ms),
-        "UpdatedAt": time(node.meta.updated_ms),
-        "Spec": {
-            "Labels": node.spec.labels,
-            "Role": node.spec.role().to_string(),
-            "Availability": node.spec.availability().to_string(),
-            "Membership": membership(node),
-        },
-        "Description": {
-            "Hostname": node.description.hostname,
-            "Platform": { "Architecture": node.description.platform.architecture, "OS": node.description.platform.os },
-            "KernelVersion": node.description.kernel,
-            "Resources": { "NanoCPUs": node.description.resources.nano_cpus, "MemoryBytes": node.description.resources.memory_bytes },
-            "Engine": { "EngineVersion": node.description.version, "Labels": node.description.labels },
-        },
-        "Status": { "State": node.status.state().to_string(), "Message": node.status.message, "Addr": node.status.address },
+        "Spec": { "Membership": membership(node) },
+        "Description": { "KernelVersion": node.description.kernel },
+        "Status": { "Detail": node.status.message },
         "Certificate": { "Serial": node.certificate.serial, "Role": node.certificate.role().to_string(), "NotAfter": time(node.certificate.not_after_ms) },
     });
     let problems: Vec<&str> = view.problems.iter().map(|it| it.text.as_str()).collect();
     object["Problems"] = json!(problems);
     if let Some(place) = &node.member {
-        object["ManagerStatus"] = json!({
-            "Leader": view.leader,
-            "Reachability": if view.leader || view.reachable { "reachable" } else { "unreachable" },
-            "Addr": place.address,
-            "RaftID": place.raft_id.to_string(),
-        });
+        object["ManagerStatus"] = json!({ "RaftID": place.raft_id.to_string() });
     }
     object
 }

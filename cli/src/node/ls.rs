@@ -1,6 +1,7 @@
 //! `minictl node ls`.
 
 use api::v1::{ListNodesRequest, NodeView};
+use docker_objects::node::{FILTERS, matches};
 use model::{Node, NodeRole, NodeState};
 use serde_json::{Value, json};
 
@@ -8,7 +9,7 @@ use super::requests::membership;
 use crate::cluster::messages::even_managers_warning;
 use crate::context::Context;
 use crate::failure::{Outcome, print, print_error, warn};
-use crate::output::filter::{Filter, has_label, parse_all, passes};
+use crate::output::filter::{Filter, parse_all, passes};
 use crate::output::format::{Columns, listing};
 use crate::remote::Client;
 
@@ -35,15 +36,6 @@ const COLUMNS: Columns = Columns {
         "EngineVersion",
     ],
 };
-const FILTERS: &[&str] = &[
-    "id",
-    "name",
-    "role",
-    "label",
-    "node.label",
-    "availability",
-    "membership",
-];
 
 /// List nodes
 #[derive(Debug, clap::Args)]
@@ -61,7 +53,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn list(args: &Args, context: &Context) -> Outcome {
-    let filters = parse_all(&args.filter, FILTERS)?;
+    let filters = parse_all(&args.filter, &[FILTERS, &["availability"]].concat())?;
     let client = Client::of(context)?;
     let nodes = client
         .call(ListNodesRequest {}, |channel, request| async move {
@@ -112,15 +104,8 @@ pub(crate) fn list(args: &Args, context: &Context) -> Outcome {
 
 fn fits(filters: &[Filter], node: &Node) -> bool {
     passes(filters, |key, value| match key {
-        "id" => node.id.starts_with(value),
-        "name" => node.description.hostname.starts_with(value),
-        "role" => node.spec.role().to_string() == value,
         "availability" => node.spec.availability().to_string() == value,
-        "membership" => value == membership(node),
-        _ => {
-            has_label(&node.spec.labels, value)
-                || key == "label" && has_label(&node.description.labels, value)
-        }
+        _ => matches(node, key, value),
     })
 }
 

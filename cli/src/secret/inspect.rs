@@ -1,6 +1,7 @@
 //! `minictl secret inspect`.
 
 use api::v1::GetSecretRequest;
+use docker_objects::file::File;
 use model::Secret;
 use serde_json::Value;
 
@@ -9,7 +10,6 @@ use crate::context::Context;
 use crate::failure::{Failure, Outcome, for_each, print};
 use crate::output::age::moment_of;
 use crate::remote::Client;
-use crate::stored_file::StoredFile;
 
 /// Show details of secrets, without their content
 #[derive(Debug, clap::Args)]
@@ -49,7 +49,7 @@ pub(crate) fn inspect(args: &Args, context: &Context) -> Outcome {
 /// The secret of this name, as JSON.
 pub(crate) fn object_of(client: &Client, name: &str) -> Result<Value, Failure> {
     // The content is left out, even if the reply had it.
-    Ok(StoredFile::from(get(client, name)?).details())
+    Ok(File::from(get(client, name)?).show())
 }
 
 fn get(client: &Client, name: &str) -> Result<Secret, Failure> {
@@ -78,7 +78,7 @@ mod tests {
             },
             ..Secret::default()
         };
-        let shown = StoredFile::from(secret).details().to_string();
+        let shown = File::from(secret).show().to_string();
         assert!(shown.contains("\"key\""), "{shown}");
         assert!(
             !shown.contains("hunter2") && !shown.contains("Data"),

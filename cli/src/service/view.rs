@@ -1,12 +1,13 @@
 //! Services as rows of a table: `service ls` and `stack services` alike. Pure, but for the printing.
 
 use api::v1::ServiceView;
+use docker_objects::service::{FILTERS, matches};
 use model::{PortSpec, RolloutState, Service, ServiceMode};
 use serde_json::{Value, json};
 
 use super::spec::port;
 use crate::failure::{Outcome, print};
-use crate::output::filter::{Filter, has_label, parse_all, passes};
+use crate::output::filter::{Filter, parse_all, passes};
 use crate::output::format::{Columns, listing};
 use crate::output::{joined, short_id};
 
@@ -23,7 +24,6 @@ const COLUMNS: Columns = Columns {
     ],
     shown: &["ID", "Name", "Mode", "Replicas", "Image", "Ports"],
 };
-const FILTERS: &[&str] = &["id", "name", "mode", "label"];
 
 /// Flags of every list of services.
 #[derive(Debug, clap::Args)]
@@ -59,12 +59,7 @@ fn service(view: &ServiceView) -> Service {
 }
 
 fn fits(filters: &[Filter], service: &Service) -> bool {
-    passes(filters, |key, value| match key {
-        "id" => service.id.starts_with(value),
-        "name" => service.spec.name.starts_with(value),
-        "mode" => mode(service.spec.mode.as_ref()).replace(' ', "-") == value,
-        _ => has_label(&service.spec.labels, value),
-    })
+    passes(filters, |key, value| matches(service, key, value))
 }
 
 fn row(view: &ServiceView) -> Value {

@@ -1,14 +1,17 @@
 //! `minictl task inspect`.
 
-use api::v1::{GetTaskRequest, TaskView};
+use api::v1::{GetServiceRequest, GetTaskRequest, ListTasksRequest, TaskView};
+use docker_objects::object::extended;
+use docker_objects::task::Entry;
+use model::Task;
 use serde_json::{Value, json};
 
 use crate::container::inspect::several;
 use crate::context::Context;
-use crate::failure::{Failure, Outcome};
+use crate::failure::{Failure, Outcome, or_warn};
 use crate::output::age::moment_of;
 use crate::remote::Client;
-use crate::service::spec::port::word;
+use crate::service::inspect::names;
 
 /// Show details of tasks
 #[derive(Debug, clap::Args)]
@@ -38,87 +41,57 @@ pub(crate) fn object_of(client: &Client, name: &str) -> Result<Value, Failure> {
     let view = client.call(request, |channel, request| async move {
         api::control(channel).get_task(request).await
     })?;
-    Ok(object(&view))
+    let task = &view.task.clone().unwrap_or_default();
+    // A task can outlive its service.
+    let service = task.service_id.clone();
+    let request = ListTasksRequest {
+        service: service.clone(),
+        ..ListTasksRequest::default()
+    };
+    let listed = client.call(request, |channel, request| async move {
+        api::control(channel).list_tasks(request).await
+    });
+    let revisions = or_warn("the spec of the task", listed).revisions;
+    let request = GetServiceRequest { service };
+    let reply = client.call(request, |channel, request| async move {
+        api::control(channel).get_service(request).await
+    });
+    let service = or_warn("the mode of its service", reply)
+        .service
+        .and_then(|view| view.service);
+    let entry = Entry {
+        task,
+        view: &view,
+        service: &service.unwrap_or_default(),
+        revision: revisions.iter().find(|it| it.number == task.revision),
+    };
+    Ok(extended(entry.show(&names(client)), extra(task, &view)))
 }
 
-/// In Docker's names, and ours beside them.
-fn object(view: &TaskView) -> Value {
-    let task = view.task.clone().unwrap_or_default();
+/// What Docker doesn't show.
+fn extra(task: &Task, view: &TaskView) -> Value {
     let status = &task.status;
-    let ports: Vec<Value> = task
-        .ports
-        .iter()
-        .map(|port| {
-            json!({
-                "Protocol": word(port.protocol()),
-                "TargetPort": port.target,
-                "PublishedPort": port.published,
-                "PublishMode": "host",
-            })
-        })
-        .collect();
     let addresses: Vec<Value> = status
         .addresses
         .iter()
         .map(|of| json!({ "Network": of.network, "Address": of.address }))
         .collect();
     json!({
-        "ID": task.id,
-        "Version": { "Index": task.meta.version },
-        "CreatedAt": moment_of(task.meta.created_ms),
-        "UpdatedAt": moment_of(task.meta.updated_ms),
         "Name": view.name,
-        "ServiceID": task.service_id,
         "ServiceName": view.service_name,
         "Revision": task.revision,
         "Image": view.image,
-        "Slot": task.slot,
-        "NodeID": task.node_id,
         "NodeName": view.node_name,
-        "DesiredState": task.desired_state().to_string(),
+        "Draining": task.draining_ms != 0,
         "Reason": task.reason,
         "Waiting": view.waiting,
         "Attempt": task.attempt,
         "NotBefore": moment_of(task.not_before_ms),
-        "JobIteration": task.job_iteration,
         "Status": {
-            "Timestamp": moment_of(status.at_ms),
-            "State": status.state().to_string(),
-            "Message": status.message,
-            "Err": status.error,
             "Health": status.health().to_string(),
             "Routable": status.routable,
-            "ContainerStatus": { "ContainerID": status.container_id, "ExitCode": status.exit_code },
-            "PortStatus": { "Ports": ports },
+            "ExitCode": status.exit_code,
         },
         "Addresses": addresses,
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use model::{Task, TaskState, TaskStatus};
-
-    use super::*;
-
-    #[test]
-    fn a_task_says_how_it_ended() {
-        let view = TaskView {
-            task: Some(Task {
-                id: "t1".to_owned(),
-                status: TaskStatus {
-                    state: TaskState::Failed.into(),
-                    exit_code: Some(3),
-                    error: "it ended with 3".to_owned(),
-                    ..TaskStatus::default()
-                },
-                ..Task::default()
-            }),
-            ..TaskView::default()
-        };
-        let object = object(&view);
-        assert_eq!(object["Status"]["State"], "failed");
-        assert_eq!(object["Status"]["ContainerStatus"]["ExitCode"], 3);
-        assert_eq!(object["NotBefore"], "");
-    }
 }

@@ -1,6 +1,7 @@
 //! Tasks as rows of a table: `service ps`, `stack ps`, `node ps` and `task ls` alike.
 
 use api::v1::{ListTasksRequest, TaskView};
+use docker_objects::task::{desired_state, matches};
 use jiff::Timestamp;
 use model::{Task, TaskState};
 use serde_json::{Value, json};
@@ -130,10 +131,8 @@ fn task(view: &TaskView) -> Task {
 fn fits(filters: &[Filter], view: &TaskView) -> bool {
     let task = task(view);
     passes(filters, |key, value| match key {
-        "id" => task.id.starts_with(value),
-        "name" => view.name.starts_with(value),
         "node" => view.node_name == value || task.node_id.starts_with(value),
-        _ => task.desired_state().to_string() == value.to_lowercase(),
+        _ => matches(&task, view, key, value),
     })
 }
 
@@ -180,7 +179,7 @@ fn row(view: &TaskView, newest: bool, args: &ListingArgs, now: Timestamp) -> Val
         "Name": name,
         "Image": image,
         "Node": if args.no_resolve { &task.node_id } else { &view.node_name },
-        "DesiredState": capital(task.desired_state()),
+        "DesiredState": capital(desired_state(&task)),
         "CurrentState": current(&task, &view.waiting, view.node_is_down, now),
         "Error": error,
         "Ports": if task.is_live() { ports.join(",") } else { String::new() },

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::io;
 
+use docker_objects::error::Invalid;
 use engine::ErrorKind;
 use http::StatusCode;
 
@@ -95,6 +96,12 @@ impl From<builder::Error> for ApiError {
 
 impl From<spec::ParseError> for ApiError {
     fn from(error: spec::ParseError) -> ApiError {
+        ApiError::invalid(error)
+    }
+}
+
+impl From<Invalid> for ApiError {
+    fn from(error: Invalid) -> ApiError {
         ApiError::invalid(error)
     }
 }

@@ -6,10 +6,10 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
+use docker_objects::any_case;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use crate::any_case;
 use crate::error::{ApiError, Result};
 
 /// The fields of an object that have not been read yet.

@@ -1,9 +1,9 @@
 //! Entry point for `tests/fuzz`: no request body makes the translation panic.
 
+use docker_objects::names::Names;
+use docker_objects::spec;
 use serde_json::Value;
 
-use crate::cluster::names::Names;
-use crate::cluster::spec;
 use crate::containers::request;
 use crate::fields::Fields;
 use crate::http::parse_json;

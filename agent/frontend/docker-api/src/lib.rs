@@ -12,10 +12,9 @@
 //! | Why was this option refused by Docker's API? | `containers/request/` |
 //! | What may a client of the read-only Docker socket ask for? | `READ_ONLY` in `http/router.rs` |
 //! | How does `docker run` get the first output of a container? | `pending_attach.rs` |
-//! | What becomes of a field of Docker's services? | `cluster/spec/` |
+//! | What becomes of a field of Docker's services? | `agent/frontend/docker-objects/src/spec/` |
 //! | How does `docker exec` reach another node? | `cluster/view/`, `agent/node/worker/src/docker_socket.rs` |
 
-mod any_case;
 mod build;
 mod client_input;
 mod cluster;

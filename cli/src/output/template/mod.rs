@@ -4,11 +4,21 @@ use gotmpl::parse::{Node, Parser};
 use gotmpl::{MissingKey, TemplateError, Value};
 use serde_json::Value as Json;
 
-/// Fields that the JSON of containers (which have a `HostConfig`), services and nodes (which have a `Spec`) leaves out when they are
+/// Fields that the JSON of containers (which have a `HostConfig`), services, tasks and nodes (which have a `Spec`) leaves out when they are
 /// empty. Docker's types always have them, so templates such as `{{if .State.Health}}` must work without them.
-const OPTIONAL: [(&str, &[&str]); 2] = [
-    ("HostConfig", &["Health", "Healthcheck", "Name"]),
-    ("Spec", &["UpdateStatus", "JobStatus", "ManagerStatus"]),
+const OPTIONAL: [(&str, &str); 2] = [
+    ("HostConfig", "Health Healthcheck Name"),
+    (
+        "Spec",
+        "Aliases BindOptions CapabilityAdd CapabilityDrop CompletedAt Configs Constraints \
+         ContainerStatus DNSConfig Data Delay Dir DriverConfig Env Err Groups Healthcheck \
+         Hostname Hosts Init Interval JobIteration JobStatus Labels Limits ManagerStatus \
+         MaxAttempts MaxReplicas MemoryBytes Message Mode Mounts Nameservers NanoCPUs Networks \
+         NoCopy NodeID OomScoreAdj OpenStdin Options Order Pids Platforms Ports Propagation \
+         PublishedPort ReadOnly Reservations Retries Search Secrets SizeBytes Slot Source \
+         StartInterval StartPeriod StopSignal Sysctls TTY Timeout TmpfsOptions Ulimits \
+         UpdateStatus User VolumeOptions Window",
+    ),
 ];
 
 /// A template that has been read and can be filled in.
@@ -57,9 +67,9 @@ fn is_optional(value: &Json, field: &str) -> bool {
     // Events (which have an `Actor`) differ in their attributes, such as `exitCode`.
     let is_attribute = value.get("Actor").is_some() && field.starts_with(char::is_lowercase);
     is_attribute
-        || OPTIONAL
-            .iter()
-            .any(|(mark, fields)| value.get(mark).is_some() && fields.contains(&field))
+        || OPTIONAL.iter().any(|(mark, fields)| {
+            value.get(mark).is_some() && fields.split(' ').any(|it| it == field)
+        })
 }
 
 fn read(text: &str, functions: gotmpl::Template) -> Result<Template, String> {

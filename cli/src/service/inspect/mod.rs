@@ -5,15 +5,15 @@ mod object;
 mod pretty;
 mod spec;
 
-use api::v1::ListNetworksRequest;
-use model::Network;
+use api::v1::{ListConfigsRequest, ListNetworksRequest, ListSecretsRequest};
+use docker_objects::names::Names;
 use serde_json::Value;
 
 use super::requests::get_reply;
 use crate::container::inspect::several;
 use crate::container::suggest::suggest_container_command;
 use crate::context::Context;
-use crate::failure::{Failure, Outcome, for_each, print};
+use crate::failure::{Failure, Outcome, for_each, or_warn, print};
 use crate::remote::Client;
 
 /// Show details of services
@@ -37,7 +37,6 @@ pub(crate) struct Args {
 /// Prints those that are there; 1 when one is not.
 pub(crate) fn inspect(args: &Args, context: &Context) -> Outcome {
     let client = Client::of(context)?;
-    let networks = networks(&client);
     if args.pretty {
         return for_each(&args.services, |name| {
             let get_reply = get_reply(&client, name).map_err(suggest_container_command(
@@ -47,36 +46,48 @@ pub(crate) fn inspect(args: &Args, context: &Context) -> Outcome {
             ))?;
             let view = get_reply.service.unwrap_or_default();
             let service = view.service.clone().unwrap_or_default();
-            let page = pretty::text(&service, &view, &networks);
-            print(&(page + &endpoints::text(get_reply.endpoints.as_ref(), &networks)))
+            let names = names(&client);
+            let page = pretty::text(&service, &view, &names.networks);
+            print(&(page + &endpoints::text(get_reply.endpoints.as_ref(), &names.networks)))
         });
     }
     several(&args.services, args.format.as_deref(), |name| {
-        object_with(&client, name, &networks).map_err(suggest_container_command(
-            context,
-            name,
-            "inspect {}",
-        ))
+        object_of(&client, name).map_err(suggest_container_command(context, name, "inspect {}"))
     })
 }
 
 /// The service of this name, as JSON.
 pub(crate) fn object_of(client: &Client, name: &str) -> Result<Value, Failure> {
-    object_with(client, name, &networks(client))
-}
-
-fn object_with(client: &Client, name: &str, networks: &[Network]) -> Result<Value, Failure> {
     let get_reply = get_reply(client, name)?;
     let view = get_reply.service.unwrap_or_default();
-    let mut object = object::of(&view.service.clone().unwrap_or_default(), &view, networks);
+    let mut service = view.service.clone().unwrap_or_default();
+    docker_objects::service::insert_defaults(&mut service.spec);
+    let mut object = object::of(&service, &view, &names(client));
     object["Endpoint"]["Tasks"] = endpoints::object(get_reply.endpoints.as_ref());
     Ok(object)
 }
 
-/// The cluster's networks, for their names; where they can't be listed, their ids will do.
-fn networks(client: &Client) -> Vec<Network> {
-    let listed = client.call(ListNetworksRequest {}, |channel, request| async move {
+/// The objects that services refer to.
+pub(crate) fn names(client: &Client) -> Names {
+    or_warn(
+        "the details of networks, secrets and configs",
+        list_names(client),
+    )
+}
+
+fn list_names(client: &Client) -> Result<Names, Failure> {
+    let networks = client.call(ListNetworksRequest {}, |channel, request| async move {
         api::control(channel).list_networks(request).await
+    })?;
+    let secrets = client.call(ListSecretsRequest {}, |channel, request| async move {
+        api::control(channel).list_secrets(request).await
     });
-    listed.map(|reply| reply.networks).unwrap_or_default()
+    let configs = client.call(ListConfigsRequest {}, |channel, request| async move {
+        api::control(channel).list_configs(request).await
+    });
+    Ok(Names::new(
+        networks.networks,
+        secrets?.secrets,
+        configs?.configs,
+    ))
 }

@@ -1,34 +1,27 @@
 //! A service as JSON: Docker's names, and ours beside them. Pure.
 
 use api::v1::ServiceView;
-use model::{Latch, Network, Service, ServiceMode};
+use docker_objects::names::Names;
+use docker_objects::object::extended;
+use docker_objects::service::{show, show_rollout};
+use model::{Latch, Service};
 use serde_json::{Value, json};
 
 use super::spec;
 use crate::output::age::moment_of;
 
 /// The object that is printed for a service.
-pub(super) fn of(service: &Service, view: &ServiceView, networks: &[Network]) -> Value {
+pub(super) fn of(service: &Service, view: &ServiceView, names: &Names) -> Value {
     let vips: Vec<Value> = service
         .allocation
         .vips
         .iter()
-        .flat_map(|of| {
-            let addresses = super::endpoints::virtual_addresses(of, networks).into_iter();
-            addresses.map(|address| json!({ "NetworkID": of.network_id, "Addr": address }))
-        })
+        .map(|of| json!({ "Addresses": super::endpoints::virtual_addresses(of, &names.networks) }))
         .collect();
     let mut object = json!({
-        "ID": service.id,
-        "Version": { "Index": service.meta.version },
-        "CreatedAt": moment_of(service.meta.created_ms),
-        "UpdatedAt": moment_of(service.meta.updated_ms),
-        "Spec": spec::of(&service.spec),
-        "PreviousSpec": service.previous.as_deref().map(spec::of),
-        "Endpoint": {
-            "Ports": spec::ports(&service.allocation.ports),
-            "VirtualIPs": vips,
-        },
+        "Spec": spec::extra(&service.spec),
+        "PreviousSpec": service.previous.as_deref().map(spec::extra),
+        "Endpoint": { "VirtualIPs": vips },
         "ServiceStatus": {
             "RunningTasks": view.running,
             "DesiredTasks": view.wanted,
@@ -47,15 +40,13 @@ pub(super) fn of(service: &Service, view: &ServiceView, networks: &[Network]) ->
         "NextRun": moment_of(service.next_run_ms),
     });
     if let Some(rollout) = &service.rollout {
-        object["UpdateStatus"] = json!({
-            "State": rollout.state().to_string(),
-            "StartedAt": moment_of(rollout.started_ms),
-            "CompletedAt": moment_of(rollout.completed_ms),
-            "Message": rollout.message,
+        let extra = json!({
             "FromRevision": rollout.from,
             "ToRevision": rollout.to,
             "FailedTasks": rollout.failed,
         });
+        // Also for an update that Docker has forgotten.
+        object["UpdateStatus"] = extended(show_rollout(rollout), extra);
     }
     if let Some(wait) = &service.waiting {
         object["Waiting"] = json!({
@@ -66,9 +57,6 @@ pub(super) fn of(service: &Service, view: &ServiceView, networks: &[Network]) ->
             "Expired": wait.expired,
         });
     }
-    if let Some(ServiceMode::ReplicatedJob(_) | ServiceMode::GlobalJob(_)) = service.spec.mode {
-        object["JobStatus"] = json!({ "JobIteration": { "Index": service.job_iteration } });
-    }
     if let Some(scaled) = &service.autoscaled {
         object["Autoscaled"] = json!({
             "At": moment_of(scaled.at_ms),
@@ -77,7 +65,7 @@ pub(super) fn of(service: &Service, view: &ServiceView, networks: &[Network]) ->
             "Reason": scaled.reason,
         });
     }
-    object
+    extended(show(service, names), object)
 }
 
 fn latch(latch: &Latch) -> Value {
@@ -106,7 +94,7 @@ mod tests {
             running: 2,
             ..ServiceView::default()
         };
-        let object = of(&service, &view, &[]);
+        let object = of(&service, &view, &Names::default());
         assert_eq!(object["ServiceStatus"]["RunningTasks"], 2);
         assert_eq!(object.get("UpdateStatus"), None);
         assert_eq!(object.get("Waiting"), None);
@@ -118,7 +106,7 @@ mod tests {
             message: "db service_healthy 1/2".to_owned(),
             ..GateWait::default()
         });
-        let object = of(&service, &view, &[]);
+        let object = of(&service, &view, &Names::default());
         assert_eq!(object["UpdateStatus"]["State"], "paused");
         assert_eq!(object["Waiting"]["Message"], "db service_healthy 1/2");
     }

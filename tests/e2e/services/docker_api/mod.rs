@@ -1,6 +1,7 @@
 //! The cluster through the Docker Engine API, with the real docker command. Starting a cluster
 //! takes seconds, so the cases share one.
 
+mod parity;
 mod services;
 mod stacks;
 mod view;

@@ -1,24 +1,18 @@
 //! `/secrets` and `/configs`. They differ only in that the content of a secret is never shown.
 
-use std::collections::BTreeMap;
-
 use api::v1::{
     CreateConfigRequest, CreateSecretRequest, GetConfigRequest, GetSecretRequest,
     ListConfigsRequest, ListSecretsRequest, RemoveConfigRequest, RemoveSecretRequest,
     UpdateFileRequest,
 };
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use bollard_stubs::models as docker;
-use bytes::Bytes;
+use docker_objects::file::{FILTERS, File};
 use http::{Method, StatusCode};
-use model::{Config, ConfigSpec, FileKind, Meta, Secret, SecretSpec};
+use model::{ConfigSpec, FileKind, SecretSpec};
 use serde_json::{Value, json};
-use spec::filter::{has_label, passes};
+use spec::filter::passes;
 
-use super::managers::{Managers, ask};
-use super::object::{object, read_map, refuse, some, version, without_nulls};
-use crate::error::{ApiError, Result};
+use super::managers::{Managers, ask, version};
+use crate::error::Result;
 use crate::http::{Call, Response, Route, response};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -42,7 +36,7 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 async fn list(kind: FileKind, call: Call) -> Result<Response> {
-    let filters = call.query.filters(&["id", "name", "names", "label"])?;
+    let filters = call.query.filters(FILTERS)?;
     let managers = Managers::of(&call.state).await?;
     let files: Vec<File> = match kind {
         FileKind::Secret => {
@@ -128,76 +122,4 @@ async fn remove(kind: FileKind, call: Call) -> Result<Response> {
         }
     }
     Ok(response::no_content())
-}
-
-/// A secret or a config.
-#[derive(Default)]
-struct File {
-    id: String,
-    meta: Meta,
-    name: String,
-    labels: BTreeMap<String, String>,
-    data: Bytes,
-}
-
-impl File {
-    /// The spec of a secret has all fields of that of a config.
-    fn read(spec: docker::SecretSpec) -> Result<File> {
-        let is_named =
-            |driver: Option<docker::Driver>| driver.is_some_and(|it| !it.name.is_empty());
-        refuse(&[
-            ("Driver", is_named(spec.driver)),
-            ("Templating", is_named(spec.templating)),
-        ])?;
-        let data = STANDARD.decode(spec.data.unwrap_or_default());
-        Ok(File {
-            name: spec.name.unwrap_or_default(),
-            labels: read_map(spec.labels),
-            data: data
-                .map_err(|_| ApiError::invalid("Data is not valid base64"))?
-                .into(),
-            ..File::default()
-        })
-    }
-
-    fn matches(&self, key: &str, value: &str) -> bool {
-        match key {
-            "id" => self.id.starts_with(value),
-            "name" => self.name.starts_with(value),
-            "names" => self.name == value,
-            _ => has_label(&self.labels, value),
-        }
-    }
-
-    fn show(&self) -> Value {
-        let data = some(STANDARD.encode(&self.data));
-        let spec = without_nulls(json!({ "Name": self.name, "Labels": self.labels, "Data": data }));
-        object(&self.id, &self.meta, json!({ "Spec": spec }))
-    }
-}
-
-impl From<Secret> for File {
-    fn from(Secret { id, meta, spec }: Secret) -> File {
-        let (name, labels, data) = (spec.name, spec.labels, Bytes::new());
-        File {
-            id,
-            meta,
-            name,
-            labels,
-            data,
-        }
-    }
-}
-
-impl From<Config> for File {
-    fn from(Config { id, meta, spec }: Config) -> File {
-        let ConfigSpec { name, labels, data } = spec;
-        File {
-            id,
-            meta,
-            name,
-            labels,
-            data,
-        }
-    }
 }

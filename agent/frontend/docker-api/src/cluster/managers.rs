@@ -3,7 +3,11 @@
 use std::time::Duration;
 
 use api::v1::host_client::HostClient;
-use api::v1::{GetHostRequest, HostReply, ListServicesRequest};
+use api::v1::{
+    GetHostRequest, HostReply, ListConfigsRequest, ListNetworksRequest, ListSecretsRequest,
+    ListServicesRequest,
+};
+use docker_objects::names::Names;
 use http::StatusCode;
 use model::NodeRole;
 use tokio::time::{Instant, sleep, timeout};
@@ -11,6 +15,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
 use crate::error::{ApiError, Result};
+use crate::http::Query;
 use crate::state::State;
 
 /// How long the daemon may take to describe itself.
@@ -149,4 +154,27 @@ impl From<Status> for ApiError {
         };
         ApiError::new(code, message)
     }
+}
+
+/// The objects that services refer to.
+pub(super) async fn load_names(managers: &Managers) -> Result<Names> {
+    let (networks, secrets, configs) = tokio::try_join!(
+        ask!(managers, list_networks, ListNetworksRequest {}),
+        ask!(managers, list_secrets, ListSecretsRequest {}),
+        ask!(managers, list_configs, ListConfigsRequest {}),
+    )?;
+    Ok(Names::new(
+        networks.networks,
+        secrets.secrets,
+        configs.configs,
+    ))
+}
+
+/// The parameter `version` of an update.
+pub(super) fn version(query: &Query) -> Result<u64> {
+    // To the managers, 0 means any version.
+    let version = query.number("version")?.filter(|version| *version > 0);
+    version.ok_or_else(|| {
+        ApiError::invalid("the parameter version is missing: send the object's Version.Index")
+    })
 }

@@ -1,17 +1,16 @@
 //! `/nodes`.
 
 use api::v1::{
-    GetClusterRequest, GetNodeRequest, ListNodesRequest, NodeView, RemoveNodeRequest,
-    UpdateNodeRequest,
+    GetClusterRequest, GetNodeRequest, ListNodesRequest, RemoveNodeRequest, UpdateNodeRequest,
 };
 use bollard_stubs::models as docker;
+use docker_objects::node::{FILTERS, matches, show};
+use docker_objects::object::{read_map, refuse, some};
 use http::{Method, StatusCode};
-use model::{Node, NodeSpec};
-use serde_json::{Value, json};
-use spec::filter::{has_label, passes};
+use model::NodeSpec;
+use spec::filter::passes;
 
-use super::managers::{Managers, ask};
-use super::object::{object, read_map, refuse, some, version, without_nulls};
+use super::managers::{Managers, ask, version};
 use crate::error::{ApiError, Result};
 use crate::http::{Call, Response, Route, response};
 
@@ -25,8 +24,7 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 async fn list(call: Call) -> Result<Response> {
-    let known = ["id", "name", "label", "node.label", "role", "membership"];
-    let filters = call.query.filters(&known)?;
+    let filters = call.query.filters(FILTERS)?;
     let managers = Managers::of(&call.state).await?;
     let cluster = ask!(managers, get_cluster, GetClusterRequest {}).await?;
     let nodes = ask!(managers, list_nodes, ListNodesRequest {}).await?.nodes;
@@ -70,17 +68,6 @@ async fn remove(call: Call) -> Result<Response> {
     Ok(response::empty(StatusCode::OK))
 }
 
-fn matches(node: &Node, key: &str, value: &str) -> bool {
-    match key {
-        "id" => node.id.starts_with(value),
-        "name" => node.description.hostname.starts_with(value),
-        "label" => has_label(&node.description.labels, value),
-        "node.label" => has_label(&node.spec.labels, value),
-        "role" => node.spec.role().to_string() == value,
-        _ => value == if node.pending { "pending" } else { "accepted" },
-    }
-}
-
 fn read(spec: docker::NodeSpec) -> Result<NodeSpec> {
     refuse(&[(
         "a Name other than the host name",
@@ -98,45 +85,4 @@ fn read(spec: docker::NodeSpec) -> Result<NodeSpec> {
         role: role.into(),
         availability: availability.into(),
     })
-}
-
-fn show(node: &Node, view: &NodeView, roots_pem: &str) -> Value {
-    let description = &node.description;
-    // Docker reports it as `uname -m` does.
-    let architecture = match description.platform.architecture.as_str() {
-        "amd64" => "x86_64",
-        "arm64" => "aarch64",
-        other => other,
-    };
-    let manager = node.member.as_ref().map(|member| {
-        json!({
-            "Leader": view.leader,
-            "Reachability": if view.reachable { "reachable" } else { "unreachable" },
-            "Addr": member.address,
-        })
-    });
-    let fields = json!({
-        "Spec": {
-            "Labels": node.spec.labels,
-            "Role": node.spec.role().to_string(),
-            "Availability": node.spec.availability().to_string(),
-        },
-        "Description": {
-            "Hostname": description.hostname,
-            "Platform": { "Architecture": architecture, "OS": description.platform.os },
-            "Resources": {
-                "NanoCPUs": description.resources.nano_cpus,
-                "MemoryBytes": description.resources.memory_bytes,
-            },
-            "Engine": { "EngineVersion": description.version, "Labels": description.labels },
-            "TLSInfo": { "TrustRoot": roots_pem },
-        },
-        "Status": without_nulls(json!({
-            "State": node.status.state().to_string(),
-            "Message": node.pending.then_some("waiting for approval").or(some(node.status.message.as_str())),
-            "Addr": node.status.address,
-        })),
-        "ManagerStatus": manager,
-    });
-    object(&node.id, &node.meta, fields)
 }

@@ -8,16 +8,16 @@ use api::v1::{
 };
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use docker_objects::object::some;
+use docker_objects::service::{FILTERS, insert_defaults, matches, show, show_counts};
+use docker_objects::spec as translate;
 use engine::Credentials;
 use http::{Method, StatusCode};
-use model::{RegistryAuth, RolloutState, Service, ServiceMode, ServiceSpec, UpdateConfig};
+use model::{RegistryAuth, Service, ServiceSpec};
 use serde_json::{Value, json};
-use spec::filter::{has_label, passes};
+use spec::filter::passes;
 
-use super::managers::{Managers, ask};
-use super::names::{Names, with_prefix};
-use super::object::{object, some, time, version, without_nulls};
-use super::spec as translate;
+use super::managers::{Managers, ask, load_names, version};
 use crate::error::{ApiError, Result};
 use crate::http::{Call, Response, Route, response};
 
@@ -48,22 +48,12 @@ pub(super) async fn get(managers: &Managers, name: &str) -> Result<Service> {
 }
 
 async fn list(call: Call) -> Result<Response> {
-    let filters = call
-        .query
-        .filters(&["id", "name", "label", "mode", "runtime"])?;
+    let filters = call.query.filters(FILTERS)?;
     let managers = Managers::of(&call.state).await?;
-    let (services, names) = tokio::try_join!(all(&managers), Names::load(&managers))?;
+    let (services, names) = tokio::try_join!(all(&managers), load_names(&managers))?;
     let mut listed = Vec::new();
     for (service, view) in services {
-        let labels = translate::show_labels(&service.spec);
-        let matches = |key: &str, value: &str| match key {
-            "id" => service.id.starts_with(value),
-            "name" => service.spec.name.starts_with(value),
-            "label" => has_label(&labels, value),
-            "mode" => mode_name(&service.spec) == value,
-            _ => value == "container",
-        };
-        if passes(&filters, matches) {
+        if passes(&filters, |key, value| matches(&service, key, value)) {
             let mut shown = show(&service, &names);
             if call.query.flag("status") {
                 shown["ServiceStatus"] = show_counts(&service.spec, &view);
@@ -76,8 +66,7 @@ async fn list(call: Call) -> Result<Response> {
 
 async fn inspect(call: Call) -> Result<Response> {
     let managers = Managers::of(&call.state).await?;
-    let (mut service, names) =
-        tokio::try_join!(get(&managers, &call.name), Names::load(&managers))?;
+    let (mut service, names) = tokio::try_join!(get(&managers, &call.name), load_names(&managers))?;
     if call.query.flag("insertDefaults") {
         insert_defaults(&mut service.spec);
     }
@@ -86,7 +75,7 @@ async fn inspect(call: Call) -> Result<Response> {
 
 async fn create(mut call: Call) -> Result<Response> {
     let managers = Managers::of(&call.state).await?;
-    let mut spec = translate::read(call.json().await?, &Names::load(&managers).await?)?;
+    let mut spec = translate::read(call.json().await?, &load_names(&managers).await?)?;
     if spec.name.is_empty() {
         spec.name = model::notation::service_name(&spec.task.container.image, &identity::new_id());
     }
@@ -113,7 +102,7 @@ async fn update(mut call: Call) -> Result<Response> {
             return Err(ApiError::invalid(message));
         }
     }
-    let mut spec = translate::read_update(body, &current.spec, &Names::load(&managers).await?)?;
+    let mut spec = translate::read_update(body, &current.spec, &load_names(&managers).await?)?;
     if spec.mode.as_ref().map(discriminant) != current.spec.mode.as_ref().map(discriminant) {
         let message = "service mode change is not allowed: remove the service and create it again";
         return Err(ApiError::new(StatusCode::NOT_IMPLEMENTED, message));
@@ -171,89 +160,4 @@ fn prepare(spec: &mut ServiceSpec, call: &Call) -> Vec<String> {
 fn with_warnings(mut warnings: Vec<String>, reply: ServiceReply) -> Value {
     warnings.extend(reply.warnings);
     json!({ "Warnings": some(warnings) })
-}
-
-fn insert_defaults(spec: &mut ServiceSpec) {
-    spec.task.container.stop_grace_ms.get_or_insert(10_000);
-    for config in [&mut spec.update, &mut spec.rollback] {
-        let config = config.get_or_insert(UpdateConfig {
-            parallelism: 1,
-            ..UpdateConfig::default()
-        });
-        config.monitor_ms = some(config.monitor_ms).unwrap_or(5_000);
-    }
-}
-
-fn mode_name(spec: &ServiceSpec) -> &'static str {
-    match spec.mode {
-        None | Some(ServiceMode::Replicated(_)) => "replicated",
-        Some(ServiceMode::Global(_)) => "global",
-        Some(ServiceMode::ReplicatedJob(_)) => "replicated-job",
-        Some(ServiceMode::GlobalJob(_)) => "global-job",
-    }
-}
-
-pub(super) fn is_job(spec: &ServiceSpec) -> bool {
-    matches!(
-        spec.mode,
-        Some(ServiceMode::ReplicatedJob(_) | ServiceMode::GlobalJob(_))
-    )
-}
-
-fn show(service: &Service, names: &Names) -> Value {
-    let ports: Vec<_> = service
-        .allocation
-        .ports
-        .iter()
-        .map(translate::show_port)
-        .collect();
-    let addresses = service.allocation.vips.iter().filter_map(|vip| {
-        let address = with_prefix(&vip.address, names.network(&vip.network_id)?);
-        Some(json!({ "NetworkID": vip.network_id, "Addr": address }))
-    });
-    let job = json!({ "JobIteration": { "Index": service.job_iteration } });
-    let fields = json!({
-        "Spec": translate::show(&service.spec, names),
-        "PreviousSpec": service.previous.as_ref().map(|spec| translate::show(spec, names)),
-        "Endpoint": without_nulls(json!({
-            "Spec": translate::show_endpoint(&service.spec.endpoint),
-            "Ports": some(ports),
-            "VirtualIPs": some(addresses.collect::<Vec<_>>()),
-        })),
-        "UpdateStatus": show_rollout(service),
-        "JobStatus": is_job(&service.spec).then_some(job),
-    });
-    object(&service.id, &service.meta, fields)
-}
-
-fn show_rollout(service: &Service) -> Option<Value> {
-    let rollout = service.rollout.as_ref()?;
-    // Docker forgets a finished update with the next change. `docker service scale` would take it for its own, and not wait.
-    let is_finished = matches!(
-        rollout.state(),
-        RolloutState::Completed | RolloutState::RolledBack
-    );
-    let previous = service.previous.as_ref();
-    if is_finished && previous.is_some_and(|previous| previous.task == service.spec.task) {
-        return None;
-    }
-    Some(without_nulls(json!({
-        "State": rollout.state().to_string(),
-        "StartedAt": time(rollout.started_ms),
-        "CompletedAt": time(rollout.completed_ms),
-        "Message": rollout.message,
-    })))
-}
-
-fn show_counts(spec: &ServiceSpec, view: &ServiceView) -> Value {
-    let desired = match spec.mode {
-        Some(ServiceMode::ReplicatedJob(job)) => some(job.concurrent).unwrap_or(job.completions),
-        Some(ServiceMode::GlobalJob(_)) => view.wanted.saturating_sub(view.completed),
-        _ => view.wanted,
-    };
-    json!({
-        "RunningTasks": view.running,
-        "DesiredTasks": desired,
-        "CompletedTasks": view.completed,
-    })
 }

@@ -8,13 +8,14 @@ use api::v1::{
     UnlockRequest, UpdateClusterRequest,
 };
 use bollard_stubs::models as docker;
+use docker_objects::object::{number, object, read_map, read_ms, refuse, show_ns, some};
 use http::{Method, StatusCode};
 use model::{Availability, ClusterSpec, NodeRole};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::managers::version;
 use super::managers::{Managers, ask, daemon, host, is_manager};
-use super::object::{number, object, read_map, read_ms, refuse, show_ns, some, version};
 use crate::error::{ApiError, Result};
 use crate::http::{Call, Response, Route, parse_json, response};
 use crate::state::State;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use bytes::{Buf, Bytes};
+use docker_objects::any_case;
 use engine::Engine;
 use http::{HeaderMap, StatusCode};
 use http_body_util::BodyExt;
@@ -16,7 +17,6 @@ use tokio::sync::Semaphore;
 
 use super::api_version::ApiVersion;
 use super::query::Query;
-use crate::any_case;
 use crate::error::{ApiError, Result};
 use crate::state::State;
 

@@ -10,9 +10,9 @@ use model::{
 };
 
 use super::container;
-use crate::cluster::names::Names;
-use crate::cluster::object::{number, read_map, read_ms, refuse, show_map, show_ns, signed, some};
-use crate::error::{ApiError, Result};
+use crate::error::{Invalid, Result};
+use crate::names::Names;
+use crate::object::{number, read_map, read_ms, refuse, show_map, show_ns, signed, some};
 
 pub(super) fn read(task: docker::TaskSpec, names: &Names) -> Result<TaskSpec> {
     let runtime = task.runtime.unwrap_or_default();
@@ -81,13 +81,15 @@ pub(super) fn show(task: &TaskSpec, names: &Names) -> docker::TaskSpec {
 fn read_log_options(driver: docker::TaskSpecLogDriver) -> Result<BTreeMap<String, String>> {
     let name = driver.name.unwrap_or_default();
     if !matches!(name.as_str(), "" | "json-file" | "local") {
-        return Err(ApiError::invalid(format!(
+        return Err(Invalid::new(format!(
             "LogDriver {name} is not supported: use json-file or local"
         )));
     }
     let options = read_map(driver.options);
     for (option, value) in &options {
-        let is_known = spec::ContainerConfig::default().set_log_option(option, value)?;
+        let is_known = spec::ContainerConfig::default()
+            .set_log_option(option, value)
+            .map_err(Invalid::new)?;
         refuse(&[(&format!("the LogDriver option {option}"), !is_known)])?;
     }
     Ok(options)

@@ -3,9 +3,9 @@
 use bollard_stubs::models as docker;
 use model::{FileKind, FileReference, MountKind, MountSpec};
 
-use crate::cluster::names::Names;
-use crate::cluster::object::{number, read_map, refuse, show_map, signed, some};
-use crate::error::{ApiError, Result};
+use crate::error::{Invalid, Result};
+use crate::names::Names;
+use crate::object::{number, read_map, refuse, show_map, signed, some};
 
 pub(super) fn read(mount: docker::Mount) -> Result<MountSpec> {
     let kind = match mount.typ {
@@ -14,7 +14,7 @@ pub(super) fn read(mount: docker::Mount) -> Result<MountSpec> {
         Some(docker::MountType::TMPFS) => MountKind::Tmpfs,
         Some(other) => {
             let message = format!("mounts of Type {other} are not supported");
-            return Err(ApiError::invalid(message));
+            return Err(Invalid::new(message));
         }
     };
     let bind = mount.bind_options.unwrap_or_default();
@@ -136,8 +136,7 @@ fn read_file(
     let source = names
         .file(kind, &source)
         .map_or(source.as_str(), |(_, name)| name);
-    let file =
-        file.ok_or_else(|| ApiError::invalid(format!("{kind} {source}: File is missing")))?;
+    let file = file.ok_or_else(|| Invalid::new(format!("{kind} {source}: File is missing")))?;
     Ok(FileReference {
         source: source.to_owned(),
         target: file.name.unwrap_or_default(),

@@ -5,7 +5,7 @@ use model::{
 use serde_json::{Value, json};
 
 use super::{read, read_update, show, unknown_labels};
-use crate::cluster::names::Names;
+use crate::names::Names;
 
 fn names() -> Names {
     let mut network = Network {

@@ -8,8 +8,8 @@ use model::{PublishMode, STACK_LABEL, ServiceSpec};
 use spec::duration::milliseconds;
 use spec::fields::{FieldError, flag};
 
-use crate::cluster::object::some;
-use crate::error::{ApiError, Result};
+use crate::error::{Invalid, Result};
+use crate::object::some;
 
 /// A label that stands for a setting.
 struct Setting {
@@ -96,7 +96,7 @@ const SETTINGS: [Setting; 12] = [
 pub(super) fn read(spec: &mut ServiceSpec) -> Result<()> {
     for Setting { label, read, .. } in SETTINGS {
         if let Some(text) = spec.labels.remove(label) {
-            read(spec, &text).map_err(|why| ApiError::invalid(format!("label {label}: {why}")))?;
+            read(spec, &text).map_err(|why| Invalid::new(format!("label {label}: {why}")))?;
         }
     }
     Ok(())
@@ -115,7 +115,7 @@ pub(crate) fn show(spec: &ServiceSpec) -> BTreeMap<String, String> {
 }
 
 /// A warning for each label that looks like a setting but is none. `spec` has been read.
-pub(crate) fn unknown(spec: &ServiceSpec) -> Vec<String> {
+pub fn unknown(spec: &ServiceSpec) -> Vec<String> {
     let known = SETTINGS.map(|setting| setting.label).join(", ");
     let labels = spec.labels.keys();
     labels

@@ -7,7 +7,7 @@ use serde::{Deserializer, forward_to_deserialize_any};
 use serde_json::{Error, Value};
 
 /// Reads a `T`. The error has the path of the field.
-pub(crate) fn from_value<T: DeserializeOwned>(
+pub fn from_value<T: DeserializeOwned>(
     value: Value,
 ) -> Result<T, serde_path_to_error::Error<Error>> {
     serde_path_to_error::deserialize(AnyCase(value))

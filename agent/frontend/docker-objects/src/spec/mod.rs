@@ -13,35 +13,33 @@ use bollard_stubs::models as docker;
 use model::{ServiceSpec, TaskSpec};
 use serde_json::{Value, json};
 
-pub(super) use labels::{show as show_labels, unknown as unknown_labels};
+pub(super) use labels::show as show_labels;
+pub use labels::unknown as unknown_labels;
 pub(super) use service::{show_endpoint, show_port};
 
 use super::names::Names;
 use crate::any_case;
-use crate::error::{ApiError, Result};
+use crate::error::{Invalid, Result};
 
 /// The key of a health check: as Docker and its clients write it, and as the published schema has it.
 const HEALTH_CHECK: (&str, &str) = ("Healthcheck", "HealthCheck");
 
 /// Reads the spec of a new service. Errors name the field.
-pub(crate) fn read(spec: Value, names: &Names) -> Result<ServiceSpec> {
+pub fn read(spec: Value, names: &Names) -> Result<ServiceSpec> {
     let spec: docker::ServiceSpec = any_case::from_value(spec)
-        .map_err(|error| ApiError::invalid(format!("invalid service spec: {error}")))?;
+        .map_err(|error| Invalid::new(format!("invalid service spec: {error}")))?;
     service::read(spec, names)
 }
 
 /// Reads the spec of an update. Settings that the client could not see in the `current` spec stay as they are.
-pub(super) fn read_update(
-    spec: Value,
-    current: &ServiceSpec,
-    names: &Names,
-) -> Result<ServiceSpec> {
+pub fn read_update(spec: Value, current: &ServiceSpec, names: &Names) -> Result<ServiceSpec> {
     let mut requested = read(spec, names)?;
     keep::unchanged(&mut requested, &read(show(current, names), names)?, current);
     Ok(requested)
 }
 
-pub(crate) fn show(spec: &ServiceSpec, names: &Names) -> Value {
+/// A spec in Docker's form, without registry credentials.
+pub fn show(spec: &ServiceSpec, names: &Names) -> Value {
     let mut shown = json!(service::show(spec, names));
     rename_in_container(
         shown.get_mut("TaskTemplate"),

@@ -16,9 +16,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{labels, task};
-use crate::cluster::names::Names;
-use crate::cluster::object::{number, read_map, read_ms, show_ns, signed, some};
-use crate::error::{ApiError, Result};
+use crate::error::{Invalid, Result};
+use crate::names::Names;
+use crate::object::{number, read_map, read_ms, show_ns, signed, some};
 
 pub(super) fn read(spec: docker::ServiceSpec, names: &Names) -> Result<ServiceSpec> {
     let mut template = spec.task_template.unwrap_or_default();
@@ -80,7 +80,7 @@ fn read_mode(mode: docker::ServiceSpecMode) -> Result<ServiceMode> {
                 })
             }
             (None, None, None, Some(_)) => ServiceMode::GlobalJob(GlobalJob {}),
-            _ => return Err(ApiError::invalid("Mode must have only one of its fields")),
+            _ => return Err(Invalid::new("Mode must have only one of its fields")),
         },
     )
 }

@@ -11,9 +11,9 @@ use spec::limit::Ulimit;
 use spec::security::SecurityOption;
 
 use super::mounts;
-use crate::cluster::names::Names;
-use crate::cluster::object::{number, read_map, read_ms, refuse, show_map, show_ns, some};
-use crate::error::{ApiError, Result};
+use crate::error::{Invalid, Result};
+use crate::names::Names;
+use crate::object::{number, read_map, read_ms, refuse, show_map, show_ns, some};
 
 pub(super) fn read(spec: docker::TaskSpecContainerSpec, names: &Names) -> Result<ContainerSpec> {
     let is_isolated = matches!(spec.isolation, Some(Isolation::HYPERV | Isolation::PROCESS));
@@ -168,7 +168,7 @@ fn read_hosts(lines: &[String]) -> Result<Vec<String>> {
     for line in lines {
         let Some((address, names)) = line.trim().split_once(char::is_whitespace) else {
             let message = format!("Hosts: {line:?} is not an address followed by names");
-            return Err(ApiError::invalid(message));
+            return Err(Invalid::new(message));
         };
         hosts.extend(
             names

@@ -1,0 +1,117 @@
+//! `minictl` and `docker` show the same objects of a cluster, and filter them alike.
+
+use serde_json::{Value, json};
+use tests::cluster_registry::BUSYBOX;
+use tests::docker_socket::DockerSocket;
+
+use crate::kit::cluster;
+
+/// The type of an object, the command that lists it, columns, and filters besides `id`.
+const LISTS: &[[&str; 4]] = &[
+    [
+        "service",
+        "service ls",
+        "ID Name Mode Replicas",
+        "name=w name=eb label=a label=a=c label=mini.rebalance mode=replicated mode=global runtime=container",
+    ],
+    [
+        "task",
+        "service ps web",
+        "ID Name Node DesiredState",
+        "name=web.1 name=web.1. name=eb node=node1 desired-state=running desired-state=shutdown",
+    ],
+    [
+        "node",
+        "node ls",
+        "Hostname Status Availability ManagerStatus",
+        "name=node name=ode label=disk=ssd node.label=disk=ssd role=manager role=worker membership=accepted membership=pending",
+    ],
+    ["secret", "secret ls", "ID Name Labels", FILE_FILTERS],
+    ["config", "config ls", "ID Name Labels", FILE_FILTERS],
+    [
+        "network",
+        "network ls -f driver=overlay",
+        "ID Name Driver Scope",
+        "name=ack name=^b label=a=b label=c scope=swarm scope=local",
+    ],
+];
+const FILE_FILTERS: &str = "name=k name=ey names=k names=key label=a=b label=c";
+
+#[test]
+fn minictl_shows_what_docker_shows() {
+    let Some(cluster) = cluster(1, 0) else {
+        return;
+    };
+    let socket = DockerSocket::on_node(&cluster, "node1", &[]);
+    let minictl = |words: &str| cluster.on("node1", words);
+    let file = json!({ "Name": "key", "Labels": { "a": "b" }, "Data": "eA==" });
+    socket.post("/secrets/create", &file).is(201);
+    socket.post("/configs/create", &file).is(201);
+    minictl("node update --label-add disk=ssd node1").ok();
+    minictl("network create -d overlay --label a=b back").ok();
+    let create = format!(
+        "service create -q --name web --init --label a=b --rebalance --network back -p 8080:80 \
+         --secret key --config key --ulimit nofile=1024:2048 --add-host db:10.0.0.5 \
+         --update-monitor 100ms {BUSYBOX} sleep 1000"
+    );
+    minictl(&create).ok();
+
+    // Repeats both commands if the object changes between them.
+    let both = |words: &str| {
+        cluster.eventually(words, || {
+            let before = socket.docker(words).ok();
+            let ours = minictl(words);
+            (socket.docker(words).stdout == before.stdout).then_some((before, ours))
+        })
+    };
+    let mut differences = Vec::new();
+    let mut commands = Vec::from([
+"service inspect web -f '{{range .Spec.TaskTemplate.ContainerSpec.Ulimits}}{{.Name}}{{end}}'",
+"service inspect web -f '{{json .Spec.TaskTemplate.ContainerSpec.Hosts}}'",
+"node inspect node1 -f {{.Description.Platform.Architecture}}",
+].map(str::to_owned));
+    for [kind, list, columns, filters] in LISTS {
+        let ids = socket.docker(format!("{list} -q")).ok().lines();
+        for id in &ids {
+            let (docker, ours) = both(&match *kind {
+                "task" => format!("inspect --type task {id}"),
+                _ => format!("{kind} inspect {id}"),
+            });
+            let ours = serde_json::from_str(&ours.stdout).unwrap_or_default();
+            compare(kind, &docker.json(), &ours, &mut differences);
+        }
+        let columns = columns.replace(' ', "}},{{.");
+        let list = format!("{list} --format {{{{.{columns}}}}}");
+        let filters = format!("{filters} id={} id=none", &ids[0][..6]);
+        commands.extend(filters.split(' ').map(|it| format!("{list} -f {it}")));
+        commands.push(list);
+    }
+    for words in commands {
+        let (docker, ours) = both(&words);
+        if ours.code != 0 || docker.lines() != ours.lines() {
+            differences.push(format!("{words}: docker {docker}, minictl {ours}"));
+        }
+    }
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+}
+
+/// Adds each value of `docker` that is different in `ours`.
+fn compare(path: &str, docker: &Value, ours: &Value, differences: &mut Vec<String>) {
+    match (docker, ours) {
+        (Value::Object(fields), _) => {
+            for (name, field) in fields {
+                compare(&format!("{path}.{name}"), field, &ours[name], differences);
+            }
+        }
+        (Value::Array(items), Value::Array(ours)) if items.len() == ours.len() => {
+            for (item, ours) in items.iter().zip(ours) {
+                compare(&format!("{path}[]"), item, ours, differences);
+            }
+        }
+        (Value::Number(number), _) if number.as_f64() == ours.as_f64() => {}
+        // The docker command prints zero values for some fields that it was not sent.
+        (_, Value::Null) if [json!(""), json!(0), json!(false)].contains(docker) => {}
+        _ if docker == ours => {}
+        _ => differences.push(format!("{path}: docker {docker}, minictl {ours}")),
+    }
+}
