@@ -1,4 +1,5 @@
-//! Where a verb reads or writes a tar archive: a file, or standard input or output, but never a terminal.
+//! Where a verb reads or writes a tar archive: a file, or standard input or output, but never a
+//! terminal.
 
 use std::fs::{self, File};
 use std::io::{self, IsTerminal, Read, Write};
@@ -9,8 +10,8 @@ use sys::files::{Draft, Durable};
 
 use crate::failure::Failure;
 
-/// Lets `write` write an archive to `path`, or to standard output without one or with `-`. A regular file is replaced only when the
-/// archive is complete, and only its owner may read it.
+/// Lets `write` write an archive to `path`, or to standard output without one or with `-`. A
+/// regular file is replaced only when the archive is complete, and only its owner may read it.
 pub(crate) fn write(
     path: Option<&Path>,
     write: impl FnOnce(&mut dyn Write) -> Result<(), Failure>,
@@ -39,7 +40,8 @@ fn write_through(
     write(&mut file)
 }
 
-/// Opens the archive at `path`, or standard input without one or with `-`. One that is compressed with xz or bzip2 is expanded.
+/// Opens the archive at `path`, or standard input without one or with `-`. One that is compressed
+/// with xz or bzip2 is expanded.
 pub(crate) fn open(path: Option<&Path>) -> Result<Box<dyn Read + Send>, Failure> {
     let path = path.filter(|path| *path != Path::new("-"));
     let name = path.unwrap_or(Path::new("standard input"));

@@ -15,7 +15,8 @@ use crate::remote::Client;
 
 /// How often to ask which managers have a pushed image.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// How long to wait for a majority while no manager is fetching the image. They may be connecting to a new leader, or about to retry.
+/// How long to wait for a majority while no manager is fetching the image. They may be connecting
+/// to a new leader, or about to retry.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Adds an image of this host to the cluster, and waits until the managers have it.
@@ -42,7 +43,8 @@ pub(crate) fn push(
     })
 }
 
-/// Sends an image to the manager that we talk to. Returns how many layers it lacked: none if it runs on this host.
+/// Sends an image to the manager that we talk to. Returns how many layers it lacked: none if it
+/// runs on this host.
 fn upload(
     engine: &Engine,
     image: Image,
@@ -69,11 +71,13 @@ fn upload(
         let requests = tokio_stream::once(first).chain(archive);
         let reply = client
             .call_once(async |channel| ImageUploadClient::new(channel).upload(requests).await);
-        // If the call has failed early, this drops its stream, which the other thread may be waiting for.
+        // If the call has failed early, this drops its stream, which the other thread may be
+        // waiting for.
         drop(client);
         (reply, saving.join())
     });
-    // Without a complete archive the manager fails too, and without the manager the archive can't be written. Report the cause.
+    // Without a complete archive the manager fails too, and without the manager the archive can't
+    // be written. Report the cause.
     if let Ok(Err(error)) = saved
         && !is_broken_pipe(&error)
     {

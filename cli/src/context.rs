@@ -1,4 +1,5 @@
-//! Where the containers of this command line live: the global flags, and the engine opened from them when a verb needs it.
+//! Where the containers of this command line live: the global flags, and the engine opened from
+//! them when a verb needs it.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -14,7 +15,8 @@ use crate::remote::{Endpoint, Target};
 /// Flags that stand before or after any verb.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Global {
-    /// Store images, containers, networks and volumes in this directory [default: /var/lib/mini, or ~/.local/share/mini without root]
+    /// Store images, containers, networks and volumes in this directory [default: /var/lib/mini, or
+    /// ~/.local/share/mini without root]
     #[arg(
         long,
         global = true,
@@ -24,7 +26,8 @@ pub(crate) struct Global {
     )]
     #[arg(help_heading = "Global options")]
     pub(crate) data_root: Option<PathBuf>,
-    /// Store the state of running containers in this directory [default: /run/mini, or $XDG_RUNTIME_DIR/mini without root]
+    /// Store the state of running containers in this directory [default: /run/mini, or
+    /// $XDG_RUNTIME_DIR/mini without root]
     #[arg(
         long,
         global = true,
@@ -34,7 +37,8 @@ pub(crate) struct Global {
     )]
     #[arg(help_heading = "Global options")]
     pub(crate) run_root: Option<PathBuf>,
-    /// Create containers below this cgroup [default: mini, which is below user@UID.service without root]
+    /// Create containers below this cgroup [default: mini, which is below user@UID.service without
+    /// root]
     #[arg(
         long,
         global = true,
@@ -44,7 +48,8 @@ pub(crate) struct Global {
     )]
     #[arg(help_heading = "Global options")]
     pub(crate) cgroup_parent: Option<String>,
-    /// Allow HTTP and unverified certificates for this registry: HOST[:PORT]; always allowed on loopback
+    /// Allow HTTP and unverified certificates for this registry: HOST[:PORT]; always allowed on
+    /// loopback
     #[arg(
         long = "insecure-registry",
         global = true,
@@ -104,7 +109,8 @@ impl Context {
         own_socket(&self.global)
     }
 
-    /// The global options that were given, for another `minictl` that is to use the same daemon and the same containers.
+    /// The global options that were given, for another `minictl` that is to use the same daemon and
+    /// the same containers.
     pub(crate) fn options(&self) -> Vec<OsString> {
         let global = self.global.clone();
         let values = [
@@ -144,8 +150,8 @@ impl Context {
         Context::new(self.global.clone(), None).engine()
     }
 
-    /// The engine on the roots of the command line, after what a killed command or a reboot has left was put in order.
-    /// What resists is told, and no reason not to do what was asked for.
+    /// The engine on the roots of the command line, after what a killed command or a reboot has
+    /// left was put in order. What resists is told, and no reason not to do what was asked for.
     ///
     /// It fails if another host was named, so that no verb can act on this one by mistake.
     ///
@@ -162,10 +168,12 @@ impl Context {
         Ok(engine)
     }
 
-    /// The engine without that cleanup, for our own processes and for commands that only enter a running container.
+    /// The engine without that cleanup, for our own processes and for commands that only enter a
+    /// running container.
     pub(crate) fn engine_without_heal(&self) -> Result<Engine, Failure> {
         self.require_local()?;
-        // What the engine keeps is the host's: a person's own umask would shut containers out of their volumes, or let others in.
+        // What the engine keeps is the host's: a person's own umask would shut containers out of
+        // their volumes, or let others in.
         umask(Mode::S_IWGRP | Mode::S_IWOTH);
         let config = self.config()?;
         engine::rootless::enter(&config)?;

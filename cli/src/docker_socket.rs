@@ -19,7 +19,8 @@ Examples:
 
 To start it only when a tool connects: systemctl enable --now mini-docker.socket")]
 pub(crate) struct Args {
-    /// Listen on this socket [default: /run/docker.sock, or $XDG_RUNTIME_DIR/docker.sock without root]
+    /// Listen on this socket [default: /run/docker.sock, or $XDG_RUNTIME_DIR/docker.sock without
+    /// root]
     #[arg(value_name = "PATH")]
     socket: Option<PathBuf>,
     /// Pass these options to the server (see mini-docker-api --help)
@@ -27,7 +28,8 @@ pub(crate) struct Args {
     options: Vec<OsString>,
 }
 
-/// Returns only if the server can't be executed. It keeps this process's ID, to which systemd has addressed its sockets.
+/// Returns only if the server can't be executed. It keeps this process's ID, to which systemd has
+/// addressed its sockets.
 pub(crate) fn serve(args: Args, context: &Context) -> Outcome {
     let config = context.config()?;
     let program = sys::program::find(PROGRAM).ok_or_else(|| {

@@ -1,4 +1,5 @@
-//! Errors as the person sees them: one line on standard error and an exit code. Classified here, once.
+//! Errors as the person sees them: one line on standard error and an exit code. Classified here,
+//! once.
 
 use std::error::Error;
 use std::io::{self, IsTerminal};
@@ -144,7 +145,8 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Prints the ID of what was made. Where that fails, `made` says on standard error what there is now.
+/// Prints the ID of what was made. Where that fails, `made` says on standard error what there is
+/// now.
 pub(crate) fn print_id(id: &str, made: &str) -> Result<(), Failure> {
     print(&format!("{id}\n")).map_err(|failure| {
         let code = failure.code();
@@ -156,7 +158,8 @@ pub(crate) fn print_id(id: &str, made: &str) -> Result<(), Failure> {
     })
 }
 
-/// Text on standard output; when it is `live` and that is a terminal, in place of what the screen shows.
+/// Text on standard output; when it is `live` and that is a terminal, in place of what the screen
+/// shows.
 pub(crate) fn refresh(text: &str, live: bool) -> Result<(), Failure> {
     match live && io::stdout().is_terminal() {
         true => print(&format!("\x1b[H\x1b[2J{text}")),

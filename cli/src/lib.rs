@@ -1,7 +1,8 @@
 #![forbid(unsafe_code)]
-//! `minictl`: how a person talks to containers and to clusters. It reads a command line spelt as Docker spells it. Containers
-//! of this host are `engine`'s, which does the work in this very process; a cluster is `minid`'s, which is asked over its socket.
-//! It decides nothing itself and keeps no state but names for daemons.
+//! `minictl`: how a person talks to containers and to clusters. It reads a command line spelt as
+//! Docker spells it. Containers of this host are `engine`'s, which does the work in this very
+//! process; a cluster is `minid`'s, which is asked over its socket. It decides nothing itself and
+//! keeps no state but names for daemons.
 
 mod archive_file;
 mod arguments;

@@ -1,5 +1,5 @@
-//! Registry lookups before services are deployed: resolves an image's name, so that all nodes run the same image, and finds
-//! the credentials that nodes need to pull it.
+//! Registry lookups before services are deployed: resolves an image's name, so that all nodes run
+//! the same image, and finds the credentials that nodes need to pull it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,8 +42,8 @@ pub(crate) fn resolve(word: &str) -> Result<Resolve, String> {
 }
 
 impl RegistryArgs {
-    /// Puts digests, platforms and credentials into the specs. `running` are the services as they are. A registry that does not
-    /// answer is no reason not to go on.
+    /// Puts digests, platforms and credentials into the specs. `running` are the services as they
+    /// are. A registry that does not answer is no reason not to go on.
     ///
     /// # Errors
     /// An image's name cannot be read, or credentials that were asked for.
@@ -172,7 +172,8 @@ pub(crate) fn pin(spec: &mut ServiceSpec, image: &str, found: &RemoteImage) {
     spec.task.placement.platforms = platforms;
 }
 
-/// `web:2` becomes `cluster.local/web:2@sha256:...` if it was pushed to the cluster. Returns whether it was.
+/// `web:2` becomes `cluster.local/web:2@sha256:...` if it was pushed to the cluster. Returns
+/// whether it was.
 fn pin_in_cluster(
     spec: &mut ServiceSpec,
     reference: &Reference,

@@ -282,6 +282,29 @@ fn no_file_is_too_long() {
     }
 }
 
+/// rustfmt leaves comments alone. Tables and code blocks can't be wrapped.
+#[test]
+fn comments_are_no_wider_than_code() {
+    for path in packages().iter().flat_map(sources) {
+        let mut is_code = false;
+        for line in std::fs::read_to_string(&path)
+            .expect("a source file")
+            .lines()
+        {
+            let Some(comment) = line.trim().strip_prefix("//") else {
+                continue;
+            };
+            let text = comment.trim_start_matches(['/', '!', ' ']);
+            is_code ^= text.starts_with("```");
+            assert!(
+                is_code || text.starts_with('|') || line.chars().count() <= 100,
+                "{}: wrap at 100 columns: {line}",
+                path.display()
+            );
+        }
+    }
+}
+
 #[test]
 fn every_crate_has_a_description() {
     for package in packages() {

@@ -1,4 +1,5 @@
-//! Suggestions for Docker's verbs and options that `minictl` spells differently or doesn't have. Pure.
+//! Suggestions for Docker's verbs and options that `minictl` spells differently or doesn't have.
+//! Pure.
 
 /// Verbs: the command before them (empty for `minictl` itself), the verbs, and the suggestion.
 const VERBS: &[(&str, &[&str], &str)] = &[

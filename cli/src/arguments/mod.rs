@@ -43,8 +43,9 @@ fn resolve_switch(error: &clap::Error, words: &mut Vec<OsString>) -> Option<()> 
     Some(())
 }
 
-/// Prints what is wrong with the command line, or the help that was asked for, and returns the exit code: 0 for help,
-/// 125 for what isn't understood, as Docker has it, 1 for what is missing (125 in the verbs that start a process).
+/// Prints what is wrong with the command line, or the help that was asked for, and returns the exit
+/// code: 0 for help, 125 for what isn't understood, as Docker has it, 1 for what is missing (125 in
+/// the verbs that start a process).
 pub(crate) fn refuse(error: &clap::Error) -> i32 {
     let text = without_global_options(&error.render().to_string());
     match error.kind() {
@@ -161,8 +162,8 @@ fn message(error: &clap::Error, command: &clap::Command, path: &str) -> String {
     format!("{what}; see `{path} --help`")
 }
 
-/// The error of an option's own parser, if that is about a number or quotes the value, with the option in place of the kind of value. Clap would put its own
-/// "invalid value" in front.
+/// The error of an option's own parser, if that is about a number or quotes the value, with the
+/// option in place of the kind of value. Clap would put its own "invalid value" in front.
 fn invalid_value(error: &clap::Error) -> Option<String> {
     let option = context(error, ContextKind::InvalidArg);
     let option = option

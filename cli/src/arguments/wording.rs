@@ -24,7 +24,8 @@ fn helps(root: &Command, command: &Command, path: &str) -> Vec<(String, String)>
     found
 }
 
-/// A help without its usage line, the only one in which `minictl ps` and `minictl container ls` differ.
+/// A help without its usage line, the only one in which `minictl ps` and `minictl container ls`
+/// differ.
 fn without_usage(help: &str) -> String {
     let lines = help.lines().filter(|line| !line.starts_with("Usage: "));
     lines.collect::<Vec<_>>().join("\n")

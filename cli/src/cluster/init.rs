@@ -30,7 +30,8 @@ pub(crate) struct Args {
 /// Where this host listens, and where it is found.
 #[derive(Debug, clap::Args)]
 pub(crate) struct AddressArgs {
-    /// Advertise this address to other nodes: an address or interface, with an optional port [default: the host's only address]
+    /// Advertise this address to other nodes: an address or interface, with an optional port
+    /// [default: the host's only address]
     #[arg(
         long,
         value_name = "ADDRESS[:PORT]",

@@ -22,7 +22,8 @@ Examples:
 
 Run 'minictl cluster join-token worker' (or manager) on a manager to get the token and the address.")]
 pub(crate) struct Args {
-    /// Join with this token; prefer --token-file, because other users of this host can see the command line
+    /// Join with this token; prefer --token-file, because other users of this host can see the
+    /// command line
     #[arg(long, value_name = "TOKEN", required_unless_present = "token_file")]
     token: Option<String>,
     /// Read the join token from this file, or - for standard input

@@ -21,16 +21,19 @@ pub(crate) struct Settings {
     /// Set the interval between heartbeats of a node, such as 5s
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     dispatcher_heartbeat: Option<Duration>,
-    /// Set the interval between heartbeats of the leader, such as 50ms; takes effect when a manager starts
+    /// Set the interval between heartbeats of the leader, such as 50ms; takes effect when a manager
+    /// starts
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     heartbeat: Option<Duration>,
-    /// Set the time without a leader before managers elect a new one, such as 150ms; takes effect when a manager starts
+    /// Set the time without a leader before managers elect a new one, such as 150ms; takes effect
+    /// when a manager starts
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     election: Option<Duration>,
     /// Keep this many old tasks for each replica
     #[arg(long, value_name = "COUNT")]
     task_history_limit: Option<u32>,
-    /// Set the address pool for new networks, such as 10.20.0.0/16; existing networks keep their addresses
+    /// Set the address pool for new networks, such as 10.20.0.0/16; existing networks keep their
+    /// addresses
     #[arg(long, value_name = "CIDR", value_delimiter = ',')]
     default_addr_pool: Vec<String>,
     /// Set the prefix length of each network in the pool

@@ -160,7 +160,8 @@ impl CommandLine {
         Ok(CommandLine { verb, ..line })
     }
 
-    /// All commands with their options. A parser describes only the command that was typed, which saves each start a millisecond or two.
+    /// All commands with their options. A parser describes only the command that was typed, which
+    /// saves each start a millisecond or two.
     pub(crate) fn tree() -> &'static clap::Command {
         static TREE: OnceLock<clap::Command> = OnceLock::new();
         TREE.get_or_init(|| {
@@ -245,8 +246,8 @@ pub(crate) enum Command {
     Internal(Noun<InternalCommand>),
 }
 
-// The verbs of a noun. In a struct, `defer` applies to them: they are described only if the noun was typed. Its help is the comment of
-// their enum, which a doc comment here would replace.
+// The verbs of a noun. In a struct, `defer` applies to them: they are described only if the noun
+// was typed. Its help is the comment of their enum, which a doc comment here would replace.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Noun<Verb: Subcommand> {
     #[command(subcommand)]

@@ -36,7 +36,8 @@ pub(super) struct ImageArgs {
 }
 
 impl ImageArgs {
-    /// Pulls and builds the images of services, as their policies say. An image that can be built is built if it can't be pulled.
+    /// Pulls and builds the images of services, as their policies say. An image that can be built
+    /// is built if it can't be pulled.
     pub(super) fn ensure(
         &self,
         engine: &Engine,
@@ -203,7 +204,8 @@ fn request(
     }
 }
 
-/// Pulls the images of services, several at a time. Returns those that can't be pulled, each with the reason.
+/// Pulls the images of services, several at a time. Returns those that can't be pulled, each with
+/// the reason.
 pub(super) fn pull_all<'a>(
     engine: &Engine,
     services: &[&'a Service],

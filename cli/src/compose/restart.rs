@@ -8,7 +8,8 @@ use crate::failure::Outcome;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl compose restart web")]
 pub(crate) struct Args {
-    /// Don't restart the services that share their namespaces or depend on them with `restart: true`
+    /// Don't restart the services that share their namespaces or depend on them with
+    /// `restart: true`
     #[arg(long)]
     no_deps: bool,
     #[command(flatten)]

@@ -17,7 +17,8 @@ const REMOVE_ORPHANS: &str = "COMPOSE_REMOVE_ORPHANS";
 /// Options that say which project is meant.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ProjectArgs {
-    /// Read this compose file, or - for standard input; several files are merged (default: compose.yaml)
+    /// Read this compose file, or - for standard input; several files are merged (default:
+    /// compose.yaml)
     #[arg(short, long = "file", value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Set the name of the project (default: the name in the files, or that of the directory)
@@ -26,7 +27,8 @@ pub(crate) struct ProjectArgs {
     /// Enable the services of this profile; '*' for all
     #[arg(long = "profile", value_name = "PROFILE")]
     profiles: Vec<String>,
-    /// Read variables for the compose files from this file of NAME=VALUE lines; later files override earlier ones (default: .env)
+    /// Read variables for the compose files from this file of NAME=VALUE lines; later files
+    /// override earlier ones (default: .env)
     #[arg(long = "env-file", value_name = "FILE")]
     env_files: Vec<PathBuf>,
     /// Resolve paths in the files from this directory (default: that of the first file)
@@ -65,7 +67,8 @@ impl ProjectArgs {
         load(&self.request(services)?)
     }
 
-    /// Loads the files for a command that starts nothing, so that what only containers need may be missing. Prints their warnings.
+    /// Loads the files for a command that starts nothing, so that what only containers need may be
+    /// missing. Prints their warnings.
     pub(super) fn load_for_images(&self, services: &[String]) -> Result<Project, Failure> {
         load(&Request {
             only_printed: true,
@@ -105,7 +108,8 @@ impl ProjectArgs {
         Ok(Selection {
             files,
             names: services.to_vec(),
-            // In Docker Compose, `down` and `kill` take this from the environment, never from `.env`.
+            // In Docker Compose, `down` and `kill` take this from the environment, never from
+            // `.env`.
             orphans: std::env::var_os(REMOVE_ORPHANS).is_some() && self.removes_orphans()?,
         })
     }
@@ -148,7 +152,8 @@ impl ProjectArgs {
         Ok(networks.chain(volumes.map(|volume| volume.name)).collect())
     }
 
-    /// Opens the project for a command on the containers that it has. With `--project-name`, that needs no files.
+    /// Opens the project for a command on the containers that it has. With `--project-name`, that
+    /// needs no files.
     pub(super) fn open(&self, context: &Context) -> Result<Opened, Failure> {
         let request = match self.name_alone()? {
             Some(name) => Request {
@@ -198,7 +203,8 @@ impl ProjectArgs {
         Ok((opened, containers))
     }
 
-    /// Opens the project, and finds the running container of a service that has this number, or else the lowest one.
+    /// Opens the project, and finds the running container of a service that has this number, or
+    /// else the lowest one.
     pub(super) fn running(
         &self,
         service: &str,
@@ -241,7 +247,8 @@ pub(super) fn report(event: Event<'_>) {
     }
 }
 
-/// Calls `change` with the name of each container, and reports `text` if it succeeds. It goes on after a failure.
+/// Calls `change` with the name of each container, and reports `text` if it succeeds. It goes on
+/// after a failure.
 pub(super) fn change_each(
     containers: &[Container],
     text: &str,

@@ -112,7 +112,8 @@ pub(super) struct CreateArgs {
 }
 
 impl CreateArgs {
-    /// With `force`, the containers of the `named` services are replaced as with `--force-recreate`.
+    /// With `force`, the containers of the `named` services are replaced as with
+    /// `--force-recreate`.
     pub(super) fn options<'a>(
         &self,
         named: impl IntoIterator<Item = &'a Service>,
@@ -165,8 +166,8 @@ pub(crate) fn up(mut args: Args, source: &ProjectArgs, context: &Context) -> Out
     in_foreground(&args, &engine, &project, &services)
 }
 
-/// Brings services up without showing their logs. The first signal cancels that, so that an unfinished update is undone. A second one ends
-/// the process.
+/// Brings services up without showing their logs. The first signal cancels that, so that an
+/// unfinished update is undone. A second one ends the process.
 pub(super) fn detached(
     engine: &Engine,
     project: &Project,
@@ -378,7 +379,8 @@ impl<'a> Foreground<'a> {
         self.output.wake();
     }
 
-    /// The exit code of the first container whose exit stops the others. Containers that are being replaced don't count.
+    /// The exit code of the first container whose exit stops the others. Containers that are being
+    /// replaced don't count.
     fn abort_code(&self, containers: &[Container], begun: Timestamp) -> Option<i32> {
         let is_replaced = |old: &Container| {
             containers

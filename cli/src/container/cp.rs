@@ -15,9 +15,10 @@ use crate::failure::{Failure, Outcome, print_stderr};
 
 /// Copy files between a container and this host
 ///
-/// The container may be running or stopped. If the target is a directory, the source is copied into it; SOURCE/. copies only the content of
-/// a directory. With - as the source, a tar archive from standard input is extracted to a directory of the container. With - as the target,
-/// the source is written to standard output as a tar archive.
+/// The container may be running or stopped. If the target is a directory, the source is copied into
+/// it; SOURCE/. copies only the content of a directory. With - as the source, a tar archive from
+/// standard input is extracted to a directory of the container. With - as the target, the source is
+/// written to standard output as a tar archive.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

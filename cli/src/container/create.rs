@@ -46,7 +46,8 @@ pub(crate) fn make(
     let made = with_image(engine, request);
     let container = made.map_err(|error| {
         if let Some(path) = &request.cidfile {
-            // An empty file would make the next attempt fail. If it can't be removed, that attempt reports it.
+            // An empty file would make the next attempt fail. If it can't be removed, that attempt
+            // reports it.
             let _ = std::fs::remove_file(path);
         }
         let elsewhere = error

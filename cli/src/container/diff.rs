@@ -21,7 +21,8 @@ pub(crate) fn diff(args: Args, context: &Context) -> Outcome {
             ChangeKind::Changed => 'C',
             ChangeKind::Deleted => 'D',
         };
-        // The container chooses the names, and must not be able to forge lines or control the terminal.
+        // The container chooses the names, and must not be able to forge lines or control the
+        // terminal.
         let path = change.path.to_string_lossy().replace(char::is_control, "?");
         text.push_str(&format!("{letter} {path}\n"));
     }

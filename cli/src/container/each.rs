@@ -9,8 +9,9 @@ use crate::failure::{Outcome, for_each, print};
 /// How many containers are changed at the same time. Most of a stop is waiting.
 const LIMIT: usize = 64;
 
-/// Calls `change` for all containers at once, as Docker does: stopping ten takes one timeout, not ten. Then prints the name of each for
-/// which it returned true, and the errors, in the order given. `verb` selects the advice for a name that belongs to a service.
+/// Calls `change` for all containers at once, as Docker does: stopping ten takes one timeout, not
+/// ten. Then prints the name of each for which it returned true, and the errors, in the order
+/// given. `verb` selects the advice for a name that belongs to a service.
 pub(super) fn at_once(
     context: &Context,
     verb: &'static str,

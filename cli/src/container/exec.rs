@@ -1,4 +1,5 @@
-//! `minictl exec`: another process in a container that runs. This program becomes `minirun exec`, which relays its streams.
+//! `minictl exec`: another process in a container that runs. This program becomes `minirun exec`,
+//! which relays its streams.
 
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;

@@ -37,8 +37,8 @@ pub(crate) fn require_terminal() -> Result<(), Failure> {
     ))
 }
 
-/// Starts a created container and attaches to it. Signals are caught and the terminal is raw before the start, so that no input is lost and
-/// no signal ends this process but not the container.
+/// Starts a created container and attaches to it. Signals are caught and the terminal is raw before
+/// the start, so that no input is lost and no signal ends this process but not the container.
 pub(crate) fn start(engine: &Engine, id: &str, foreground: Foreground) -> Outcome {
     start_and(engine, id, foreground, || {})
 }
@@ -95,7 +95,8 @@ fn relay(
         stdin: foreground.stdin,
         tty: foreground.tty,
         detach_keys: foreground.detach_keys,
-        // The container's terminal turns key presses into signals; signals that reach this process are for us.
+        // The container's terminal turns key presses into signals; signals that reach this process
+        // are for us.
         proxy_signals: foreground.proxy_signals && raw.is_none(),
     };
     let (input, output, errors) = (stdin(), stdout(), stderr());

@@ -1,5 +1,5 @@
-//! What `run` and `create` accept alike, and the engine's request that it becomes. Values are handed on as they were
-//! typed: the engine reads them, and refuses with an example.
+//! What `run` and `create` accept alike, and the engine's request that it becomes. Values are
+//! handed on as they were typed: the engine reads them, and refuses with an example.
 
 use clap::{ArgAction, Args};
 
@@ -42,7 +42,8 @@ pub(crate) struct Options {
     /// Limit the log files: max-size=10m, max-file=3
     #[arg(long = "log-opt", value_name = "OPTION")]
     pub(crate) log_options: Vec<String>,
-    /// Run the container with another OCI runtime: a name such as runc, or a path (default: minirun)
+    /// Run the container with another OCI runtime: a name such as runc, or a path (default:
+    /// minirun)
     #[arg(long, value_name = "RUNTIME")]
     pub(crate) runtime: Option<String>,
     /// Don't verify signatures of the image, which is the default
@@ -51,7 +52,8 @@ pub(crate) struct Options {
     /// Pass an annotation to the runtime: KEY=VALUE
     #[arg(long = "annotation", value_name = "ANNOTATION")]
     pub(crate) annotations: Vec<String>,
-    /// Restart the container when it exits and at boot: no, on-failure[:RETRIES], always or unless-stopped
+    /// Restart the container when it exits and at boot: no, on-failure[:RETRIES], always or
+    /// unless-stopped
     #[arg(long, value_name = "POLICY", default_value = "no")]
     pub(crate) restart: String,
 
@@ -225,7 +227,8 @@ pub(crate) struct NetworkOptions {
     /// Set a DNS option
     #[arg(long = "dns-option", visible_alias = "dns-opt", value_name = "OPTION")]
     pub(crate) dns_options: Vec<String>,
-    /// Keep the network for up to this long after the container exits, to deliver its last data (default: 30s)
+    /// Keep the network for up to this long after the container exits, to deliver its last data
+    /// (default: 30s)
     #[arg(long, value_name = "TIME")]
     pub(crate) linger: Option<String>,
     /// Add a line to /etc/hosts: NAME:ADDRESS
@@ -326,7 +329,8 @@ pub(crate) struct SecurityOptions {
     /// Give the container all capabilities and devices, and disable seccomp and AppArmor
     #[arg(long)]
     pub(crate) privileged: bool,
-    /// Set a security option: apparmor=PROFILE|unconfined, seccomp=FILE|unconfined, no-new-privileges
+    /// Set a security option: apparmor=PROFILE|unconfined, seccomp=FILE|unconfined,
+    /// no-new-privileges
     #[arg(long = "security-opt", value_name = "OPTION")]
     pub(crate) security_opt: Vec<String>,
     /// Add a host device: /dev/X[:/dev/Y[:rwm]], or a CDI device: nvidia.com/gpu=0

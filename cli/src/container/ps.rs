@@ -37,8 +37,8 @@ pub(crate) struct Args {
     /// Format the output: table, json, or a template such as '{{.ID}} {{.Names}}'
     #[arg(long, value_name = "FORMAT")]
     format: Option<String>,
-    /// Show only containers that match: name, id, status, exited, health, label, ancestor, network, volume, before, since, expose,
-    /// publish or is-task
+    /// Show only containers that match: name, id, status, exited, health, label, ancestor, network,
+    /// volume, before, since, expose, publish or is-task
     #[arg(short, long = "filter", value_name = "FILTER")]
     filters: Vec<String>,
 }

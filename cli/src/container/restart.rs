@@ -8,7 +8,8 @@ use crate::failure::{Outcome, for_each, print};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl restart web")]
 pub(crate) struct Args {
-    /// Wait this many seconds before killing the container; -1 to wait forever (default: its --stop-timeout, or 10)
+    /// Wait this many seconds before killing the container; -1 to wait forever (default: its
+    /// --stop-timeout, or 10)
     #[arg(
         short,
         long,

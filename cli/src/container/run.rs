@@ -23,7 +23,8 @@ pub(crate) struct Args {
     /// Run in the background and print the container ID
     #[arg(short, long)]
     pub(crate) detach: bool,
-    /// Attach only this stream: stdin, stdout or stderr; without stdout and stderr, print the container ID
+    /// Attach only this stream: stdin, stdout or stderr; without stdout and stderr, print the
+    /// container ID
     #[arg(
         short,
         long,

@@ -78,7 +78,8 @@ pub(crate) fn stats(args: Args, context: &Context) -> Outcome {
     show(&engine, &args.options, list, !args.containers.is_empty())
 }
 
-/// Prints a table of the containers in `list` every second, until interrupted. With `ends_with_them`, also until none of them runs.
+/// Prints a table of the containers in `list` every second, until interrupted. With
+/// `ends_with_them`, also until none of them runs.
 pub(crate) fn show(
     engine: &Engine,
     args: &StatsArgs,

@@ -1,4 +1,5 @@
-//! Suggests the right command if a name belongs to a service, a task or a stack instead of a container, or the other way round.
+//! Suggests the right command if a name belongs to a service, a task or a stack instead of a
+//! container, or the other way round.
 
 use api::v1::{GetServiceRequest, GetStackRequest, GetTaskRequest};
 use engine::ErrorKind;
@@ -17,8 +18,8 @@ enum ClusterObject {
     Stack,
 }
 
-/// For each verb of containers, what does the same for a service, a task and a stack. `{}` is the name that was typed, `{service}` that of
-/// the task's service.
+/// For each verb of containers, what does the same for a service, a task and a stack. `{}` is the
+/// name that was typed, `{service}` that of the task's service.
 const CLUSTER_COMMANDS: &[(&str, &str, &str, &str)] = &[
     (
         "logs",
@@ -100,7 +101,8 @@ const CLUSTER_COMMANDS: &[(&str, &str, &str, &str)] = &[
     ),
 ];
 
-/// The failure of a verb for the container `name`, with what to type where the name is another object's.
+/// The failure of a verb for the container `name`, with what to type where the name is another
+/// object's.
 pub(crate) fn explain<'a>(
     context: &'a Context,
     verb: &'static str,
@@ -116,7 +118,8 @@ pub(crate) fn explain<'a>(
     }
 }
 
-/// Adds a suggestion to the error of a service command if a container of this host has the name. `{}` in `instead` stands for the name.
+/// Adds a suggestion to the error of a service command if a container of this host has the name.
+/// `{}` in `instead` stands for the name.
 pub(crate) fn suggest_container_command<'a>(
     context: &'a Context,
     name: &'a str,

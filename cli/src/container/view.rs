@@ -105,7 +105,8 @@ pub(crate) fn moment(time: Timestamp) -> String {
     time.strftime("%Y-%m-%d %H:%M:%S +0000 UTC").to_string()
 }
 
-/// Published ports, such as `0.0.0.0:8080->80/tcp`, with ranges combined, then exposed ones; empty if the container doesn't run.
+/// Published ports, such as `0.0.0.0:8080->80/tcp`, with ranges combined, then exposed ones; empty
+/// if the container doesn't run.
 fn ports(container: &Container) -> String {
     if !container.is_alive() {
         return String::new();

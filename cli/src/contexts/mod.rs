@@ -1,4 +1,5 @@
-//! `minictl context ...`: named daemons. All verbs are here, because they are small and use one file.
+//! `minictl context ...`: named daemons. All verbs are here, because they are small and use one
+//! file.
 
 use clap::Subcommand;
 use serde_json::{Value, json};

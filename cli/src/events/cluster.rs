@@ -8,7 +8,8 @@ use super::cluster_event::{Event, Names};
 use crate::failure::{Failure, Outcome};
 use crate::remote::Client;
 
-/// Shows the events after a version of the cluster's state, or from now on. Returns only with an error.
+/// Shows the events after a version of the cluster's state, or from now on. Returns only with an
+/// error.
 pub(super) async fn follow(
     client: &Client,
     version: Option<u64>,

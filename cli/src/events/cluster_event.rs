@@ -29,7 +29,8 @@ pub(super) struct Event {
 }
 
 impl Event {
-    /// Converts an event; `None` for an unknown object. Also remembers the names of services and nodes.
+    /// Converts an event; `None` for an unknown object. Also remembers the names of services and
+    /// nodes.
     pub(super) fn of(event: &WatchEvent, names: &mut Names, now: Timestamp) -> Option<Self> {
         let object = event.object.as_ref()?;
         learn(object, names);

@@ -33,14 +33,15 @@ Examples:
   minictl events --filter type=container --format '{{.Action}} {{.Actor.Attributes.name}}'
   minictl events --filter type=task --since 1200")]
 pub(crate) struct Args {
-    /// Show this host's events since a time (2026-01-02T15:04:05Z) or an age (10m), or the cluster's after a version of its state (1200)
+    /// Show this host's events since a time (2026-01-02T15:04:05Z) or an age (10m), or the
+    /// cluster's after a version of its state (1200)
     #[arg(long, value_name = "TIME|VERSION")]
     since: Option<String>,
     /// Exit at this time or age; 0s exits after the past events
     #[arg(long, value_name = "TIME")]
     until: Option<String>,
-    /// Show only events that match: type, event, name, label, scope (local, swarm), or the name of a container, image, network, volume,
-    /// service, node, secret or config
+    /// Show only events that match: type, event, name, label, scope (local, swarm), or the name of
+    /// a container, image, network, volume, service, node, secret or config
     #[arg(short, long = "filter", value_name = "KEY=VALUE")]
     filters: Vec<String>,
     /// Format the output: json, or a template such as '{{.Type}} {{.Action}} {{.Name}}'
@@ -65,7 +66,8 @@ pub(crate) fn events(args: &Args, context: &Context) -> Outcome {
     follow(sources, &output.selection, of_host, of_cluster)
 }
 
-/// Calls `show` with the events of this host between two times, or from now on, until a signal ends the command.
+/// Calls `show` with the events of this host between two times, or from now on, until a signal ends
+/// the command.
 pub(crate) fn of_host(
     engine: &Engine,
     since: Option<&str>,
@@ -115,7 +117,8 @@ fn follow(
     }
 }
 
-/// The journal of this host and a manager of its cluster. One of them may be missing, unless only its events are asked for.
+/// The journal of this host and a manager of its cluster. One of them may be missing, unless only
+/// its events are asked for.
 fn sources(
     context: &Context,
     selection: &Selection,

@@ -11,7 +11,8 @@ const LOCAL_TYPES: [&str; 4] = ["container", "image", "network", "volume"];
 const SWARM_TYPES: [&str; 8] = [
     "cluster", "node", "service", "stack", "task", "secret", "config", "network",
 ];
-/// Smaller numbers after `--since` are versions of the cluster's state. As seconds since 1970, this is in 2001.
+/// Smaller numbers after `--since` are versions of the cluster's state. As seconds since 1970, this
+/// is in 2001.
 const FIRST_UNIX_TIME: u64 = 1_000_000_000;
 
 /// Where an event comes from, in Docker's words.

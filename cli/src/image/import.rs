@@ -22,7 +22,8 @@ pub(crate) struct Args {
     /// Set the platform of the image, such as linux/arm64 [default: this host's]
     #[arg(long)]
     platform: Option<String>,
-    /// File or URL of the archive, which may be compressed with gzip, zstd, xz or bzip2; - is standard input
+    /// File or URL of the archive, which may be compressed with gzip, zstd, xz or bzip2; - is
+    /// standard input
     file: PathBuf,
     /// Name of the new image
     #[arg(value_name = "REPOSITORY[:TAG]")]

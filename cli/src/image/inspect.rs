@@ -50,7 +50,8 @@ pub(crate) fn object_of(engine: &Engine, name: &str) -> Result<Value, engine::Er
         .collect();
     let stored =
         summary.and_then(|summary| Timestamp::from_second(summary.stored.try_into().ok()?).ok());
-    // The image's own config keeps the names of the OCI image specification, which are also Docker's.
+    // The image's own config keeps the names of the OCI image specification, which are also
+    // Docker's.
     let own = engine.image_document(&image.id)?;
     let last_step = own["history"].as_array().and_then(|steps| steps.last());
     Ok(json!({

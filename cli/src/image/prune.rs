@@ -21,10 +21,12 @@ pub(crate) struct Args {
     /// Remove all unused images, not only those without a name
     #[arg(short, long)]
     all: bool,
-    /// Remove only images that match: until=TIME|AGE (created before), label=KEY[=VALUE] or label!=KEY[=VALUE]
+    /// Remove only images that match: until=TIME|AGE (created before), label=KEY[=VALUE] or
+    /// label!=KEY[=VALUE]
     #[arg(long = "filter", value_name = "FILTER")]
     filters: Vec<String>,
-    /// Stop when this much disk space is free; images that have been on this host the longest go first
+    /// Stop when this much disk space is free; images that have been on this host the longest go
+    /// first
     #[arg(long, value_name = "SIZE")]
     min_free_space: Option<ByteSize>,
     /// Remove nothing; show what would be removed, and why the other images stay
@@ -96,7 +98,8 @@ fn warning(args: &Args) -> String {
     format!("This will remove all {which}{matching}{until}.")
 }
 
-/// A table of the images that stay. The store knows containers by their IDs, and people by their names.
+/// A table of the images that stay. The store knows containers by their IDs, and people by their
+/// names.
 fn kept(images: &[(String, KeepReason)], containers: &[Container]) -> Table {
     let mut table = Table::new(["KEPT IMAGE", "REASON"]);
     for (image, reason) in images {

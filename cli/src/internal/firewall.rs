@@ -1,4 +1,5 @@
-//! `minictl internal firewall`: monitors run it after the firewall has changed or the resolver has exited.
+//! `minictl internal firewall`: monitors run it after the firewall has changed or the resolver has
+//! exited.
 
 use crate::context::Context;
 use crate::failure::Outcome;

@@ -1,4 +1,5 @@
-//! `minictl internal tidy-networks`: executed by the process that kept the network of an exited container.
+//! `minictl internal tidy-networks`: executed by the process that kept the network of an exited
+//! container.
 
 use crate::context::Context;
 use crate::failure::Outcome;

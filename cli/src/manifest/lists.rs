@@ -1,4 +1,5 @@
-//! What the verbs of `minictl manifest` share: the lists on this host, and how registries are reached.
+//! What the verbs of `minictl manifest` share: the lists on this host, and how registries are
+//! reached.
 
 use engine::{Engine, ManifestList, PullOptions, Reference};
 

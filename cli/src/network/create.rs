@@ -30,10 +30,12 @@ pub(crate) struct Args {
     /// Enable IPv6 on a network of the cluster
     #[arg(long)]
     ipv6: bool,
-    /// Set the subnet, such as 10.20.0.0/24; with --ipv6 also fd00:1:2:3::/64 (default: the next free one)
+    /// Set the subnet, such as 10.20.0.0/24; with --ipv6 also fd00:1:2:3::/64 (default: the next
+    /// free one)
     #[arg(long = "subnet", value_name = "CIDR")]
     subnets: Vec<String>,
-    /// Set the gateway, which is the host's address on the network (default: the first address of the subnet)
+    /// Set the gateway, which is the host's address on the network (default: the first address of
+    /// the subnet)
     #[arg(long, value_name = "ADDRESS")]
     gateway: Option<String>,
     /// Block traffic between the network and the outside

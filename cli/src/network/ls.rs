@@ -1,4 +1,5 @@
-//! `minictl network ls`: lists the networks of this host, and those of the cluster if there is a manager.
+//! `minictl network ls`: lists the networks of this host, and those of the cluster if there is a
+//! manager.
 
 use engine::docker::filter::name_matches;
 use engine::{CLUSTER_NETWORK_LABEL, Network};

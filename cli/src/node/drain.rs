@@ -46,7 +46,8 @@ pub(super) fn slots(client: &Client, node: &Node) -> Result<BTreeSet<Slot>, Fail
         .collect())
 }
 
-/// Warns about tasks that can't leave the node. With `wait`, returns when the node is empty, or when it is clear that it won't be.
+/// Warns about tasks that can't leave the node. With `wait`, returns when the node is empty, or
+/// when it is clear that it won't be.
 pub(super) fn follow(client: &Client, node: &Node, slots: &BTreeSet<Slot>, wait: bool) -> Outcome {
     if slots.is_empty() {
         return Ok(0);

@@ -48,7 +48,8 @@ pub(super) fn change(
     replace(client, &node, spec, false)
 }
 
-/// Replaces the spec of a node, if it hasn't changed since it was read. `approve` also approves a pending node.
+/// Replaces the spec of a node, if it hasn't changed since it was read. `approve` also approves a
+/// pending node.
 pub(super) fn replace(
     client: &Client,
     node: &Node,
@@ -67,7 +68,8 @@ pub(super) fn replace(
     Ok(())
 }
 
-/// Whether a node has been let in, in Docker's words: `accepted`, or `pending` while it waits to be approved.
+/// Whether a node has been let in, in Docker's words: `accepted`, or `pending` while it waits to be
+/// approved.
 pub(super) fn membership(node: &Node) -> &'static str {
     match node.pending {
         true => "pending",
@@ -102,7 +104,8 @@ pub(super) fn give_role(
     Ok(code)
 }
 
-/// Warns when the cluster has an even number of managers now: it tolerates no more losses than with one less.
+/// Warns when the cluster has an even number of managers now: it tolerates no more losses than with
+/// one less.
 pub(super) fn warn_of_even(client: &Client) -> Result<(), Failure> {
     let cluster = client.call(GetClusterRequest {}, |channel, request| async move {
         api::control(channel).get_cluster(request).await

@@ -29,7 +29,8 @@ pub(crate) struct Args {
     /// Remove nodes that are up, after stopping their tasks
     #[arg(short, long)]
     force: bool,
-    /// Remove nodes that do not answer, although their tasks may still run next to their replacements
+    /// Remove nodes that do not answer, although their tasks may still run next to their
+    /// replacements
     #[arg(long)]
     allow_duplicate_tasks: bool,
     /// Names or IDs
@@ -77,8 +78,8 @@ fn remove_node(client: &Client, name: &str, request: &RemoveNodeRequest) -> Resu
     })
 }
 
-/// Repeats the request until the node is removed or a manager refuses. Tasks may take minutes to stop. If the managers lose their leader
-/// meanwhile, the next one continues the removal.
+/// Repeats the request until the node is removed or a manager refuses. Tasks may take minutes to
+/// stop. If the managers lose their leader meanwhile, the next one continues the removal.
 async fn until_removed(
     client: &Client,
     name: &str,

@@ -14,8 +14,8 @@ pub(crate) fn moment_of(ms: i64) -> String {
     }
 }
 
-/// Parses a time relative to `now`: RFC 3339 (`2026-01-02T03:04:05Z`), a date, a date and time (UTC), seconds since 1970 (`1767323045.5`),
-/// or an age (`10m`, `1h30m`, `2d`).
+/// Parses a time relative to `now`: RFC 3339 (`2026-01-02T03:04:05Z`), a date, a date and time
+/// (UTC), seconds since 1970 (`1767323045.5`), or an age (`10m`, `1h30m`, `2d`).
 pub(crate) fn parse_moment(text: &str, now: Timestamp) -> Result<Timestamp, String> {
     let refused = || {
         format!(

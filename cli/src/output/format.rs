@@ -24,8 +24,9 @@ impl Columns {
     }
 }
 
-/// The rows as `format` asks: `None` or `table` is the usual table, `json` an object a line, `table TEMPLATE` a table
-/// of the template's own columns, everything else a template filled in once a row.
+/// The rows as `format` asks: `None` or `table` is the usual table, `json` an object a line,
+/// `table TEMPLATE` a table of the template's own columns, everything else a template filled in
+/// once a row.
 pub(crate) fn listing(
     rows: &[Value],
     columns: &Columns,

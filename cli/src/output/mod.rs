@@ -31,7 +31,8 @@ pub(crate) fn ellipsis(text: &str, width: usize) -> String {
     cut
 }
 
-/// Text from an image or a registry with spaces in place of control characters, which could change what a terminal shows.
+/// Text from an image or a registry with spaces in place of control characters, which could change
+/// what a terminal shows.
 pub(crate) fn one_line(text: &str) -> String {
     text.replace(char::is_control, " ")
 }

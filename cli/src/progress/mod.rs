@@ -1,4 +1,5 @@
-//! The progress of a pull or a push: live lines on a terminal, one line a finished layer elsewhere, or nothing.
+//! The progress of a pull or a push: live lines on a terminal, one line a finished layer elsewhere,
+//! or nothing.
 
 mod events;
 mod rate;

@@ -16,8 +16,8 @@ pub(crate) struct Rate {
 }
 
 impl Rate {
-    /// Adds a reading of `done` bytes at `now` (since any fixed moment). Returns the rate if there are enough readings. Starts again if the
-    /// counter decreases.
+    /// Adds a reading of `done` bytes at `now` (since any fixed moment). Returns the rate if there
+    /// are enough readings. Starts again if the counter decreases.
     pub(crate) fn note(&mut self, now: Duration, done: u64) -> Option<u64> {
         if self
             .readings

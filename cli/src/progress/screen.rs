@@ -36,8 +36,9 @@ impl Screen {
         }
     }
 
-    /// The escape sequences for drawing: moves to the first line, replaces each line, and clears the rest. If the terminal has become
-    /// narrower, the old lines have wrapped and take more rows.
+    /// The escape sequences for drawing: moves to the first line, replaces each line, and clears
+    /// the rest. If the terminal has become narrower, the old lines have wrapped and take more
+    /// rows.
     pub(crate) fn redraw(&mut self, lines: &[String], columns: usize) -> String {
         let wrapped = if columns < self.columns {
             self.columns.div_ceil(columns)

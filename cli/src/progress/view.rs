@@ -81,7 +81,8 @@ impl LayerState {
     }
 }
 
-/// At most `rows` lines for all layers. If there are too many, shows those in progress and counts the others.
+/// At most `rows` lines for all layers. If there are too many, shows those in progress and counts
+/// the others.
 pub(crate) fn frame(layers: &[LayerView], rows: usize, columns: usize) -> Vec<String> {
     let rows = rows.max(1);
     if layers.len() <= rows {

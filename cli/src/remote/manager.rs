@@ -65,7 +65,8 @@ pub(crate) fn once<A>(
     }
 }
 
-/// Sends a request for a better hint, only to the daemon of this host; `None` if there is no answer.
+/// Sends a request for a better hint, only to the daemon of this host; `None` if there is no
+/// answer.
 pub(crate) fn hint<A>(
     context: &Context,
     ask: impl AsyncFnOnce(ControlClient<Channel>) -> Result<A, Status>,

@@ -50,7 +50,8 @@ impl Client {
         })
     }
 
-    /// Sends a request, and repeats it with the same request id while its outcome is unknown. The managers carry it out only once.
+    /// Sends a request, and repeats it with the same request id while its outcome is unknown. The
+    /// managers carry it out only once.
     pub(crate) fn call<Q: Clone, A, F>(
         &self,
         message: Q,
@@ -63,7 +64,8 @@ impl Client {
             .map_err(|status| self.failure(&status))
     }
 
-    /// The same for async code, inside [`Client::run`]. Returns the status, so that the caller can check its code.
+    /// The same for async code, inside [`Client::run`]. Returns the status, so that the caller can
+    /// check its code.
     pub(crate) async fn call_async<Q: Clone, A, F>(
         &self,
         message: Q,

@@ -1,4 +1,5 @@
-//! `minictl secret ...`: one file per verb. No verb shows the content of a secret; the managers don't return it.
+//! `minictl secret ...`: one file per verb. No verb shows the content of a secret; the managers
+//! don't return it.
 
 mod create;
 pub(crate) mod inspect;

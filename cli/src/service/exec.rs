@@ -177,7 +177,8 @@ async fn leaving(incoming: &mut SignalStream) -> io::Result<Signal> {
     }
 }
 
-/// The message for a signal. With a raw terminal, the command's own terminal turns key presses into signals.
+/// The message for a signal. With a raw terminal, the command's own terminal turns key presses into
+/// signals.
 fn passed_on(signal: Signal, tty: bool, raw: bool) -> Option<ExecInput> {
     match signal {
         Signal::SIGWINCH | Signal::SIGCONT if tty => Some(ExecInput {
@@ -193,7 +194,8 @@ fn passed_on(signal: Signal, tty: bool, raw: bool) -> Option<ExecInput> {
     }
 }
 
-/// Sends standard input. The thread ends with the process: a read from a terminal can't be interrupted.
+/// Sends standard input. The thread ends with the process: a read from a terminal can't be
+/// interrupted.
 fn read_stdin(to: mpsc::Sender<ExecInput>) {
     thread::spawn(move || {
         let mut buffer = vec![0; 16 << 10];

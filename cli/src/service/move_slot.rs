@@ -10,7 +10,9 @@ use crate::wait::report;
 
 /// Run a task on another node than the one that has its data
 ///
-/// A task that writes to a volume or a bind mount runs only on the node that has that data. This command gives it another node. Nothing is copied or deleted: the task uses the volumes and directories that the new node has under the same names, and starts empty if there are none.
+/// A task that writes to a volume or a bind mount runs only on the node that has that data. This
+/// command gives it another node. Nothing is copied or deleted: the task uses the volumes and
+/// directories that the new node has under the same names, and starts empty if there are none.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

@@ -1,4 +1,5 @@
-//! Services as rows of a table: `service ls` and `stack services` alike. Pure, but for the printing.
+//! Services as rows of a table: `service ls` and `stack services` alike. Pure, but for the
+//! printing.
 
 use api::v1::ServiceView;
 use docker_objects::service::{FILTERS, matches};

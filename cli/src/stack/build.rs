@@ -1,4 +1,5 @@
-//! Builds the images of a stack's services that have `build` and no `image`, and pushes them to the cluster.
+//! Builds the images of a stack's services that have `build` and no `image`, and pushes them to the
+//! cluster.
 
 use compose::{Project, Service};
 use engine::{Platform, Reference, RemoteImage};

@@ -17,7 +17,8 @@ use crate::remote::Client;
 /// Flags that say what is deployed.
 #[derive(Debug, clap::Args)]
 pub(super) struct FileArgs {
-    /// Read this compose file, or - for standard input; several files are merged (default: compose.yaml and compose.override.yaml)
+    /// Read this compose file, or - for standard input; several files are merged (default:
+    /// compose.yaml and compose.override.yaml)
     #[arg(
         short = 'c',
         short_alias = 'f',
@@ -26,7 +27,8 @@ pub(super) struct FileArgs {
         value_name = "FILE"
     )]
     compose_files: Vec<PathBuf>,
-    /// Read variables for the compose files from this file of NAME=VALUE lines; later files override earlier ones (default: .env)
+    /// Read variables for the compose files from this file of NAME=VALUE lines; later files
+    /// override earlier ones (default: .env)
     #[arg(long = "env-file", value_name = "FILE")]
     env_files: Vec<PathBuf>,
     /// Also deploy the services of this profile
@@ -56,7 +58,8 @@ pub(super) struct DeployArgs {
 }
 
 impl FileArgs {
-    /// The request for the files. If the command line has no name for the stack, it is that of a Compose project.
+    /// The request for the files. If the command line has no name for the stack, it is that of a
+    /// Compose project.
     pub(super) fn request(&self) -> Result<Request, Failure> {
         let mut request = Request {
             stack: self.stack.clone().unwrap_or_default(),
@@ -82,7 +85,8 @@ pub(super) fn load(request: &Request) -> Result<compose::Loaded, Failure> {
 }
 
 impl DeployArgs {
-    /// The complete spec for the managers. Images are built, and pushed to the cluster unless this is for a plan.
+    /// The complete spec for the managers. Images are built, and pushed to the cluster unless this
+    /// is for a plan.
     pub(super) fn spec(
         &self,
         client: &Client,

@@ -169,7 +169,8 @@ impl ClusterStats {
             .collect()
     }
 
-    /// A row for each of these nodes, with what all its tasks use; for all nodes where none is given.
+    /// A row for each of these nodes, with what all its tasks use; for all nodes where none is
+    /// given.
     pub(crate) fn of_nodes(&self, nodes: &[String], full: bool) -> Vec<Value> {
         let is_selected = |node: &&Node| nodes.is_empty() || nodes.contains(&node.id);
         let nodes = self.nodes.iter().filter(is_selected);

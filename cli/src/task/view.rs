@@ -56,7 +56,8 @@ pub(crate) struct ListingArgs {
     /// Show IDs instead of names of nodes
     #[arg(long)]
     no_resolve: bool,
-    /// Show only tasks that match: id, name, node or desired-state (running, ready, shutdown, accepted)
+    /// Show only tasks that match: id, name, node or desired-state (running, ready, shutdown,
+    /// accepted)
     #[arg(short, long = "filter", value_name = "KEY=VALUE")]
     filters: Vec<String>,
     /// Format the output: table, json, or a template such as '{{.Name}}'
@@ -82,7 +83,8 @@ pub(crate) fn tasks(
     Ok(reply.tasks)
 }
 
-/// Prints the tasks of all named objects, and an error for each name that doesn't exist. Exit code 1 if there was an error.
+/// Prints the tasks of all named objects, and an error for each name that doesn't exist. Exit code
+/// 1 if there was an error.
 pub(crate) fn show_all(
     names: &[String],
     args: &ListingArgs,
@@ -198,7 +200,8 @@ fn error(task: &Task) -> String {
     }
 }
 
-/// `Running 5 minutes ago`, `Draining 2 seconds ago`, `Ready (waiting: db service_healthy 1/2, 00:12, deadline 04:48)`,
+/// `Running 5 minutes ago`, `Draining 2 seconds ago`,
+/// `Ready (waiting: db service_healthy 1/2, 00:12, deadline 04:48)`,
 /// `Running 5 minutes ago (node is down)`.
 pub(crate) fn current(task: &Task, waiting: &str, node_is_down: bool, now: Timestamp) -> String {
     let state = capital(task.status.state());

@@ -1,5 +1,5 @@
-//! The streams of a container as packets on its attach socket: a sequence of packets, the first byte of each its type.
-//! Never waits: it is made to be polled.
+//! The streams of a container as packets on its attach socket: a sequence of packets, the first
+//! byte of each its type. Never waits: it is made to be polled.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
@@ -73,7 +73,8 @@ impl Channel {
         ) {
             Ok(0) => Ok(Some(Packet::Closed)),
             Ok(length) => Ok(decode(&self.buffer[..length])),
-            // The other end was closed before it had read everything. This is reported once, before its remaining packets.
+            // The other end was closed before it had read everything. This is reported once, before
+            // its remaining packets.
             Err(Errno::EAGAIN | Errno::EINTR | Errno::ECONNRESET) => Ok(None),
             Err(error) => Err(error.into()),
         }

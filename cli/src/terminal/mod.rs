@@ -1,4 +1,5 @@
-//! The person's terminal: raw mode, its size, the detach keys, and the loop that ties it to a container.
+//! The person's terminal: raw mode, its size, the detach keys, and the loop that ties it to a
+//! container.
 
 pub(crate) mod channel;
 pub(crate) mod output;

@@ -25,14 +25,16 @@ pub(crate) fn line(question: &str) -> Result<String, Failure> {
     Ok(line.trim().to_owned())
 }
 
-/// Asks for a line that the terminal doesn't show. If standard input is not a terminal, its first line is the answer.
+/// Asks for a line that the terminal doesn't show. If standard input is not a terminal, its first
+/// line is the answer.
 pub(crate) fn hidden(question: &str) -> Result<String, Failure> {
     if !stdin().is_terminal() {
         let mut line = String::new();
         stdin().lock().read_line(&mut line)?;
         return Ok(line.trim_end_matches(['\r', '\n']).to_owned());
     }
-    // Raw mode first, so that typed characters are never shown. Ctrl-C arrives as a byte, and the terminal is always restored.
+    // Raw mode first, so that typed characters are never shown. Ctrl-C arrives as a byte, and the
+    // terminal is always restored.
     let raw = RawMode::enter()?;
     print_stderr(question);
     let typed = type_line(stdin().lock());

@@ -1,5 +1,6 @@
-//! Raw mode of the person's terminal, and its restoration on every way out: return, error and panic (signals are read
-//! from a descriptor while raw mode is on, so they leave through a return as well).
+//! Raw mode of the person's terminal, and its restoration on every way out: return, error and panic
+//! (signals are read from a descriptor while raw mode is on, so they leave through a return as
+//! well).
 
 use std::io::{self, IsTerminal, stdin};
 use std::sync::{Mutex, Once};
@@ -50,7 +51,8 @@ fn restore() {
     }
 }
 
-/// A panic aborts in release builds, so no destructor would run: the hook restores before the message is printed.
+/// A panic aborts in release builds, so no destructor would run: the hook restores before the
+/// message is printed.
 fn restore_on_panic() {
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {

@@ -7,7 +7,8 @@ use nix::sys::signal::Signal;
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
 
-/// The signals of a foreground container: those that are passed on to it, and changes of the window size.
+/// The signals of a foreground container: those that are passed on to it, and changes of the window
+/// size.
 const WATCHED: [Signal; 8] = [
     Signal::SIGHUP,
     Signal::SIGINT,

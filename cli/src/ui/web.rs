@@ -42,7 +42,8 @@ pub(super) async fn serve(
     Ok(0)
 }
 
-/// Opens a private file that leads to the link. On the browser's command line, all users of this machine could read the token.
+/// Opens a private file that leads to the link. On the browser's command line, all users of this
+/// machine could read the token.
 fn open_browser(link: &str) -> io::Result<NamedTempFile> {
     let has_desktop = ["DISPLAY", "WAYLAND_DISPLAY"]
         .iter()

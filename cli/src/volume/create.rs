@@ -1,4 +1,5 @@
-//! `minictl volume create`: a directory that outlives containers, or something that is mounted in its place.
+//! `minictl volume create`: a directory that outlives containers, or something that is mounted in
+//! its place.
 
 use std::collections::BTreeMap;
 

@@ -25,7 +25,8 @@ pub(super) struct Assessment {
     pub(super) reasons: Vec<String>,
 }
 
-/// Assesses the progress. A service that was rolled back before the change doesn't count as a failure.
+/// Assesses the progress. A service that was rolled back before the change doesn't count as a
+/// failure.
 pub(super) fn assess(progress: &Progress) -> Assessment {
     let failed = |service: &&ServiceProgress| {
         (service.failed || service.failing) && !was_rolled_back_before(service)

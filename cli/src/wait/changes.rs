@@ -14,7 +14,8 @@ pub(crate) struct ChangeWatcher {
 }
 
 impl ChangeWatcher {
-    /// Ends when it is worth looking again: something has changed, and it is not too early; or it is late, for time passing is a reason too.
+    /// Ends when it is worth looking again: something has changed, and it is not too early; or it
+    /// is late, for time passing is a reason too.
     pub(crate) async fn wait_for_change(
         &mut self,
         client: &Client,

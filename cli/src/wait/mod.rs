@@ -1,4 +1,5 @@
-//! Waits until services have converged or are removed, and shows the progress. Interrupting the command doesn't stop the change.
+//! Waits until services have converged or are removed, and shows the progress. Interrupting the
+//! command doesn't stop the change.
 
 mod assessment;
 mod changes;
@@ -184,8 +185,8 @@ fn passes(status: &Status) -> bool {
     )
 }
 
-/// Prints the outcome. Returns the exit code for services: 0 or 1. `what` is what the command waited for, `left` what continues after an
-/// interrupt: `the update`.
+/// Prints the outcome. Returns the exit code for services: 0 or 1. `what` is what the command
+/// waited for, `left` what continues after an interrupt: `the update`.
 pub(crate) fn report(what: &str, left: &str, ended: &WaitOutcome) -> Outcome {
     if let WaitOutcome::Held(ways) = ended {
         ways.iter()

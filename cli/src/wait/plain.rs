@@ -1,4 +1,5 @@
-//! Progress for logs and pipes: a line for each new state of a service, and for each new problem. Pure.
+//! Progress for logs and pipes: a line for each new state of a service, and for each new problem.
+//! Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -79,7 +80,8 @@ pub(super) fn without_clocks(text: &str) -> String {
     without(text, |word| word.contains(':'))
 }
 
-/// The text without clocks and counts: `db service_healthy 1/2, 00:12` is no news after `db service_healthy 0/2, 00:01`.
+/// The text without clocks and counts: `db service_healthy 1/2, 00:12` is no news after
+/// `db service_healthy 0/2, 00:01`.
 fn without_numbers(text: &str) -> String {
     let text = match text.split_once(" tasks: ") {
         Some((count, rest)) if count.parse::<u64>().is_ok() => rest,

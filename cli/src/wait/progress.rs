@@ -91,7 +91,8 @@ pub(super) fn of_stack(
     }
 }
 
-/// The progress of a single service. A rollout that started at `before` belongs to an earlier change.
+/// The progress of a single service. A rollout that started at `before` belongs to an earlier
+/// change.
 pub(super) fn of_service(view: &ServiceView, tasks: &[TaskView], before: Option<i64>) -> Progress {
     let progress = of_view(view, tasks, "");
     let rollout = view

@@ -8,7 +8,8 @@ use super::progress::{Progress, ServiceProgress, SlotProgress};
 /// Slots of a service that are shown one by one.
 const SHOWN: usize = 6;
 
-/// At most `rows` lines with at most `columns` characters. If there isn't enough room, leaves out slots first, then converged services.
+/// At most `rows` lines with at most `columns` characters. If there isn't enough room, leaves out
+/// slots first, then converged services.
 pub(super) fn lines(
     progress: &Progress,
     passed: Duration,

@@ -1,4 +1,5 @@
-//! Collects the facts for `why`. What can't be read, such as the log on a node that is down, is left out.
+//! Collects the facts for `why`. What can't be read, such as the log on a node that is down, is
+//! left out.
 
 use std::cell::LazyCell;
 use std::cmp::Reverse;
@@ -115,7 +116,8 @@ fn listeners_of(pid: i32) -> Option<Vec<Listener>> {
     Some(found)
 }
 
-/// The service of this name, the service of such a task, or the services of such a stack. Empty if there are none.
+/// The service of this name, the service of such a task, or the services of such a stack. Empty if
+/// there are none.
 pub(super) fn services(
     client: &Client,
     engine: Option<&Engine>,

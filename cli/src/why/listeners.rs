@@ -6,7 +6,8 @@ use engine::Protocol;
 
 use super::report::Finding;
 
-/// States in /proc/net/tcp and udp (linux/tcp_states.h). A UDP socket without a peer counts as closed.
+/// States in /proc/net/tcp and udp (linux/tcp_states.h). A UDP socket without a peer counts as
+/// closed.
 const LISTEN: &str = "0A";
 const CLOSE: &str = "07";
 
@@ -83,7 +84,8 @@ pub(super) fn check_port(listeners: &[Listener], port: u16, protocol: Protocol) 
     Some(Finding::problem(text, advice))
 }
 
-/// The ports that can be reached from outside the container, such as `80/tcp, 53/udp`; `None` if there are none.
+/// The ports that can be reached from outside the container, such as `80/tcp, 53/udp`; `None` if
+/// there are none.
 pub(super) fn reachable_ports(listeners: &[Listener]) -> Option<String> {
     let reachable = listeners.iter().filter(|it| !it.is_loopback());
     let mut ports: Vec<_> = reachable

@@ -1,6 +1,7 @@
 //! `minictl why`: why something doesn't run, or doesn't answer.
 //!
-//! [`gather`] collects the facts. [`container`] and [`service`] are pure, and turn them into a [`Report`].
+//! [`gather`] collects the facts. [`container`] and [`service`] are pure, and turn them into a
+//! [`Report`].
 
 mod container;
 mod gather;
@@ -27,8 +28,8 @@ Examples:
 
 Exit codes: 0 no problem found, 1 problems found.")]
 pub(crate) struct Args {
-    /// A container, compose project or compose service of this host, or a service, task or stack of the cluster (default: the project of
-    /// the compose file in this directory)
+    /// A container, compose project or compose service of this host, or a service, task or stack of
+    /// the cluster (default: the project of the compose file in this directory)
     #[arg(value_name = "NAME")]
     name: Option<String>,
 }
@@ -43,7 +44,8 @@ pub(crate) fn why(args: &Args, context: &Context) -> Outcome {
     Ok(i32::from(reports.iter().any(Report::has_problems)))
 }
 
-/// One report for each container of the project in the working directory, and one for each of its services that has none.
+/// One report for each container of the project in the working directory, and one for each of its
+/// services that has none.
 fn of_this_project(context: &Context) -> Result<Vec<Report>, Failure> {
     context.require_local()?;
     let mut request = compose_files::request(&[], &[], None)?;

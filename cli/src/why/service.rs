@@ -136,7 +136,8 @@ fn runs(view: &TaskView) -> bool {
         .is_some_and(|task| task.status.state() == TaskState::Running)
 }
 
-/// Whether a task is a recent attempt after repeated failures. If it runs, that may only be for a moment.
+/// Whether a task is a recent attempt after repeated failures. If it runs, that may only be for a
+/// moment.
 fn is_retried(view: &TaskView, now: Timestamp) -> bool {
     let is_recent = |task: &Task| now.as_millisecond() - task.status.at_ms < SETTLED_MS;
     let task = view.task.as_ref();

@@ -34,7 +34,8 @@ impl ClientInput {
         }
     }
 
-    /// Reads to the end. A connection that is closed with unread input is reset, which clients report as an error.
+    /// Reads to the end. A connection that is closed with unread input is reset, which clients
+    /// report as an error.
     pub(crate) async fn discard(&mut self) {
         while self.next().await.is_some() {}
     }

@@ -26,10 +26,12 @@ use crate::tls::{TlsListener, TlsOptions};
 
 /// How long a server that systemd has started waits for the next client.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Each upload and download takes a thread for as long as its client needs. With tokio's 512, slow ones would hold up all other requests.
+/// Each upload and download takes a thread for as long as its client needs. With tokio's 512, slow
+/// ones would hold up all other requests.
 const MAX_THREADS: usize = 16_384;
 
-/// Serve the Docker Engine API. `minictl docker-socket` and `minid --docker-socket` start this program.
+/// Serve the Docker Engine API. `minictl docker-socket` and `minid --docker-socket` start this
+/// program.
 #[derive(Debug, Parser)]
 #[command(
     name = "mini-docker-api",
@@ -38,7 +40,8 @@ const MAX_THREADS: usize = 16_384;
     max_term_width = 120
 )]
 struct Arguments {
-    /// Listen on this Unix socket [default, if no other is given: /run/docker.sock, or $XDG_RUNTIME_DIR/docker.sock without root]
+    /// Listen on this Unix socket [default, if no other is given: /run/docker.sock, or
+    /// $XDG_RUNTIME_DIR/docker.sock without root]
     #[arg(long, value_name = "PATH")]
     socket: Option<PathBuf>,
     /// Listen on this Unix socket for tools that only look, such as Traefik and Prometheus
@@ -105,7 +108,8 @@ fn run(mut arguments: Arguments) -> Result<(), Box<dyn Error>> {
     let mut open_files = getrlimit(Resource::Nofile);
     open_files.current = open_files.maximum;
     setrlimit(Resource::Nofile, open_files)?;
-    // Where the kernel uses huge pages unasked, as on Debian, each thread would take 2 MB. Containers don't inherit this.
+    // Where the kernel uses huge pages unasked, as on Debian, each thread would take 2 MB.
+    // Containers don't inherit this.
     nix::sys::prctl::set_thp_disable(true)?;
 
     let mut listeners = listeners::from_systemd()?;

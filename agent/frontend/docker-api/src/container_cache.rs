@@ -1,6 +1,8 @@
-//! The list of containers, kept between requests: clients ask for it all the time, and each container takes several files to read.
+//! The list of containers, kept between requests: clients ask for it all the time, and each
+//! container takes several files to read.
 //!
-//! A container is read again when its directory has changed, after an event that names it, and after [`MAX_AGE`].
+//! A container is read again when its directory has changed, after an event that names it, and
+//! after [`MAX_AGE`].
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};

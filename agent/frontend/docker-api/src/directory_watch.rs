@@ -1,4 +1,5 @@
-//! Notices writes to the files of directories. All watches share one inotify(7) instance, because a user may have only 128 of those.
+//! Notices writes to the files of directories. All watches share one inotify(7) instance, because a
+//! user may have only 128 of those.
 
 use std::collections::HashMap;
 use std::io;

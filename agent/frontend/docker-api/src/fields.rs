@@ -1,7 +1,8 @@
 //! Reads a JSON object field by field, so that what is left over can be reported. Pure.
 //!
-//! It follows Go, for which Docker's clients are written: names match in any case, and null is the same as a missing field. Most clients
-//! send all fields that they know, so a zero value, such as `""`, `0` or `[]`, means that an option is not set.
+//! It follows Go, for which Docker's clients are written: names match in any case, and null is the
+//! same as a missing field. Most clients send all fields that they know, so a zero value, such as
+//! `""`, `0` or `[]`, means that an option is not set.
 
 use std::fmt::Display;
 use std::str::FromStr;

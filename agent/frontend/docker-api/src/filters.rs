@@ -8,7 +8,8 @@ use spec::filter::Filter;
 use crate::error::{ApiError, Result};
 use crate::http::parse_time;
 
-/// The conditions that the filters `until`, `label` and `label!` set for pruning. Other filters are skipped.
+/// The conditions that the filters `until`, `label` and `label!` set for pruning. Other filters are
+/// skipped.
 pub(crate) fn prune_conditions(filters: &[Filter], now: Timestamp) -> Result<Vec<PruneCondition>> {
     let moment = |text: &str| moment(text, now).map_err(|error| error.message);
     PruneCondition::parse_all(filters, moment).map_err(ApiError::invalid)

@@ -8,8 +8,8 @@ use crate::containers::request;
 use crate::fields::Fields;
 use crate::http::parse_json;
 
-/// Reads a body as a new container, as a change of its limits, and as a service. Returns whether it is
-/// a valid container or service.
+/// Reads a body as a new container, as a change of its limits, and as a service. Returns whether it
+/// is a valid container or service.
 pub fn body(data: &[u8]) -> bool {
     let Ok(body) = parse_json::<Value>(data) else {
         return false;

@@ -1,9 +1,10 @@
 #![forbid(unsafe_code)]
-//! The Docker Engine API, as the program `mini-docker-api`. It translates requests for the engine of this host and for the managers of
-//! its cluster. It decides nothing, and keeps no state that a container needs: it can be ended and started at any time.
+//! The Docker Engine API, as the program `mini-docker-api`. It translates requests for the engine
+//! of this host and for the managers of its cluster. It decides nothing, and keeps no state that a
+//! container needs: it can be ended and started at any time.
 //!
-//! One thread serves all connections. The engine blocks, so each call of it borrows a thread from a pool. Clients that follow a stream
-//! don't occupy a thread while they wait.
+//! One thread serves all connections. The engine blocks, so each call of it borrows a thread from a
+//! pool. Clients that follow a stream don't occupy a thread while they wait.
 //!
 //! # Where is it?
 //!
@@ -49,7 +50,8 @@ mod tls;
 mod version;
 mod volume;
 
-/// Locks a mutex. A panic in one request must not fail all later ones, and no update of the shared state takes several steps.
+/// Locks a mutex. A panic in one request must not fail all later ones, and no update of the shared
+/// state takes several steps.
 fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex
         .lock()

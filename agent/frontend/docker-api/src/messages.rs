@@ -11,7 +11,8 @@ use crate::http::{Call, Response, response};
 /// How many messages may wait for a slow client.
 const BACKLOG: usize = 256;
 
-/// Sends messages from a thread that may block. Work goes on if the client has gone, unless it asks [`Messages::is_abandoned`].
+/// Sends messages from a thread that may block. Work goes on if the client has gone, unless it asks
+/// [`Messages::is_abandoned`].
 #[derive(Debug)]
 pub(crate) struct Messages(mpsc::Sender<Value>);
 
@@ -37,8 +38,8 @@ impl Messages {
     }
 }
 
-/// Runs `work`, and streams its messages. As in Docker, an error before the first message is the status of the response, and a later one
-/// is the last message.
+/// Runs `work`, and streams its messages. As in Docker, an error before the first message is the
+/// status of the response, and a later one is the last message.
 pub(crate) async fn stream(
     call: Call,
     work: impl FnOnce(&Engine, &Messages) -> Result<()> + Send + 'static,

@@ -79,12 +79,14 @@ async fn inspect(mut call: Call) -> Result<Response> {
     Ok(response::json(&find(&mut call).await?))
 }
 
-/// The network of a request. One of this host comes before one of the cluster, unless the parameter `scope` says otherwise.
+/// The network of a request. One of this host comes before one of the cluster, unless the parameter
+/// `scope` says otherwise.
 async fn find(call: &mut Call) -> Result<Value> {
     let scope = call.query.text("scope").map(str::to_owned);
     let wants_swarm = scope.as_deref() == Some("swarm");
     if let Some(network) = predefined::find(&call.name) {
-        // The docker command attaches a service to the ID that it gets here, and services know these networks by name.
+        // The docker command attaches a service to the ID that it gets here, and services know
+        // these networks by name.
         let id = if wants_swarm {
             network.name
         } else {

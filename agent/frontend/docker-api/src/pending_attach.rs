@@ -1,4 +1,5 @@
-//! Clients that have attached to a container before its start, as `docker run` does. The start connects them, so they miss no output.
+//! Clients that have attached to a container before its start, as `docker run` does. The start
+//! connects them, so they miss no output.
 
 use std::sync::Mutex;
 
@@ -11,7 +12,8 @@ use crate::lock;
 #[derive(Debug)]
 pub(crate) struct Attached {
     pub(crate) streams: AttachClient,
-    /// The container was started with these streams. When they are closed, its monitor closes standard input.
+    /// The container was started with these streams. When they are closed, its monitor closes
+    /// standard input.
     pub(crate) is_first: bool,
 }
 

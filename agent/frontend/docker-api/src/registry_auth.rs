@@ -49,7 +49,8 @@ pub(crate) fn source(headers: &HeaderMap) -> CredentialSource {
     CredentialSource::Given(credentials(headers))
 }
 
-/// The credentials in `X-Registry-Config`, which a build gets for all registries that the client knows.
+/// The credentials in `X-Registry-Config`, which a build gets for all registries that the client
+/// knows.
 pub(crate) fn by_registry(headers: &HeaderMap) -> CredentialSource {
     let mut all = BTreeMap::new();
     for (server, fields) in header(headers, "x-registry-config") {

@@ -124,7 +124,8 @@ impl Connection {
         })
     }
 
-    /// Answers requests until the client goes away, or a handler has taken over the connection and is done with it.
+    /// Answers requests until the client goes away, or a handler has taken over the connection and
+    /// is done with it.
     async fn serve(self, router: Arc<Router>) {
         let (hijacks, mut hijacked) = mpsc::channel::<Hijack>(1);
         let mut builder = http1::Builder::new();

@@ -48,13 +48,15 @@ impl State {
         })
     }
 
-    /// Runs `work` on a thread that may block. It runs to its end even if the client goes away, so nothing stays half done.
+    /// Runs `work` on a thread that may block. It runs to its end even if the client goes away, so
+    /// nothing stays half done.
     pub(crate) async fn blocking<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Engine) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let state = Arc::clone(self);
-        // Boxed, so that tokio's task is compiled once for each result instead of once for each caller.
+        // Boxed, so that tokio's task is compiled once for each result instead of once for each
+        // caller.
         let work: Box<dyn FnOnce() -> Result<T> + Send> = Box::new(move || {
             state.heal();
             work(&state.engine)

@@ -1,4 +1,5 @@
-//! TCP, for clients that have a certificate. There is no TCP without one: the API gives root access.
+//! TCP, for clients that have a certificate. There is no TCP without one: the API gives root
+//! access.
 
 use std::error::Error;
 use std::io;

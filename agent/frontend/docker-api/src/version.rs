@@ -7,7 +7,8 @@ use crate::cluster;
 use crate::error::Result;
 use crate::http::{ApiVersion, Call, Response, Route, response};
 
-/// The release of Docker whose API is [`ApiVersion::NEWEST`]. Some clients compare it to decide which features they may use.
+/// The release of Docker whose API is [`ApiVersion::NEWEST`]. Some clients compare it to decide
+/// which features they may use.
 pub(crate) const DOCKER_VERSION: &str = "28.3.0";
 
 pub(crate) fn routes() -> Vec<Route> {

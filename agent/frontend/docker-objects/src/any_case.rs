@@ -1,5 +1,6 @@
-//! Reads JSON into typed requests as Go's `encoding/json` does: the name of a field matches in any case, and null is the same as a
-//! missing field. The keys of maps, such as labels, stay as they are. Pure.
+//! Reads JSON into typed requests as Go's `encoding/json` does: the name of a field matches in any
+//! case, and null is the same as a missing field. The keys of maps, such as labels, stay as they
+//! are. Pure.
 
 use serde::de::value::{MapDeserializer, SeqDeserializer};
 use serde::de::{DeserializeOwned, IntoDeserializer, Visitor};

@@ -1,4 +1,5 @@
-//! Names and IDs of networks, secrets and configs. Docker's services refer to them by ID, ours by name.
+//! Names and IDs of networks, secrets and configs. Docker's services refer to them by ID, ours by
+//! name.
 
 use model::{Config, FileKind, Network, Secret};
 

@@ -73,7 +73,8 @@ pub fn show(service: &Service, names: &Names) -> Value {
 
 fn current_rollout(service: &Service) -> Option<&Rollout> {
     let rollout = service.rollout.as_ref()?;
-    // Docker forgets a finished update with the next change. `docker service scale` would take it for its own, and not wait.
+    // Docker forgets a finished update with the next change. `docker service scale` would take it
+    // for its own, and not wait.
     let is_finished = matches!(
         rollout.state(),
         RolloutState::Completed | RolloutState::RolledBack

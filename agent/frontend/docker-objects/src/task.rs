@@ -110,7 +110,8 @@ pub fn matches(task: &Task, view: &TaskView, key: &str, value: &str) -> bool {
 /// The desired state as Docker has it.
 pub fn desired_state(task: &Task) -> TaskState {
     match task.desired_state() {
-        // Proxies choose tasks by this state, and must not send new requests to one that is draining.
+        // Proxies choose tasks by this state, and must not send new requests to one that is
+        // draining.
         TaskState::Running if task.draining_ms != 0 => TaskState::Shutdown,
         TaskState::Running if task.job_iteration > 0 => TaskState::Complete,
         state => state,

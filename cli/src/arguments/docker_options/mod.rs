@@ -1,4 +1,5 @@
-//! Options of Docker's `run`, `create` and `exec` that `minictl` doesn't have: why, and what to do instead. Pure.
+//! Options of Docker's `run`, `create` and `exec` that `minictl` doesn't have: why, and what to do
+//! instead. Pure.
 
 /// What an option is to us.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,4 +1,5 @@
-//! Makes and checks `docs/reference/run-options.md`: every option of Docker 28's `run`, `create` and `exec` is tried on our command line.
+//! Makes and checks `docs/reference/run-options.md`: every option of Docker 28's `run`, `create`
+//! and `exec` is tried on our command line.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

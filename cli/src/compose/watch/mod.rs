@@ -96,7 +96,8 @@ impl<'a> Watcher<'a> {
         })
     }
 
-    /// With `images`, first builds the watched services and brings all up. Then shows the logs of the `shown` services and applies changes until a signal arrives.
+    /// With `images`, first builds the watched services and brings all up. Then shows the logs of
+    /// the `shown` services and applies changes until a signal arrives.
     pub(super) fn run(
         &self,
         images: Option<&ImageArgs>,
@@ -189,7 +190,8 @@ impl<'a> Watcher<'a> {
         }
     }
 
-    /// Waits until files have changed and are quiet again. Returns the signal that ended the wait instead, if one did.
+    /// Waits until files have changed and are quiet again. Returns the signal that ended the wait
+    /// instead, if one did.
     fn wait(&self) -> Result<Option<i32>, Failure> {
         // Signals are caught only here, because a build catches them itself.
         let mut signals = Signals::catch([libc::SIGINT, libc::SIGTERM, libc::SIGHUP])?;

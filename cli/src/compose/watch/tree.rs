@@ -1,5 +1,6 @@
-//! Finds out which files below a path have changed. inotify only says when to look: the answer comes from comparing two scans, so no
-//! change is missed when events overflow or a whole directory is moved.
+//! Finds out which files below a path have changed. inotify only says when to look: the answer
+//! comes from comparing two scans, so no change is missed when events overflow or a whole directory
+//! is moved.
 
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata};
@@ -25,7 +26,8 @@ const ALWAYS_IGNORED: [&str; 7] = [
     "**/.idea",
 ];
 
-/// What tells a changed file from an unchanged one: its inode and the time of its last change. `None` for a directory.
+/// What tells a changed file from an unchanged one: its inode and the time of its last change.
+/// `None` for a directory.
 type Version = Option<(u64, i64, i64)>;
 
 /// A changed file, by its path relative to the watched one.

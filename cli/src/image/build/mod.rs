@@ -57,7 +57,8 @@ pub(crate) fn build(args: Args, context: &Context) -> Outcome {
     Ok(0)
 }
 
-/// Builds an image, and shows the progress on standard error. The caller must not be catching signals.
+/// Builds an image, and shows the progress on standard error. The caller must not be catching
+/// signals.
 pub(crate) fn build_image(
     engine: &Engine,
     request: &Request,

@@ -31,7 +31,8 @@ pub(crate) struct Args {
     /// Build this stage instead of the last one
     #[arg(long, value_name = "STAGE")]
     target: Option<String>,
-    /// Set a variable that the Dockerfile declares with ARG; without a value, take it from the environment
+    /// Set a variable that the Dockerfile declares with ARG; without a value, take it from the
+    /// environment
     #[arg(long = "build-arg", value_name = "NAME[=VALUE]")]
     args: Vec<String>,
     /// Add a context for FROM and --from: a directory, a URL or docker-image://IMAGE
@@ -173,7 +174,8 @@ impl Args {
         Ok(request)
     }
 
-    /// As with Docker, the path starts at the current directory, unless the context is not a directory.
+    /// As with Docker, the path starts at the current directory, unless the context is not a
+    /// directory.
     fn dockerfile(&self, context: &Source) -> Result<Dockerfile, Failure> {
         Ok(match (&self.file, context) {
             (None, _) => Dockerfile::Default,

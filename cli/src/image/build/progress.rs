@@ -1,7 +1,7 @@
 //! Shows the steps of a build on standard error.
 //!
-//! On a terminal, the running steps are redrawn with the end of their output, and each finished step leaves one line. Otherwise, every
-//! line of output is printed with the number of its step.
+//! On a terminal, the running steps are redrawn with the end of their output, and each finished
+//! step leaves one line. Otherwise, every line of output is printed with the number of its step.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, IsTerminal};
@@ -241,7 +241,8 @@ impl Step {
         self.output.drain(..excess);
     }
 
-    /// Removes the complete lines from the output, or `all` of it, and returns them with the step's number and time.
+    /// Removes the complete lines from the output, or `all` of it, and returns them with the step's
+    /// number and time.
     fn take_lines(&mut self, number: usize, all: bool) -> String {
         let length = match self.output.iter().rposition(|byte| *byte == b'\n') {
             _ if all || self.output.len() > LONGEST_LINE => self.output.len(),
@@ -263,7 +264,8 @@ fn row(title: &str, status: &str, columns: usize) -> String {
     format!("{:width$} {status}", ellipsis(title, width))
 }
 
-/// The last lines of output as a terminal would show them, but without anything that moves its cursor.
+/// The last lines of output as a terminal would show them, but without anything that moves its
+/// cursor.
 fn last_lines(output: &[u8], count: usize) -> Vec<String> {
     let end = String::from_utf8_lossy(&output[output.len().saturating_sub(4096)..]);
     let lines: Vec<&str> = end.trim_end().lines().collect();

@@ -1,11 +1,13 @@
-//! Go's templates as people type them after `--format`, with the functions that Docker adds to Go's own.
+//! Go's templates as people type them after `--format`, with the functions that Docker adds to Go's
+//! own.
 
 use gotmpl::parse::{Node, Parser};
 use gotmpl::{MissingKey, TemplateError, Value};
 use serde_json::Value as Json;
 
-/// Fields that the JSON of containers (which have a `HostConfig`), services, tasks and nodes (which have a `Spec`) leaves out when they are
-/// empty. Docker's types always have them, so templates such as `{{if .State.Health}}` must work without them.
+/// Fields that the JSON of containers (which have a `HostConfig`), services, tasks and nodes (which
+/// have a `Spec`) leaves out when they are empty. Docker's types always have them, so templates
+/// such as `{{if .State.Health}}` must work without them.
 const OPTIONAL: [(&str, &str); 2] = [
     ("HostConfig", "Health Healthcheck Name"),
     (
@@ -29,7 +31,8 @@ impl Template {
         read(text, functions())
     }
 
-    /// Reads the template of a table's rows to fill in the headings, which functions such as `upper` must not change.
+    /// Reads the template of a table's rows to fill in the headings, which functions such as
+    /// `upper` must not change.
     pub(crate) fn of_headings(text: &str) -> Result<Self, String> {
         let changing = [
             "index", "join", "json", "lower", "slice", "split", "title", "truncate", "upper",
@@ -49,7 +52,8 @@ impl Template {
                 let lenient = self.0.clone().missing_key(MissingKey::Invalid);
                 lenient.execute_to_string(&data)
             }
-            // The field that Docker's JSON calls `Id` is `ID` in its Go types, and templates may use both.
+            // The field that Docker's JSON calls `Id` is `ID` in its Go types, and templates may
+            // use both.
             Err(TemplateError::MissingKey { key })
                 if key == "ID" && value.get("ID").is_none() && value.get("Id").is_some() =>
             {
@@ -73,7 +77,8 @@ fn is_optional(value: &Json, field: &str) -> bool {
 }
 
 fn read(text: &str, functions: gotmpl::Template) -> Result<Template, String> {
-    // A shell's quotes leave `\t` and `\n` as they are. `.Label "a.b"` is the one method that Docker's rows have.
+    // A shell's quotes leave `\t` and `\n` as they are. `.Label "a.b"` is the one method that
+    // Docker's rows have.
     let text = text
         .replace("\\t", "\t")
         .replace("\\n", "\n")
@@ -87,8 +92,9 @@ fn read(text: &str, functions: gotmpl::Template) -> Result<Template, String> {
     Ok(Template(template))
 }
 
-/// Whether each block has its `{{end}}`. The parser accepts a missing one, and ignores everything after a superfluous one. In both
-/// cases, text that is appended to the template does not become its last node.
+/// Whether each block has its `{{end}}`. The parser accepts a missing one, and ignores everything
+/// after a superfluous one. In both cases, text that is appended to the template does not become
+/// its last node.
 fn every_block_ends(text: &str) -> bool {
     const LAST: char = '\0';
     let text = format!("{text}{LAST}");
@@ -111,7 +117,8 @@ fn reason(error: TemplateError) -> String {
     }
 }
 
-/// An empty template with the functions that Docker adds, and with an `index` and a `len` that accept null, as they do with Docker's types.
+/// An empty template with the functions that Docker adds, and with an `index` and a `len` that
+/// accept null, as they do with Docker's types.
 fn functions() -> gotmpl::Template {
     gotmpl::Template::new("")
         .func("index", index)
@@ -190,7 +197,8 @@ fn index(args: &[Value]) -> gotmpl::Result<Value> {
         })
 }
 
-/// The value of one label in the list of a row, `a=1,b=2`. A comma belongs to the value unless another `KEY=` follows it.
+/// The value of one label in the list of a row, `a=1,b=2`. A comma belongs to the value unless
+/// another `KEY=` follows it.
 fn label(labels: &str, name: &str) -> String {
     let mut parts = labels.split(',');
     let value = parts.find_map(|part| part.strip_prefix(name)?.strip_prefix('='));

@@ -1,4 +1,5 @@
-//! Adding and removing elements of the lists of a spec. A new element replaces the one with the same key.
+//! Adding and removing elements of the lists of a spec. A new element replaces the one with the
+//! same key.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -62,7 +63,8 @@ pub(super) fn name_of(entry: &str) -> &str {
     entry.split('=').next().unwrap_or_default()
 }
 
-/// Puts `NAME=VALUE`, or `NAME` with the value that `ours` has, into the environment; a name that is set nowhere is left out.
+/// Puts `NAME=VALUE`, or `NAME` with the value that `ours` has, into the environment; a name that
+/// is set nowhere is left out.
 pub(super) fn put_environment(
     variables: &mut Vec<String>,
     texts: &[String],

@@ -86,8 +86,8 @@ pub(crate) struct Lists {
     depends_on: Vec<Dependency>,
 }
 
-/// The spec of a new service. `ours` is our own environment; `files` are variables that were read from files, which what
-/// stands on the command line overrules.
+/// The spec of a new service. `ours` is our own environment; `files` are variables that were read
+/// from files, which what stands on the command line overrules.
 ///
 /// # Errors
 /// What does not fit together, for people.

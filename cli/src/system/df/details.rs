@@ -10,7 +10,8 @@ use crate::image::ls::split;
 use crate::output::table::Table;
 use crate::output::{age, short_id};
 
-/// A row for each name of each image. The sizes are those on the disk, of both the unpacked and the compressed layers.
+/// A row for each name of each image. The sizes are those on the disk, of both the unpacked and the
+/// compressed layers.
 pub(super) fn images(
     images: &[ImageSummary],
     containers: &[Container],

@@ -74,7 +74,8 @@ pub(crate) fn df(args: Args, context: &Context) -> Outcome {
     Ok(0)
 }
 
-/// A container, a volume or an item of the build cache: its bytes on the disk, and whether it is in use.
+/// A container, a volume or an item of the build cache: its bytes on the disk, and whether it is in
+/// use.
 #[derive(Debug, Clone, PartialEq)]
 struct Usage {
     name: String,

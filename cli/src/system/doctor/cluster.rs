@@ -93,7 +93,8 @@ fn examine(client: &Client, is_within: bool) -> Result<Vec<Finding>, Failure> {
     Ok(findings)
 }
 
-/// Suspects the nodes that accept no connection now: the managers notice only after a moment that one is lost.
+/// Suspects the nodes that accept no connection now: the managers notice only after a moment that
+/// one is lost.
 async fn suspect_silent(nodes: &mut [NodeView], port: u16) {
     for some in nodes.chunks_mut(MAX_CHECKS) {
         let mut checks = JoinSet::new();

@@ -1,5 +1,5 @@
-//! `minictl system doctor`: finds problems and suggests fixes. Each check returns one sentence per problem. Add new checks to `host`,
-//! `containers`, `cluster` or `services`.
+//! `minictl system doctor`: finds problems and suggests fixes. Each check returns one sentence per
+//! problem. Add new checks to `host`, `containers`, `cluster` or `services`.
 
 mod cluster;
 mod containers;

@@ -1,5 +1,5 @@
-//! The loop of a foreground container: relays input, output, signals and window sizes until the container exits, the detach keys are
-//! pressed, or the output is closed.
+//! The loop of a foreground container: relays input, output, signals and window sizes until the
+//! container exits, the detach keys are pressed, or the output is closed.
 
 use std::collections::VecDeque;
 use std::io;
@@ -20,7 +20,8 @@ use super::size;
 pub(crate) struct SessionOptions {
     /// Whether standard input is passed on.
     pub(crate) stdin: bool,
-    /// Whether the container has a terminal: window sizes are passed on, detach keys are looked for.
+    /// Whether the container has a terminal: window sizes are passed on, detach keys are looked
+    /// for.
     pub(crate) tty: bool,
     pub(crate) detach_keys: DetachKeys,
     /// Whether signals are passed on to the container.
@@ -47,7 +48,8 @@ pub(crate) enum SessionEnd {
     Signalled(Signal),
 }
 
-/// This many SIGINT or SIGTERM in one session mean that the user wants to leave whatever the container does.
+/// This many SIGINT or SIGTERM in one session mean that the user wants to leave whatever the
+/// container does.
 const MAX_INTERRUPTS: u32 = 3;
 
 /// Runs the session to its end. `pass_on` sends a signal to the container.
@@ -155,7 +157,8 @@ impl Session<'_> {
             .collect())
     }
 
-    /// The container's output is taken only when the last of it is written: it waits with us for a slow reader.
+    /// The container's output is taken only when the last of it is written: it waits with us for a
+    /// slow reader.
     fn wants_output(&self) -> bool {
         !self.out.is_pending() && !self.err.is_pending()
     }

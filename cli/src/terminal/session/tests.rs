@@ -163,7 +163,8 @@ fn a_terminal_tells_its_size_first() {
     let terminal = nix::pty::openpty(Some(&size), None).unwrap();
     let other_side = thread::spawn(move || {
         let mut channel = Channel::new(theirs);
-        // The other end sees a type it only ever sends, so that the bytes are looked at as they are.
+        // The other end sees a type it only ever sends, so that the bytes are looked at as they
+        // are.
         let mut bytes = [0; 16];
         let count = nix::unistd::read(channel.as_fd(), &mut bytes).unwrap();
         put(&mut channel, &Packet::Exit(0));

@@ -141,7 +141,8 @@ fn waited(task: &TaskSummary, now_ms: i64) -> String {
     format!("{} of {}", clock(waited), clock(total))
 }
 
-/// One line for each update, those in progress first: `web updating 1/3 · 812 requests, 0 failed  old ●▽ new ●◐`.
+/// One line for each update, those in progress first:
+/// `web updating 1/3 · 812 requests, 0 failed  old ●▽ new ●◐`.
 pub(super) fn updates(objects: &Objects) -> impl Iterator<Item = Line> {
     let mut updates: Vec<_> = objects
         .services

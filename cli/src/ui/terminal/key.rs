@@ -1,6 +1,7 @@
 //! The keys that the dashboard uses, as terminals send them. Pure.
 //!
-//! crossterm's own reader blocks until a sequence is complete, and doesn't return when the terminal has been closed.
+//! crossterm's own reader blocks until a sequence is complete, and doesn't return when the terminal
+//! has been closed.
 
 /// A key that was pressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

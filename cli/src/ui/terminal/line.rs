@@ -78,7 +78,8 @@ impl Line {
         line.and(Line::new(padding))
     }
 
-    /// Breaks it into lines of at most this width, after spaces where possible. Only the first keeps the target.
+    /// Breaks it into lines of at most this width, after spaces where possible. Only the first
+    /// keeps the target.
     pub(super) fn wrapped(mut self, width: usize) -> Vec<Line> {
         let (mut lines, mut target, width) = (Vec::new(), self.target.take(), width.max(2));
         while self.width() > width {

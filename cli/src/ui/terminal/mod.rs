@@ -1,5 +1,5 @@
-//! The dashboard in the terminal. [`state`] turns keys and replies into a state, and [`screen`] turns that into lines; both are pure.
-//! This file reads the keys and writes the lines.
+//! The dashboard in the terminal. [`state`] turns keys and replies into a state, and [`screen`]
+//! turns that into lines; both are pure. This file reads the keys and writes the lines.
 
 mod board;
 mod details;
@@ -122,8 +122,8 @@ async fn interact(
     }
 }
 
-/// Reads the input: `None` if there is nothing now, and empty if the terminal was closed. Standard input is shared with the shell, so it
-/// must stay blocking.
+/// Reads the input: `None` if there is nothing now, and empty if the terminal was closed. Standard
+/// input is shared with the shell, so it must stay blocking.
 fn read_input() -> io::Result<Option<String>> {
     let stdin = io::stdin();
     if poll(

@@ -1,4 +1,5 @@
-//! Lays out the whole screen: the headline at the top, the page, and keys or a question at the bottom. Pure.
+//! Lays out the whole screen: the headline at the top, the page, and keys or a question at the
+//! bottom. Pure.
 
 use crossterm::style::Color;
 use dashboard::Subject;
@@ -7,7 +8,8 @@ use super::line::{Column, Line};
 use super::state::{Prompt, State, View};
 use super::{board, details};
 
-/// The width of a node's column, with the margin for the cursor and a separator. Three fit into 80 characters.
+/// The width of a node's column, with the margin for the cursor and a separator. Three fit into 80
+/// characters.
 const MIN_COLUMN_WIDTH: usize = 26;
 const MAX_COLUMN_WIDTH: usize = 60;
 /// Problems and updates each take at most this part of the height.
@@ -113,7 +115,8 @@ pub(super) fn draw(state: &State, size: (u16, u16), now_ms: i64) -> Vec<Line> {
     );
     let (column, row) = state.page.cursor.find(&columns);
     let has_cursor = !matches!(state.page.view, View::Logs(..));
-    // The columns are turned like pages, and the selected one scrolls so that its cursor stays in the middle.
+    // The columns are turned like pages, and the selected one scrolls so that its cursor stays in
+    // the middle.
     let count = (width / column_width).max(1);
     let first = column / count * count;
     if let Some(rule) = lines.last_mut().filter(|_| columns.len() > count) {

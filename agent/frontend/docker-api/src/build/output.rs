@@ -16,7 +16,8 @@ const LONGEST_LINE: usize = 16 << 10;
 pub(super) struct Output<'a> {
     messages: &'a Messages,
     quiet: bool,
-    /// The incomplete last line of each step. Stages run at the same time, and their lines must not mix.
+    /// The incomplete last line of each step. Stages run at the same time, and their lines must not
+    /// mix.
     partial: Mutex<BTreeMap<usize, Vec<u8>>>,
 }
 

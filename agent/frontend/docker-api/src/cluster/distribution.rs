@@ -1,4 +1,5 @@
-//! `/distribution/NAME/json`. With it, the docker command pins the image of a service, so that all nodes run the same one.
+//! `/distribution/NAME/json`. With it, the docker command pins the image of a service, so that all
+//! nodes run the same one.
 
 use api::v1::ImageRequest;
 use engine::Reference;

@@ -1,4 +1,5 @@
-//! The cluster's part of `/events`. The managers keep no history by time, so there are only the events from now on.
+//! The cluster's part of `/events`. The managers keep no history by time, so there are only the
+//! events from now on.
 
 use std::time::Duration;
 
@@ -24,7 +25,8 @@ pub(crate) struct Subscription {
 }
 
 impl Subscription {
-    /// Starts at the present; `None` if this host is not a manager, or the filters exclude the cluster's events.
+    /// Starts at the present; `None` if this host is not a manager, or the filters exclude the
+    /// cluster's events.
     pub(crate) async fn start(state: &State, filters: &[Filter]) -> Option<Subscription> {
         let is_possible = passes(filters, |key, value| match key {
             "type" => matches!(value, "service" | "node" | "secret" | "config" | "network"),
@@ -40,7 +42,8 @@ impl Subscription {
         Some(Subscription { managers, version })
     }
 
-    /// Sends events until the client has gone. It continues where it was when the leader changes. Without a subscription it only waits.
+    /// Sends events until the client has gone. It continues where it was when the leader changes.
+    /// Without a subscription it only waits.
     pub(crate) async fn follow(
         subscription: Option<Subscription>,
         filters: &[Filter],

@@ -97,7 +97,8 @@ async fn send(call: Call, managers: Managers, request: LogsRequest, tty: bool) -
     }))
 }
 
-/// The IDs by which the docker command names the source of a line. Those of a task that was removed meanwhile are empty.
+/// The IDs by which the docker command names the source of a line. Those of a task that was removed
+/// meanwhile are empty.
 async fn details_of(managers: &Managers, line: &LogLine) -> String {
     let task = tasks::get(managers, &line.task_id)
         .await

@@ -98,8 +98,8 @@ impl Managers {
 
     /// Repeats a request while a service that is being removed may be in its way.
     ///
-    /// In Docker, a removed service is gone at once, and `docker stack rm` goes on to its secrets and networks. Here it keeps these and
-    /// its name until its tasks have stopped.
+    /// In Docker, a removed service is gone at once, and `docker stack rm` goes on to its secrets
+    /// and networks. Here it keeps these and its name until its tasks have stopped.
     pub(super) async fn after_removals<A, F>(&self, attempt: impl Fn() -> F) -> Result<A, Status>
     where
         F: Future<Output = Result<A, Status>>,

@@ -1,4 +1,5 @@
-//! The cluster as Docker Swarm shows it. Requests go to the `minid` of this host, as those of `minictl` do.
+//! The cluster as Docker Swarm shows it. Requests go to the `minid` of this host, as those of
+//! `minictl` do.
 
 mod distribution;
 pub(crate) mod events;

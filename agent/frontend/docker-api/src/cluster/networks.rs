@@ -10,7 +10,8 @@ use super::managers::{Managers, ask};
 use crate::error::Result;
 use crate::state::State;
 
-/// Adds the cluster's networks to those of this host, in place of the host's parts of them. Only a manager knows them.
+/// Adds the cluster's networks to those of this host, in place of the host's parts of them. Only a
+/// manager knows them.
 pub(crate) async fn add_to(state: &State, networks: &mut Vec<Value>) {
     let Ok(managers) = Managers::of(state).await else {
         return;
@@ -29,7 +30,8 @@ pub(crate) async fn add_to(state: &State, networks: &mut Vec<Value>) {
     }
 }
 
-/// A network of the cluster, with the containers of `part`; `None` if there is none, or this host is not a manager.
+/// A network of the cluster, with the containers of `part`; `None` if there is none, or this host
+/// is not a manager.
 pub(crate) async fn inspect(
     state: &State,
     name: &str,

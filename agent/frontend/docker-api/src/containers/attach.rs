@@ -134,7 +134,8 @@ struct Session {
 }
 
 impl Session {
-    /// Waits until the container runs. Returns `None` if its start has failed, or if it was removed.
+    /// Waits until the container runs. Returns `None` if its start has failed, or if it was
+    /// removed.
     async fn started(
         &self,
         mut streams: oneshot::Receiver<Attached>,
@@ -171,7 +172,8 @@ impl Session {
                     // The container may have exited. Its last output is still to be sent.
                     let _ = socket.send(&[&[STDIN], &bytes[..]].concat()).await;
                 }
-                // As in Docker: unless the container is told, the end of the input ends the whole session.
+                // As in Docker: unless the container is told, the end of the input ends the whole
+                // session.
                 if !closes_stdin {
                     return;
                 }
@@ -207,7 +209,8 @@ async fn send_output(
         packet.clear();
         frame.clear();
         match socket.recv_buf(&mut packet).await {
-            // The monitor has ended without reading all input. This is reported once, before its last packets.
+            // The monitor has ended without reading all input. This is reported once, before its
+            // last packets.
             Err(error) if error.kind() == io::ErrorKind::ConnectionReset => continue,
             received => received?,
         };

@@ -52,8 +52,8 @@ pub(super) async fn list(call: Call) -> Result<Response> {
     .await
 }
 
-/// Keeps the running containers. Of the two that run during an update, it keeps the one that has the
-/// names and ports, because proxies such as Traefik send requests to all that are listed.
+/// Keeps the running containers. Of the two that run during an update, it keeps the one that has
+/// the names and ports, because proxies such as Traefik send requests to all that are listed.
 fn keep_serving(listed: &mut Vec<Arc<Listed>>) {
     listed.retain(|one| one.container.is_active() && one.container.record.spec.replaces.is_none());
     let replaced: BTreeSet<String> = listed
@@ -83,7 +83,8 @@ pub(super) async fn inspect(call: Call) -> Result<Response> {
             {
                 endpoint["NetworkID"] = json!(network.id);
             }
-            // From this version on, the short ID is only in `DNSNames`. Tools copy aliases when they recreate a container.
+            // From this version on, the short ID is only in `DNSNames`. Tools copy aliases when
+            // they recreate a container.
             if let Some(aliases) = endpoint["Aliases"].as_array_mut()
                 && version >= ApiVersion(45)
             {

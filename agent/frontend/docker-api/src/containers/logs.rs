@@ -78,7 +78,8 @@ async fn send_stored(
     Ok(None)
 }
 
-/// Sends new entries until the container's process ends. They are in the page cache, so reading them needs no thread.
+/// Sends new entries until the container's process ends. They are in the page cache, so reading
+/// them needs no thread.
 async fn send_new(
     state: &State,
     log: Option<Log>,

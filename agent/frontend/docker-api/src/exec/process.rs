@@ -1,4 +1,5 @@
-//! Runs the process of an exec. It doesn't depend on its client: as in Docker, it goes on when the client leaves, without input.
+//! Runs the process of an exec. It doesn't depend on its client: as in Docker, it goes on when the
+//! client leaves, without input.
 
 use std::io;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -48,7 +49,8 @@ struct Process {
     stderr: Option<Reader>,
 }
 
-/// Starts the process. If its program can't be executed, that is an error with `detach`, and otherwise its output.
+/// Starts the process. If its program can't be executed, that is an error with `detach`, and
+/// otherwise its output.
 pub(super) async fn start(state: Arc<State>, exec: Arc<Exec>, detach: bool) -> Result<Streams> {
     let (started, streams) = oneshot::channel();
     // A task of its own, because the request is dropped if the client goes away.
@@ -163,7 +165,8 @@ impl Process {
         }
     }
 
-    /// Forwards the output, and returns the exit code. As in Docker, the reason why a process never ran is on standard output.
+    /// Forwards the output, and returns the exit code. As in Docker, the reason why a process never
+    /// ran is on standard output.
     async fn forward(mut self, output: &Output, runs: bool) -> i32 {
         let errors = if runs {
             LogStream::Stderr

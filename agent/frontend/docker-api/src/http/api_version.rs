@@ -10,10 +10,12 @@ pub(crate) struct ApiVersion(pub(crate) u32);
 
 impl ApiVersion {
     pub(crate) const OLDEST: ApiVersion = ApiVersion(24);
-    /// 1.52 removed fields that many programs read, such as `NetworkSettings.IPAddress`. Clients use the newest version that is offered.
+    /// 1.52 removed fields that many programs read, such as `NetworkSettings.IPAddress`. Clients
+    /// use the newest version that is offered.
     pub(crate) const NEWEST: ApiVersion = ApiVersion(51);
 
-    /// Splits `/v1.44/info` into the version and `/info`. A path without a version means the newest.
+    /// Splits `/v1.44/info` into the version and `/info`. A path without a version means the
+    /// newest.
     pub(super) fn split(path: &str) -> Result<(ApiVersion, &str)> {
         let Some(((major, minor), rest)) = prefix(path) else {
             return Ok((ApiVersion::NEWEST, path));

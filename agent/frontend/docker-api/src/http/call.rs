@@ -25,7 +25,8 @@ const MAX_BODY_SIZE: usize = 4 << 20;
 /// How long a client may pause in the middle of a body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Read-only clients are trusted less, and must not slow down the others. A request whose client leaves while it waits here costs nothing.
+/// Read-only clients are trusted less, and must not slow down the others. A request whose client
+/// leaves while it waits here costs nothing.
 static READ_ONLY_THREADS: Semaphore = Semaphore::const_new(4);
 
 /// The other end of a connection.
@@ -42,7 +43,8 @@ pub(crate) struct Caller {
 pub(crate) struct Call {
     pub(crate) state: Arc<State>,
     pub(crate) version: ApiVersion,
-    /// The part of the path that `{}` or `{*}` of the route stands for, decoded; empty if it has neither.
+    /// The part of the path that `{}` or `{*}` of the route stands for, decoded; empty if it has
+    /// neither.
     pub(crate) name: String,
     pub(crate) query: Query,
     pub(crate) headers: HeaderMap,
@@ -52,7 +54,8 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// Runs `work` with the engine and [`Call::name`], on a thread that may block. See [`State::blocking`].
+    /// Runs `work` with the engine and [`Call::name`], on a thread that may block. See
+    /// [`State::blocking`].
     pub(crate) fn blocking<T, Work>(
         &self,
         work: Work,
@@ -76,7 +79,8 @@ impl Call {
         }
     }
 
-    /// Reads the body as JSON, whatever its content type. An empty body and `null` count as `{}`. Errors name the field.
+    /// Reads the body as JSON, whatever its content type. An empty body and `null` count as `{}`.
+    /// Errors name the field.
     pub(crate) async fn json<T: DeserializeOwned>(&mut self) -> Result<T> {
         parse_json(&self.bytes().await?)
     }
@@ -97,7 +101,8 @@ impl Call {
         Ok(bytes)
     }
 
-    /// Takes the body, to be read inside of [`Call::blocking`]. Reading fails if the client goes away before the end.
+    /// Takes the body, to be read inside of [`Call::blocking`]. Reading fails if the client goes
+    /// away before the end.
     pub(crate) fn reader(&mut self) -> BodyReader {
         BodyReader {
             body: std::mem::take(&mut self.body),

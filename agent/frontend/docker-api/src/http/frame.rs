@@ -11,7 +11,8 @@ const MULTIPLEXED_STREAM: &str = "application/vnd.docker.multiplexed-stream";
 /// How output is sent to a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Framing {
-    /// A terminal has one stream, which is sent as it is. Otherwise each piece has a header with its stream and its length.
+    /// A terminal has one stream, which is sent as it is. Otherwise each piece has a header with
+    /// its stream and its length.
     pub(crate) tty: bool,
     /// Whether the client wants standard output.
     pub(crate) stdout: bool,

@@ -1,7 +1,8 @@
 //! Connections that stop being HTTP, and carry the streams of a container in both directions.
 //!
-//! Docker does this with and without the header `Upgrade`, and hyper only with it. So the server takes the connection away from hyper
-//! before any response is written, and this file writes the head.
+//! Docker does this with and without the header `Upgrade`, and hyper only with it. So the server
+//! takes the connection away from hyper before any response is written, and this file writes the
+//! head.
 
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -31,8 +32,8 @@ pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
-/// Notices that a client has closed its connection, as opposed to having finished writing. Only Unix sockets show the difference: the
-/// default, for other connections, never notices anything.
+/// Notices that a client has closed its connection, as opposed to having finished writing. Only
+/// Unix sockets show the difference: the default, for other connections, never notices anything.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Hangup(Option<Arc<AsyncFd<OwnedFd>>>);
 
@@ -65,14 +66,16 @@ pub(crate) struct Hijacked {
 
 type Session = Box<dyn FnOnce(Hijacked) -> BoxFuture<'static, ()> + Send>;
 
-/// A handler's wish to take over the connection. It travels as an extension of the response, which must be `Clone` and `Sync`.
+/// A handler's wish to take over the connection. It travels as an extension of the response, which
+/// must be `Clone` and `Sync`.
 #[derive(Clone)]
 pub(crate) struct Hijack {
     head: String,
     session: Arc<Mutex<Option<Session>>>,
 }
 
-/// A response that hands the connection to `session`: 101 if the request has asked for an upgrade, otherwise 200.
+/// A response that hands the connection to `session`: 101 if the request has asked for an upgrade,
+/// otherwise 200.
 pub(crate) fn response<Served>(
     request: &HeaderMap,
     content_type: &str,
@@ -95,7 +98,8 @@ where
 }
 
 impl Hijack {
-    /// Writes the head and runs the session. `unread` has what the client has sent after its request.
+    /// Writes the head and runs the session. `unread` has what the client has sent after its
+    /// request.
     pub(crate) async fn run(self, transport: Box<dyn Transport>, unread: Bytes, hangup: Hangup) {
         let Some(session) = self.session.lock().ok().and_then(|mut slot| slot.take()) else {
             return;
@@ -112,8 +116,8 @@ impl Hijack {
     }
 }
 
-/// Sends the head, and waits until the client has read it. docker-py reads the head through a buffer and the rest from the socket, so it
-/// loses output that arrives together with the head.
+/// Sends the head, and waits until the client has read it. docker-py reads the head through a
+/// buffer and the rest from the socket, so it loses output that arrives together with the head.
 async fn send_head(
     head: &str,
     output: &mut (impl AsyncWrite + Unpin),

@@ -1,4 +1,5 @@
-//! HTTP as Docker speaks it. A handler is an `async fn(Call) -> Result<Response>`, and a [`Route`] gives it a path.
+//! HTTP as Docker speaks it. A handler is an `async fn(Call) -> Result<Response>`, and a [`Route`]
+//! gives it a path.
 
 mod api_version;
 mod call;

@@ -44,7 +44,8 @@ impl Query {
         self.flag_or(name, false)
     }
 
-    /// A boolean. As in Docker, everything is true except the empty text, `0`, `no`, `false` and `none`, in any case.
+    /// A boolean. As in Docker, everything is true except the empty text, `0`, `no`, `false` and
+    /// `none`, in any case.
     pub(crate) fn flag_or(&self, name: &str, default: bool) -> bool {
         self.all(name).first().map_or(default, |value| {
             let value = value.trim().to_ascii_lowercase();

@@ -81,8 +81,9 @@ pub(crate) fn json_line(value: &impl Serialize) -> Vec<u8> {
     line
 }
 
-/// 200 with a body that `produce` sends. The headers are sent at once. The future is dropped when the client goes away. If it fails, the
-/// connection is broken off, so that the client doesn't take the body for complete.
+/// 200 with a body that `produce` sends. The headers are sent at once. The future is dropped when
+/// the client goes away. If it fails, the connection is broken off, so that the client doesn't take
+/// the body for complete.
 pub(crate) fn stream<Produce>(
     content_type: &'static str,
     produce: impl FnOnce(Sender) -> Produce,
@@ -110,7 +111,8 @@ fn spawn_producer(produce: BoxFuture<'static, Result<()>>, Sender(sender): Sende
     });
 }
 
-/// Sends the body of a [`stream`]. Sending waits while the client is slow, and fails when it has gone.
+/// Sends the body of a [`stream`]. Sending waits while the client is slow, and fails when it has
+/// gone.
 #[derive(Debug, Clone)]
 pub(crate) struct Sender(mpsc::Sender<io::Result<Bytes>>);
 
@@ -128,7 +130,8 @@ impl Sender {
         self.send(json_line(value)).await
     }
 
-    /// A writer for a thread that may block. Flush it at the end. The sender itself is an unbuffered one.
+    /// A writer for a thread that may block. Flush it at the end. The sender itself is an
+    /// unbuffered one.
     pub(crate) fn writer(self) -> BufWriter<Sender> {
         BufWriter::with_capacity(CHUNK_SIZE, self)
     }

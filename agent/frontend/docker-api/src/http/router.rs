@@ -1,4 +1,5 @@
-//! From a method and a path to a handler. General routers can't match `/images/NAME/json`, whose name may contain slashes.
+//! From a method and a path to a handler. General routers can't match `/images/NAME/json`, whose
+//! name may contain slashes.
 
 use std::sync::Arc;
 
@@ -15,7 +16,8 @@ use crate::state::State;
 
 const SERVER: &str = concat!("mini/", env!("CARGO_PKG_VERSION"), " (linux)");
 
-/// The paths that a read-only client may get. It gets no files of containers or images, and none of the cluster's keys and tokens.
+/// The paths that a read-only client may get. It gets no files of containers or images, and none of
+/// the cluster's keys and tokens.
 const READ_ONLY: &[&str] = &[
     "/_ping",
     "/version",
@@ -52,7 +54,8 @@ pub(crate) struct Route {
 }
 
 impl Route {
-    /// In `path`, `{}` stands for one segment and `{*}` for one or more. A path has at most one of them.
+    /// In `path`, `{}` stands for one segment and `{*}` for one or more. A path has at most one of
+    /// them.
     pub(crate) fn new<Answer>(
         method: Method,
         path: &'static str,
@@ -74,7 +77,8 @@ impl Route {
     }
 }
 
-/// Sees each permitted request before the handler of its route, and may answer it. It also gets the query as it was sent.
+/// Sees each permitted request before the handler of its route, and may answer it. It also gets the
+/// query as it was sent.
 pub(crate) type Interceptor =
     for<'a> fn(&'a mut Call, &'a Route, &'a str) -> BoxFuture<'a, Result<Option<Response>>>;
 
@@ -165,7 +169,8 @@ fn decode(path: &str) -> String {
     query.text("path").unwrap_or_default().to_owned()
 }
 
-/// The name in `path`, if it matches `pattern`. A name may start with a slash, as `inspect` shows those of containers.
+/// The name in `path`, if it matches `pattern`. A name may start with a slash, as `inspect` shows
+/// those of containers.
 fn capture<'a>(pattern: &str, path: &'a str) -> Option<&'a str> {
     let Some((before, rest)) = pattern.split_once('{') else {
         return (pattern == path.strip_suffix('/').unwrap_or(path)).then_some("");

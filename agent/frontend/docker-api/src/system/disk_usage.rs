@@ -38,7 +38,8 @@ pub(super) async fn disk_usage(call: Call) -> Result<Response> {
     Ok(response::json(&usage.await?))
 }
 
-/// The bytes of all images, and each image with the bytes that it has on the disk and shares with others.
+/// The bytes of all images, and each image with the bytes that it has on the disk and shares with
+/// others.
 fn images(engine: &Engine, version: ApiVersion) -> Result<(u64, Vec<Value>)> {
     let store = engine.store()?.disk_usage().map_err(engine::Error::from)?;
     let mut images = image::summaries(engine, &[], version)?;

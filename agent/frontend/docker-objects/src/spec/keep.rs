@@ -1,10 +1,12 @@
-//! Keeps the settings that Docker's form can't express, or spells differently, when a client sends a spec back.
+//! Keeps the settings that Docker's form can't express, or spells differently, when a client sends
+//! a spec back.
 
 use model::{ContainerSpec, EndpointSpec, GateSpec, Placement, ServiceSpec, TaskSpec};
 
 use super::container;
 
-/// Restores from `current` every part that the client has not changed. `seen` is `current` after translating it there and back.
+/// Restores from `current` every part that the client has not changed. `seen` is `current` after
+/// translating it there and back.
 pub(super) fn unchanged(requested: &mut ServiceSpec, seen: &ServiceSpec, current: &ServiceSpec) {
     // Names every field of a struct, so that a new one doesn't compile until it is listed here.
     macro_rules! keep {
@@ -63,8 +65,8 @@ fn value<T: Clone + PartialEq>(requested: &mut T, seen: &T, current: &T) {
     }
 }
 
-/// The same for each item, so that adding a port doesn't publish another one on all addresses. Items that were shown correspond by
-/// their position.
+/// The same for each item, so that adding a port doesn't publish another one on all addresses.
+/// Items that were shown correspond by their position.
 fn items<T: Clone + PartialEq>(requested: &mut [T], seen: &[T], current: &[T]) {
     let mut unused: Vec<(&T, &T)> = seen.iter().zip(current).collect();
     for item in requested {

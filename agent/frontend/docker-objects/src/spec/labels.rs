@@ -1,5 +1,5 @@
-//! Settings that Docker's services don't have, as labels `mini.*`. They are named after the options of `minictl service create`, and take
-//! the same values.
+//! Settings that Docker's services don't have, as labels `mini.*`. They are named after the options
+//! of `minictl service create`, and take the same values.
 
 use std::collections::BTreeMap;
 

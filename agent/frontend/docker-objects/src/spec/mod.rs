@@ -21,7 +21,8 @@ use super::names::Names;
 use crate::any_case;
 use crate::error::{Invalid, Result};
 
-/// The key of a health check: as Docker and its clients write it, and as the published schema has it.
+/// The key of a health check: as Docker and its clients write it, and as the published schema has
+/// it.
 const HEALTH_CHECK: (&str, &str) = ("Healthcheck", "HealthCheck");
 
 /// Reads the spec of a new service. Errors name the field.
@@ -31,7 +32,8 @@ pub fn read(spec: Value, names: &Names) -> Result<ServiceSpec> {
     service::read(spec, names)
 }
 
-/// Reads the spec of an update. Settings that the client could not see in the `current` spec stay as they are.
+/// Reads the spec of an update. Settings that the client could not see in the `current` spec stay
+/// as they are.
 pub fn read_update(spec: Value, current: &ServiceSpec, names: &Names) -> Result<ServiceSpec> {
     let mut requested = read(spec, names)?;
     keep::unchanged(&mut requested, &read(show(current, names), names)?, current);

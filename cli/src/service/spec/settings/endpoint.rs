@@ -15,7 +15,8 @@ pub(crate) struct EndpointOptions {
     /// Give open connections this long to finish before a task is stopped (default: 10s)
     #[arg(long, value_name = "DURATION", value_parser = milliseconds)]
     drain_timeout: Option<u64>,
-    /// Update some tasks first: replicas=1,for=30s, or none; without for=, the others wait for 'service promote'
+    /// Update some tasks first: replicas=1,for=30s, or none; without for=, the others wait for
+    /// 'service promote'
     #[arg(long, value_name = "CANARY", value_parser = canary)]
     canary: Option<Canaries>,
 }

@@ -1,4 +1,5 @@
-//! Options that `service create` and `service update` share: those with a single value. Options that aren't given change nothing.
+//! Options that `service create` and `service update` share: those with a single value. Options
+//! that aren't given change nothing.
 
 mod endpoint;
 mod gate;

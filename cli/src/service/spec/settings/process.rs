@@ -89,7 +89,8 @@ impl ProcessOptions {
     }
 }
 
-/// A capability that was taken away and is added again is as the engine has it, and the other way round.
+/// A capability that was taken away and is added again is as the engine has it, and the other way
+/// round.
 fn move_to(capability: &str, from: &mut Vec<String>, to: &mut Vec<String>) {
     let name = |text: &str| text.to_uppercase().trim_start_matches("CAP_").to_owned();
     let wanted = name(capability);

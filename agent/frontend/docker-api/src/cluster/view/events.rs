@@ -53,7 +53,8 @@ pub(super) async fn follow(managers: Managers, call: &mut Call, query: &str) -> 
     }))
 }
 
-/// Opens the streams of the nodes that are not `followed`, and that answer. Fails if they refuse the request.
+/// Opens the streams of the nodes that are not `followed`, and that answer. Fails if they refuse
+/// the request.
 async fn open(
     managers: &Managers,
     followed: &BTreeSet<String>,
@@ -100,7 +101,8 @@ async fn relay(node: Node, is_own: bool, mut events: NodeResponse, sender: &Send
     node.id
 }
 
-/// Adds `node.id` and `node.name`, and puts the node before the name of a container. `None` if it is not an event.
+/// Adds `node.id` and `node.name`, and puts the node before the name of a container. `None` if it
+/// is not an event.
 fn with_node(mut event: Value, node: &Node) -> Option<Value> {
     let hostname = &node.description.hostname;
     let is_container = event["Type"] == "container";

@@ -1,7 +1,8 @@
 //! The cluster view: a manager shows the containers of all nodes, named `NODE/NAME`.
 //!
-//! Each node answers for its own containers, with its own Docker Engine API. This module only chooses the node, and merges lists and
-//! events. So every operation on a container works as it does on that node.
+//! Each node answers for its own containers, with its own Docker Engine API. This module only
+//! chooses the node, and merges lists and events. So every operation on a container works as it
+//! does on that node.
 
 mod events;
 mod nodes;
@@ -21,7 +22,8 @@ use crate::error::{ApiError, Result};
 use crate::http::{Call, Response, Route, response};
 use target::{EXEC_SEPARATOR, Target};
 
-/// Answers a request if it concerns other nodes. The router calls it before the handler of the route.
+/// Answers a request if it concerns other nodes. The router calls it before the handler of the
+/// route.
 pub(crate) fn intercept<'a>(
     call: &'a mut Call,
     route: &'a Route,
@@ -146,7 +148,8 @@ async fn locate(managers: &Managers, call: &mut Call, name: &str) -> Result<Opti
     Ok(nodes.pop())
 }
 
-/// The containers of all nodes, the newest first. Nodes that don't answer are named in the log, and in the header `Warning`.
+/// The containers of all nodes, the newest first. Nodes that don't answer are named in the log, and
+/// in the header `Warning`.
 async fn list(managers: &Managers, call: &mut Call, query: &str) -> Result<Response> {
     let uri = format!("/v{}/containers/json?{query}", call.version);
     let (mut containers, mut warnings) = (Vec::new(), Vec::new());

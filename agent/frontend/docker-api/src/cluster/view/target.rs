@@ -25,7 +25,8 @@ pub(super) enum Target<'a> {
 }
 
 impl Target<'_> {
-    /// `None` for a request that always concerns this host. `name` is the part of the path that `{}` of the route stands for.
+    /// `None` for a request that always concerns this host. `name` is the part of the path that
+    /// `{}` of the route stands for.
     pub(super) fn of<'a>(route: &'a str, name: &'a str) -> Option<Target<'a>> {
         // The node must read the same path, without a query in it.
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/_.-".contains(letter);

@@ -131,7 +131,8 @@ impl NodeResponse {
         }
     }
 
-    /// Reads the next line of a stream of JSON; `None` at its end. `unread` keeps what has arrived of the following lines.
+    /// Reads the next line of a stream of JSON; `None` at its end. `unread` keeps what has arrived
+    /// of the following lines.
     pub(super) async fn next_json(&mut self, unread: &mut Vec<u8>) -> Option<Value> {
         loop {
             if let Some(end) = unread.iter().position(|byte| *byte == b'\n') {
@@ -145,7 +146,8 @@ impl NodeResponse {
         }
     }
 
-    /// Passes the response on to the client who has sent `request`, also if the node has taken over the connection.
+    /// Passes the response on to the client who has sent `request`, also if the node has taken over
+    /// the connection.
     pub(super) async fn pass_on(self, request: &HeaderMap) -> Result<Response> {
         let NodeResponse {
             mut response,

@@ -1,5 +1,5 @@
-//! From the bodies of `create` and `update` to the engine's requests. An option is carried out, refused by its name, or named in a warning.
-//! Pure.
+//! From the bodies of `create` and `update` to the engine's requests. An option is carried out,
+//! refused by its name, or named in a warning. Pure.
 
 mod limits;
 mod mounts;
@@ -35,7 +35,8 @@ const AS_GIVEN: [&str; 7] = [
     "ExtraHosts",
 ];
 
-/// The container that `body` asks for, and warnings. `network_name` finds the name of a network, which may be given by its ID.
+/// The container that `body` asks for, and warnings. `network_name` finds the name of a network,
+/// which may be given by its ID.
 pub(crate) fn create(
     mut body: Fields,
     network_name: &dyn Fn(&str) -> String,
@@ -104,7 +105,8 @@ fn client_options(body: &mut Fields, host: &mut Fields) -> Result<DockerOptions>
 }
 
 fn process(body: &mut Fields) -> Result<ContainerConfig> {
-    // A name without a value removes the image's variable. It must not get the value of this process.
+    // A name without a value removes the image's variable. It must not get the value of this
+    // process.
     let env: Vec<String> = body.get("Env")?;
     let (env, unset_env) = env.into_iter().partition(|entry| entry.contains('='));
     let entrypoint = body.words("Entrypoint")?;

@@ -40,7 +40,8 @@ pub(super) fn read(
     Ok(())
 }
 
-/// The first network has the default route: the one with the highest `GwPriority`, then that of `NetworkMode`.
+/// The first network has the default route: the one with the highest `GwPriority`, then that of
+/// `NetworkMode`.
 fn attachments(
     mode: Option<NetworkAttach>,
     endpoints: &mut Fields,
