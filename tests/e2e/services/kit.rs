@@ -40,7 +40,7 @@ impl TaskRow {
 
     /// Whether the task runs and is not being stopped.
     pub(crate) fn runs(&self) -> bool {
-        self.state.starts_with("Running") && self.desired == "Running"
+        self.state.starts_with("Running") && ["Running", "Complete"].contains(&&*self.desired)
     }
 }
 
