@@ -51,8 +51,7 @@ impl Member {
     fn spawn(command: &impl Fn() -> Command) -> Child {
         let mut command = command();
         command.stdin(Stdio::null()).stdout(Stdio::null());
-        let child = command.spawn().expect("the member starts");
-        child
+        command.spawn().expect("the member starts")
     }
 
     /// Ends it with SIGKILL.
