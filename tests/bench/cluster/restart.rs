@@ -16,7 +16,7 @@ use crate::row::{Bar, Row};
 const TASKS: Count = Count(100_000);
 const ENTRIES: Count = Count(1_000_000);
 /// Tasks that one entry makes at the beginning.
-const TOGETHER: usize = 100;
+const TOGETHER: Count = Count(100);
 
 pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     let home = ours::home(directory, 0);
@@ -43,7 +43,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     assert_eq!(tasks, TASKS.get(), "nothing is lost");
     drop(daemon);
     let row = |work: &str, ours, bar| Row {
-        work: format!("restart with 1,000,000 entries behind a snapshot of 100,000 tasks, {work}"),
+        work: format!("restart with {ENTRIES} entries behind a snapshot of {TASKS} tasks, {work}"),
         rounds: "once".to_owned(),
         ours,
         peer: None,
@@ -61,8 +61,8 @@ pub(crate) async fn prepare(home: &Path) {
     let daemon = ours::daemon(home, &[]);
     ours::init(home, free_port()).await;
     drop(daemon);
-    let tasks = (0..TASKS.get() / TOGETHER).map(|entry| {
-        let numbers = entry * TOGETHER..(entry + 1) * TOGETHER;
+    let tasks = (0..TASKS.get()).step_by(TOGETHER.get()).map(|first| {
+        let numbers = (first..TASKS.get()).take(TOGETHER.get());
         numbers.map(|number| Change::create(task(number))).collect()
     });
     log::append(home, raft_id(home), tasks).await;
@@ -74,8 +74,10 @@ pub(crate) async fn prepare(home: &Path) {
     let snapshots = home.join("data/cluster/raft/snapshots");
     eventually("they are in a snapshot", async || {
         let files = std::fs::read_dir(&snapshots).ok()?.flatten();
-        let large =
-            |file: &std::fs::DirEntry| file.metadata().is_ok_and(|data| data.len() > 10_000_000);
+        let large = |file: &std::fs::DirEntry| {
+            file.metadata()
+                .is_ok_and(|data| data.len() > 100 * TASKS.get() as u64)
+        };
         let named =
             |file: &std::fs::DirEntry| file.file_name().to_string_lossy().starts_with("snapshot-");
         files.filter(named).any(|file| large(&file)).then_some(())
