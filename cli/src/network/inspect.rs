@@ -62,6 +62,7 @@ pub(crate) fn object_of(engine: &Engine, name: &str) -> Result<Value, engine::Er
         {
             let object = json!({
                 "Name": container.name(),
+                "EndpointID": endpoint.id,
                 "IPv4Address": format!("{}/{}", endpoint.ip, endpoint.prefix_len),
                 "IPv6Address": ipv6(endpoint),
                 "MacAddress": endpoint.mac,
