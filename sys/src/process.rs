@@ -10,14 +10,21 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-use rustix::io::{FdFlags, fcntl_setfd};
+use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use rustix::stdio;
 
 /// A descriptor of a process (pidfd_open(2)): it polls readable when the process has ended.
+///
+/// # Errors
+/// `ESRCH` if there is no such process. The kernel may give other errors if the number belongs to a
+/// thread, or lives on as that of a session or process group.
 pub fn pidfd(pid: i32) -> io::Result<OwnedFd> {
-    let pid = Pid::from_raw(pid).ok_or(io::ErrorKind::InvalidInput)?;
-    Ok(pidfd_open(pid, PidfdFlags::empty())?)
+    let pid = Pid::from_raw(pid.max(0)).ok_or(Errno::INVAL)?;
+    match pidfd_open(pid, PidfdFlags::empty()) {
+        Err(Errno::INVAL | Errno::NOENT) => Err(Errno::SRCH.into()),
+        opened => Ok(opened?),
+    }
 }
 
 /// The descriptors that were open when this program was executed, besides the standard streams. To

@@ -7,12 +7,9 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 
-use super::owned;
-
-/// A descriptor of process `pid`.
+/// A descriptor of process `pid`; `ESRCH` if there is none.
 pub(crate) fn open(pid: i32) -> Result<OwnedFd, Errno> {
-    // SAFETY: no memory is involved.
-    owned(unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) })
+    ::sys::process::pidfd(pid).map_err(|error| Errno::try_from(error).unwrap_or(Errno::EINVAL))
 }
 
 /// Sends a signal.
