@@ -157,8 +157,8 @@ impl Attributes {
     /// Sets the attributes of a new device or FIFO.
     pub(crate) fn apply_to_node(&self, directory: BorrowedFd<'_>, name: &[u8]) -> io::Result<()> {
         self.chown_at(directory, name)?;
-        // This can't be a symlink: this process has just created it, in a directory that nobody
-        // else writes to.
+        // This can't be a symlink: this process has just created it, in a directory that no other
+        // process writes to.
         fchmodat(
             directory,
             name,

@@ -1,8 +1,8 @@
 //! Checksums of selected files: of their names, content, modes, owners and links, but not of their
 //! times.
 //!
-//! A file whose inode, size and times are unchanged is not read again. Nobody can set the time of
-//! the last status change (ctime), so `touch -r` hides no change.
+//! A file whose inode, size and times are unchanged is not read again. Programs can't set the time
+//! of the last status change (ctime), so `touch -r` hides no change.
 
 use std::collections::HashMap;
 use std::fs::{self, File};

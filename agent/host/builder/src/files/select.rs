@@ -14,7 +14,7 @@ use crate::error::{Error, Result};
 use crate::parallel::processors;
 
 /// How many entries of a directory are walked at the same time, if enough of them are directories.
-/// What is found below them is in memory twice for a moment.
+/// Their entries are in memory twice for a moment.
 const BATCH: usize = 32;
 
 /// A source, with the flags that affect which files it means.

@@ -1,10 +1,10 @@
 //! Restart policies, without a daemon.
 //!
-//! Whoever cleans up after an exit decides under the container's lock whether a restart follows,
-//! and marks it as [`pending`]. As a rule that is the monitor, which has become the exit command:
-//! it sleeps for the delay, and starts the container with a new monitor. If the monitor is killed,
-//! its watchdog cleans up. If the exit command is killed, the next command starts another one in
-//! its place.
+//! The process that cleans up after an exit decides under the container's lock whether a restart
+//! follows, and marks it as [`pending`]. As a rule that is the monitor, which has become the exit
+//! command: it sleeps for the delay, and starts the container with a new monitor. If the monitor is
+//! killed, its watchdog cleans up. If the exit command is killed, the next command starts another
+//! one in its place.
 
 mod backoff;
 mod pending;
