@@ -134,7 +134,9 @@ fn real_images_run() {
         });
         assert_eq!(body.body, format!("hits {hits}\n"));
     }
-    host.minictl("stop web db").ok();
+    // The application says goodbye to its database, and fails if that has stopped first.
+    host.minictl("stop web").ok();
+    host.minictl("stop db").ok();
     assert_eq!(host.inspect("db", "/State/ExitCode"), serde_json::json!(0));
     assert_eq!(host.inspect("web", "/State/ExitCode"), serde_json::json!(0));
     host.minictl("rm -v web db").ok();
