@@ -1,7 +1,6 @@
 //! Runs the scripts that drive the page with Playwright.
 
 use std::process::Command;
-use std::time::Duration;
 
 use tests::cluster::program;
 use tests::cluster_registry::BUSYBOX;
@@ -32,7 +31,7 @@ fn run_script(host: &Host, script: &str, lab: &str, image: &str) {
     print!(
         "{}",
         Running::start(command)
-            .wait_for(Duration::from_secs(170))
+            .wait_for(tests::wait::timeout() * 4)
             .ok()
             .stdout
     );

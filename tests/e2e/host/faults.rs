@@ -1,8 +1,6 @@
 //! Full disks, refused limits, reboots, damaged files and many containers at once: errors are clear
 //! and leave nothing behind.
 
-use std::time::Duration;
-
 use serde_json::json;
 use tests::Host;
 use tests::image::Image;
@@ -164,7 +162,7 @@ fn fifty_containers_start_and_end_at_once() {
         .collect();
     let mut addresses = Vec::new();
     for (number, run) in runs {
-        let done = run.wait_for(Duration::from_secs(100)).code(number);
+        let done = run.wait_for(tests::wait::timeout() * 2).code(number);
         assert!(done.text().ends_with("/16"), "{done}");
         addresses.push(done.text());
     }
@@ -192,7 +190,7 @@ fn fifty_containers_with_published_ports_run_together() {
         })
         .collect();
     for run in runs {
-        run.wait_for(Duration::from_secs(100)).ok();
+        run.wait_for(tests::wait::timeout() * 2).ok();
     }
     assert_eq!(host.minictl("ps -q").ok().lines().len(), 50);
     let addresses: std::collections::BTreeSet<String> = (0..50)

@@ -86,7 +86,7 @@ fn a_slow_client_gets_everything_that_was_written() {
         .ok();
         std::thread::sleep(Duration::from_millis(300));
         stream
-            .set_read_timeout(Some(Duration::from_secs(10)))
+            .set_read_timeout(Some(tests::wait::timeout()))
             .expect("a time to wait");
         let mut rest = Vec::new();
         let read = stream.read_to_end(&mut rest);

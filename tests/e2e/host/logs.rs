@@ -1,7 +1,5 @@
 //! `minictl logs`.
 
-use std::time::Duration;
-
 #[test]
 fn both_streams_are_kept_apart_and_in_order() {
     let mut host = tests::host!();
@@ -36,10 +34,7 @@ fn logs_follow_prints_each_line_at_once_and_ends_with_the_container() {
     tests::eventually("the first line", || {
         follower.stdout().contains("before").then_some(())
     });
-    follower
-        .wait_for(Duration::from_secs(5))
-        .ok()
-        .prints("before\nafter");
+    follower.wait().ok().prints("before\nafter");
     host.minictl("rm talks").ok();
 }
 
@@ -78,7 +73,7 @@ fn logs_follow_continues_when_the_log_is_truncated_deleted_or_renamed() {
     hears("renamed");
     assert_eq!(host.minictl("logs talks").ok().stdout, "renamed\n");
     host.minictl("rm -f talks").ok();
-    follower.wait_for(Duration::from_secs(5));
+    follower.wait();
 }
 
 #[test]

@@ -216,7 +216,7 @@ fn udp_ports_are_published() {
         let answer = namespaces.enter(|| {
             let socket = UdpSocket::bind("0.0.0.0:0").expect("a socket");
             socket
-                .set_read_timeout(Some(Duration::from_secs(3)))
+                .set_read_timeout(Some(tests::wait::timeout()))
                 .expect("a limit");
             socket.connect(target).expect("an address");
             socket.send(b"ping").expect("sent");

@@ -2,7 +2,6 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream, UdpSocket};
-use std::time::Duration;
 
 use tests::namespaces::Namespaces;
 use tests::peer::Peer;
@@ -134,7 +133,7 @@ fn streams_and_datagrams_arrive_completely() {
             .enter(|| UdpSocket::bind("[::]:0"))
             .expect("a socket");
         socket
-            .set_read_timeout(Some(Duration::from_secs(10)))
+            .set_read_timeout(Some(tests::wait::timeout()))
             .expect("a limit");
         socket.connect(target).expect("an address");
         for datagram in [target.as_bytes(), b"again"] {

@@ -50,6 +50,6 @@ pub fn read(namespaces: &Namespaces, address: &str) -> std::io::Result<String> {
 fn connect(address: &str) -> std::io::Result<TcpStream> {
     let address: SocketAddr = address.parse().map_err(std::io::Error::other)?;
     let stream = TcpStream::connect_timeout(&address, Duration::from_secs(3))?;
-    stream.set_read_timeout(Some(Duration::from_secs(10)))?;
+    stream.set_read_timeout(Some(testkit::wait::scaled(Duration::from_secs(10))))?;
     Ok(stream)
 }

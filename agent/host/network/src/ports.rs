@@ -284,7 +284,6 @@ fn unbound(family: AddressFamily, protocol: Protocol, reuse: Reuse) -> Result<Ow
 mod tests {
     use std::io::ErrorKind;
     use std::net::UdpSocket;
-    use std::time::Duration;
 
     use super::*;
 
@@ -300,7 +299,7 @@ mod tests {
         let port = mapping.host_port;
         let client = UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).expect("IPv6 on the loopback");
         client
-            .set_read_timeout(Some(Duration::from_secs(5)))
+            .set_read_timeout(Some(testkit::wait::timeout()))
             .unwrap();
         client.connect((Ipv6Addr::LOCALHOST, port)).unwrap();
         client.send(b"?").unwrap();

@@ -213,7 +213,7 @@ mod tests {
         let switch = Switch::open(switch.netns).unwrap();
         switch.cut(&BTreeSet::new()).unwrap();
         called
-            .set_read_timeout(Some(Duration::from_secs(10)))
+            .set_read_timeout(Some(testkit::wait::timeout()))
             .unwrap();
         assert_eq!(called.read(&mut byte).unwrap(), 1, "what was sent arrives");
         call(3000).unwrap();

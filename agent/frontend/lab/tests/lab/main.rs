@@ -326,7 +326,10 @@ fn a_command_runs_on_a_node() {
         .stdin(Stdio::null())
         .spawn()
         .unwrap();
-    thread::sleep(Duration::from_millis(100));
+    testkit::wait::eventually("it runs on the host", || {
+        let program = std::fs::read_to_string(format!("/proc/{}/comm", shell.id()));
+        (program.ok()? == "sleep\n").then_some(())
+    });
     labs.labs().down(&labs.name).unwrap();
     shell.wait().unwrap();
     labs.assert_clean();
@@ -437,8 +440,9 @@ fn a_lab_that_fails_says_why_and_is_taken_down() {
     let holder = parent(lab.nodes().unwrap()[1].pid.unwrap());
     let holder = nix::unistd::Pid::from_raw(holder);
     nix::sys::signal::kill(holder, nix::sys::signal::Signal::SIGKILL).unwrap();
-    thread::sleep(Duration::from_millis(50));
-    assert_eq!(conditions(&lab), ["running", "lost"]);
+    testkit::wait::eventually("node2 is lost", || {
+        (conditions(&lab) == ["running", "lost"]).then_some(())
+    });
     assert_refused(lab.kill("node2"), "the process of host node2 has exited");
     labs.labs().down(&labs.name).unwrap();
     labs.assert_clean();

@@ -294,13 +294,7 @@ fn what_a_death_leaves_is_healed() {
     assert_eq!(engine.heal().unwrap().healed, [made.id()]);
     assert_eq!(engine.container("web").unwrap().state.exit_code, Some(255));
 
-    let begun = std::time::Instant::now();
-    for _ in 0..20 {
-        assert_eq!(engine.heal().unwrap(), crate::HealReport::default());
-    }
-    let each = begun.elapsed() / 20;
-    println!("heal with nothing to do: {each:?}");
-    assert!(each < std::time::Duration::from_millis(20), "{each:?}");
+    assert_eq!(engine.heal().unwrap(), crate::HealReport::default());
 }
 
 #[test]

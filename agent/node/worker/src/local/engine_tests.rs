@@ -261,8 +261,9 @@ async fn a_secret_is_read_in_the_container_and_lies_in_memory() {
     assert!(!left.exists(), "it is forgotten with the end of the task");
     // The executor removes the secret even if no caller waits for the task.
     executor.start(&assigned, &id).await.unwrap();
+    let mut wait = testkit::wait::Wait::start();
     while let Observed::Running(_) = executor.find().await.unwrap()["t1"].observed {
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        assert!(wait.pause_async().await, "the task still runs");
     }
     assert!(!left.exists());
     executor.remove("t1", Some(&id)).await.unwrap();

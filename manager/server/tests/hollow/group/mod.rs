@@ -72,7 +72,12 @@ impl Group {
                 advertise: address.to_string(),
                 tls: tls.clone(),
                 data_key: DataKey::generate(),
-                timings: timings(&ClusterSpec::standard()),
+                // With the default timers, a busy machine has elections all the time.
+                timings: timings(&ClusterSpec {
+                    heartbeat_ms: 150,
+                    election_ms: 750,
+                    ..ClusterSpec::standard()
+                }),
                 snapshot_every: None,
                 host_services: tonic::service::Routes::default(),
             };

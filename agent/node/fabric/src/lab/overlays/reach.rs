@@ -78,7 +78,7 @@ fn a_large_answer_gets_through_from_link_to_link() {
     let received = inside(&one, || {
         let mut stream = TcpStream::connect("10.20.2.2:80").unwrap();
         stream
-            .set_read_timeout(Some(Duration::from_secs(5)))
+            .set_read_timeout(Some(testkit::wait::timeout()))
             .unwrap();
         let mut all = Vec::new();
         stream.read_to_end(&mut all).map(|_| all.len())
