@@ -74,7 +74,7 @@ dist: build-packages
 # once: tests are built with the same features of the same crates, which are then compiled once, not twice.
 dev: build-packages
 	$(CARGO) build --workspace --bins
-	$(call collect,debug,$(DEV_BIN),probe load)
+	$(call collect,debug,$(DEV_BIN),probe load isolate)
 
 deb: $(if $(filter debug,$(PROFILE)),dev,dist)
 	@packaging/build $(if $(filter debug,$(PROFILE)),$(DEV_BIN),$(DIST_BIN))
@@ -183,8 +183,8 @@ test-tools: dev
 
 # Extra tools for tests in a lab: a server and a load generator.
 lab-tools: dist
-	$(CARGO) build --profile dist --package load --package tests --bin load --bin probe
-	@install -C $(TARGET_DIR)/dist/load $(TARGET_DIR)/dist/probe $(DIST_BIN)
+	$(CARGO) build --profile dist --package load --package tests --bin load --bin probe --bin isolate
+	@install -C $(addprefix $(TARGET_DIR)/dist/,load probe isolate) $(DIST_BIN)
 
 # Injects seeded random faults into a lab under constant load. Reports unexpected failures, delays and the seed. SEED=17 MINUTES=1
 # ONLY=drained. The program itself is not a release build, which would abort on a panic before it takes the lab down.

@@ -127,19 +127,33 @@ impl HostResources<'_> {
 
 /// Where the hierarchies of cgroups are mounted.
 pub fn hierarchies() -> Vec<PathBuf> {
-    let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    let mut roots = Vec::new();
-    for line in mounts.lines() {
-        let Some((left, right)) = line.split_once(" - ") else {
-            continue;
-        };
-        let kind = right.split(' ').next().unwrap_or_default();
-        let target = left.split(' ').nth(4).unwrap_or_default();
-        if kind == "cgroup" || kind == "cgroup2" {
-            roots.push(PathBuf::from(target));
-        }
-    }
-    roots
+    cgroup_mounts().into_iter().map(|it| it.root).collect()
+}
+
+/// A mounted hierarchy of cgroups.
+#[derive(Debug)]
+pub struct CgroupMount {
+    /// The mount point.
+    pub root: PathBuf,
+    /// `cgroup` or `cgroup2`.
+    pub kind: String,
+    /// The options of the file system, which name its controllers.
+    pub options: String,
+}
+
+/// Reads them from `mountinfo`; see proc(5).
+pub fn cgroup_mounts() -> Vec<CgroupMount> {
+    let parse = |line: &str| {
+        let (left, right) = line.split_once(" - ")?;
+        let mut words = right.split(' ').map(str::to_owned);
+        Some(CgroupMount {
+            root: left.split(' ').nth(4)?.into(),
+            kind: words.next().filter(|kind| kind.starts_with("cgroup"))?,
+            options: words.nth(1)?,
+        })
+    };
+    let mounts = fs::read_to_string("/proc/self/mountinfo").expect("the mounts");
+    mounts.lines().filter_map(parse).collect()
 }
 
 /// Adds the directories below `directory`, deepest first.

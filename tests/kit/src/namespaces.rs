@@ -23,16 +23,8 @@ impl Namespaces {
     /// Creates both namespaces. This needs root.
     pub fn new() -> Namespaces {
         let made = thread::spawn(|| {
-            unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS)
-                .expect("a network and a mount namespace");
-            let none: Option<&str> = None;
-            mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)
-                .expect("private mounts");
-            let up = Command::new("ip")
-                .args(["link", "set", "lo", "up"])
-                .status()
-                .expect("ip (iproute2) runs");
-            assert!(up.success(), "the loopback comes up");
+            unshare_mounts();
+            unshare_network();
             Namespaces {
                 net: Arc::new(
                     File::open("/proc/thread-self/ns/net")
@@ -113,4 +105,23 @@ impl Default for Namespaces {
     fn default() -> Namespaces {
         Namespaces::new()
     }
+}
+
+/// Gives this thread a private mount namespace.
+pub fn unshare_mounts() {
+    unshare(CloneFlags::CLONE_NEWNS).expect("a mount namespace");
+    let none: Option<&str> = None;
+    mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none).expect("private mounts");
+}
+
+/// Gives this thread a network namespace with a loopback.
+pub fn unshare_network() {
+    unshare(CloneFlags::CLONE_NEWNET).expect("a network namespace");
+    let up = Command::new("ip")
+        .args(["link", "set", "lo", "up"])
+        .status();
+    assert!(
+        up.expect("ip (iproute2) runs").success(),
+        "the loopback comes up"
+    );
 }

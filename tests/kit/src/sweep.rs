@@ -1,7 +1,7 @@
 //! Removes what killed tests left behind. Its names contain the process ID of the test.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::leaks::{below, hierarchies};
 
@@ -10,25 +10,39 @@ pub const PREFIX: &str = "mini-test-";
 
 /// Removes the directories, processes and cgroups of tests whose process has ended.
 pub fn sweep() {
-    let temporary = std::env::temp_dir();
-    for name in names(&temporary) {
-        end_processes_of(&temporary.join(&name).display().to_string());
-        let _ = fs::remove_dir_all(temporary.join(&name));
-    }
-    for root in hierarchies() {
-        for name in names(&root) {
-            let mut groups = vec![root.join(&name)];
-            below(&root.join(&name), &mut groups);
-            for group in &groups {
-                let _ = fs::write(group.join("freezer.state"), "THAWED");
-                end_members_of(group);
-            }
-            groups.rotate_left(1);
-            for group in &groups {
-                let _ = fs::remove_dir(group);
-            }
+    for directory in [std::env::temp_dir()].into_iter().chain(hierarchies()) {
+        for name in names(&directory) {
+            end_processes_of(&directory.join(&name).display().to_string());
+            remove(&name);
         }
     }
+}
+
+/// Removes the temporary directory and the cgroups of this name, and the processes in these.
+pub fn remove(name: &str) {
+    let _ = fs::remove_dir_all(std::env::temp_dir().join(name));
+    for root in hierarchies() {
+        thaw(&root.join(name));
+        for group in tree(&root.join(name)) {
+            end_members_of(&group);
+            let _ = fs::remove_dir(group);
+        }
+    }
+}
+
+/// Thaws a cgroup of v1, and all below it.
+pub fn thaw(top: &Path) {
+    for group in tree(top) {
+        let _ = fs::write(group.join("freezer.state"), "THAWED");
+    }
+}
+
+/// A cgroup and all below it, deepest first.
+fn tree(top: &Path) -> Vec<PathBuf> {
+    let mut groups = Vec::new();
+    below(top, &mut groups);
+    groups.push(top.to_owned());
+    groups
 }
 
 fn names(directory: &Path) -> Vec<String> {
@@ -62,7 +76,7 @@ fn end_members_of(group: &Path) {
 }
 
 fn kill(pid: &str) {
-    if let Ok(pid) = pid.parse::<i32>() {
+    if let Ok(pid @ 1..) = pid.parse::<i32>() {
         // SAFETY: kill has no memory effects; the process was just seen to belong to a test that is
         // gone.
         unsafe { libc::kill(pid, libc::SIGKILL) };
