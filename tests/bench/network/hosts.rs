@@ -33,7 +33,7 @@ pub(crate) fn measure() -> Table {
             "failed of all requests",
         ],
     );
-    let cluster = ClusterWithClient::start(1, 2).expect("benchmarks need root");
+    let cluster = ClusterWithClient::start_with_default_timers(1, 2).expect("benchmarks need root");
     for column in COLUMNS {
         let flags = format!(
             "--replicas {TASKS} --replicas-max-per-node 3 {}",

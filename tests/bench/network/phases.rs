@@ -83,8 +83,7 @@ pub(crate) fn measure() -> Table {
         !phases.is_empty(),
         "MINI_BENCH_PHASE: no phase has `{wanted}` in its name"
     );
-    let cluster = tests::Cluster::start_with_default_timers(3, 1).expect("benchmarks need root");
-    let cluster = ClusterWithClient::on_last_node(cluster, 4);
+    let cluster = ClusterWithClient::start_with_default_timers(3, 0).expect("benchmarks need root");
     for phase in phases {
         let cells = COLUMNS.map(|column| {
             eprintln!("bench: {} ({column:?}) ...", phase.what);

@@ -80,7 +80,7 @@ impl Drop for Kernels {
 
 /// One task too many is taken out, over and over: the leader tells all nodes.
 pub(crate) fn measure() -> Table {
-    let cluster = ClusterWithClient::start(1, 2).expect("benchmarks need root");
+    let cluster = ClusterWithClient::start_with_default_timers(1, 2).expect("benchmarks need root");
     let flags = format!(
         "--replicas {TASKS} --drain-timeout 1s {}",
         Column::Port.published()

@@ -33,7 +33,7 @@ pub(crate) fn measure() -> Table {
         ),
         &["way", "ours", "beside it", "ratio"],
     );
-    let cluster = ClusterWithClient::start(1, 2).expect("benchmarks need root");
+    let cluster = ClusterWithClient::start_with_default_timers(1, 2).expect("benchmarks need root");
     table.push(local(&cluster));
     table.push(proxies(&cluster));
     table.push(across(&cluster));

@@ -51,8 +51,7 @@ impl ChaosCluster {
     /// A cluster, its services, and clients that ask them by way of every node. Nothing without
     /// root.
     pub(crate) fn start(managers: usize, workers: usize) -> Option<ChaosCluster> {
-        let cluster = tests::Cluster::start_with_default_timers(managers, workers + 1)?;
-        let cluster = ClusterWithClient::on_last_node(cluster, managers + workers + 1);
+        let cluster = ClusterWithClient::start_with_default_timers(managers, workers)?;
         let name = |number: usize| format!("node{number}");
         let mut chaos = ChaosCluster {
             cluster,

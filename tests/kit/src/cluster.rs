@@ -17,6 +17,9 @@ use crate::registry::Registry;
 /// Raft's timers in tests. With the defaults, a busy machine has elections all the time.
 const SLOW_TIMERS: [&str; 4] = ["--heartbeat", "150ms", "--election", "750ms"];
 
+/// The same for gossip, which would suspect nodes that only wait for a processor.
+const SLOW_GOSSIP: &str = "1s";
+
 /// A running lab. Dropping it removes the lab, and fails if anything is left behind.
 #[derive(Debug)]
 pub struct Cluster {
@@ -30,13 +33,12 @@ impl Cluster {
     /// Starts a cluster and waits until all nodes are ready. `node1` and the next ones are
     /// managers, the last ones workers. `None` without root.
     pub fn start(managers: usize, workers: usize) -> Option<Cluster> {
-        let timers: &[&str] = if managers > 1 { &SLOW_TIMERS } else { &[] };
-        Cluster::up(managers, workers, timers)
+        Cluster::up(managers, workers, &[])
     }
 
-    /// Like [`Cluster::start`], with the timers that users have, where elections are the subject.
+    /// Like [`Cluster::start`], with the timers that users have, where these are the subject.
     pub fn start_with_default_timers(managers: usize, workers: usize) -> Option<Cluster> {
-        Cluster::up(managers, workers, &[])
+        Some(Cluster::up_on(Host::start()?, managers, workers, &[]))
     }
 
     /// Like [`Cluster::start`], with hosts in this subnet.
@@ -46,7 +48,7 @@ impl Cluster {
 
     /// Starts hosts whose daemons have not joined a cluster.
     pub fn unjoined_hosts(count: usize) -> Option<Cluster> {
-        Cluster::up(count, 0, &["--no-cluster"])
+        Some(Cluster::up_on(Host::start()?, count, 0, &["--no-cluster"]))
     }
 
     /// Like [`Cluster::start`], with further options for the daemon of one node.
@@ -63,11 +65,22 @@ impl Cluster {
         let path = host.write_file("minid", script);
         fs::set_permissions(&path, Permissions::from_mode(0o755)).expect("a script that runs");
         let path = path.display().to_string();
-        Some(Cluster::up_on(host, managers, workers, &["--minid", &path]))
+        Some(Cluster::up_slowly(
+            host,
+            managers,
+            workers,
+            &["--minid", &path],
+        ))
     }
 
     fn up(managers: usize, workers: usize, more: &[&str]) -> Option<Cluster> {
-        Some(Cluster::up_on(Host::start()?, managers, workers, more))
+        Some(Cluster::up_slowly(Host::start()?, managers, workers, more))
+    }
+
+    fn up_slowly(mut host: Host, managers: usize, workers: usize, more: &[&str]) -> Cluster {
+        host.set_env("MINID_GOSSIP_INTERVAL", SLOW_GOSSIP);
+        let timers: &[&str] = if managers > 1 { &SLOW_TIMERS } else { &[] };
+        Cluster::up_on(host, managers, workers, &[more, timers].concat())
     }
 
     /// Starts a cluster on this host, with more options for `minictl lab up`.

@@ -37,8 +37,17 @@ impl ClusterWithClient {
         ))
     }
 
+    /// The same with the timers that users have.
+    pub fn start_with_default_timers(managers: usize, workers: usize) -> Option<ClusterWithClient> {
+        let cluster = Cluster::start_with_default_timers(managers, workers + 1)?;
+        Some(ClusterWithClient::on_last_node(
+            cluster,
+            managers + workers + 1,
+        ))
+    }
+
     /// Makes the last of the `count` nodes of a cluster its client.
-    pub fn on_last_node(mut cluster: Cluster, count: usize) -> ClusterWithClient {
+    fn on_last_node(mut cluster: Cluster, count: usize) -> ClusterWithClient {
         let mut nodes: Vec<String> = (1..=count).map(|number| format!("node{number}")).collect();
         let names: Vec<&str> = nodes.iter().map(String::as_str).collect();
         cluster.registry(&names);

@@ -28,14 +28,10 @@ pub(crate) struct Core {
     repeated: Vec<(SocketAddr, Vec<u8>)>,
 }
 
-/// How often each node probes another one. A dead node is suspected within a second.
-const PROBE_INTERVAL: Duration = Duration::from_millis(300);
-/// After this time without an answer, other nodes probe it too.
-const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
-/// How long a suspected node can refute the suspicion.
-const SUSPICION_TIMEOUT: Duration = Duration::from_millis(1000);
+/// How often each node probes another one by default. A dead node is suspected within a second.
+pub const PROBE_INTERVAL: Duration = Duration::from_millis(300);
 
-fn config() -> Config {
+fn config(interval: Duration) -> Config {
     let several = |number| NonZeroUsize::new(number).unwrap_or(NonZeroUsize::MIN);
     let every = |frequency, number| {
         Some(PeriodicParams {
@@ -44,29 +40,31 @@ fn config() -> Config {
         })
     };
     Config {
-        probe_period: PROBE_INTERVAL,
-        probe_rtt: PROBE_TIMEOUT,
+        probe_period: interval,
+        // After this time without an answer, other nodes probe it too.
+        probe_rtt: interval / 3,
         num_indirect_probes: several(3),
         max_transmissions: NonZeroU8::new(10).unwrap_or(NonZeroU8::MIN),
-        suspect_to_down_after: SUSPICION_TIMEOUT,
+        // How long a suspected node can refute the suspicion.
+        suspect_to_down_after: interval * 10 / 3,
         remove_down_after: Some(Duration::from_secs(24 * 3600)),
         max_packet_size: several(MAX_DATAGRAM - SEAL),
         notify_down_members: true,
         periodic_announce: every(Duration::from_secs(30), 1),
         periodic_announce_to_down_members: every(Duration::from_secs(5), 2),
-        periodic_gossip: every(Duration::from_millis(200), 3),
+        periodic_gossip: every(interval * 2 / 3, 3),
     }
 }
 
 impl Core {
-    /// Creates the state for a node.
-    pub(crate) fn new(own: Node, random: SmallRng) -> Self {
+    /// Creates the state for a node that probes another one in each `interval`.
+    pub(crate) fn new(own: Node, interval: Duration, random: SmallRng) -> Self {
         Core {
-            foca: Foca::new(own, config(), random, PostcardCodec),
+            foca: Foca::new(own, config(interval), random, PostcardCodec),
             runtime: AccumulatingRuntime::new(),
             timers: BTreeMap::new(),
             set: 0,
-            links: Links::default(),
+            links: Links::new(interval * 5 / 6),
             repeated: Vec::new(),
         }
     }
@@ -227,6 +225,7 @@ mod tests {
         now: Duration,
         nodes: BTreeMap<SocketAddr, Core>,
         silent: BTreeSet<SocketAddr>,
+        interval: Duration,
     }
 
     fn address(number: u16) -> SocketAddr {
@@ -235,10 +234,15 @@ mod tests {
 
     impl World {
         fn of(count: u16) -> Self {
+            World::probing_every(PROBE_INTERVAL, count)
+        }
+
+        fn probing_every(interval: Duration, count: u16) -> Self {
             let mut world = World {
                 now: Duration::ZERO,
                 nodes: BTreeMap::new(),
                 silent: BTreeSet::new(),
+                interval,
             };
             for number in 1..=count {
                 world.begin(number, 1);
@@ -253,7 +257,7 @@ mod tests {
                 id: format!("n{number}"),
                 life,
             };
-            let mut core = Core::new(own, SmallRng::seed_from_u64(number.into()));
+            let mut core = Core::new(own, self.interval, SmallRng::seed_from_u64(number.into()));
             core.announce(self.now, address(1));
             self.nodes.insert(address(number), core);
         }
@@ -372,7 +376,7 @@ mod tests {
             id: "again".to_owned(),
             life: 0,
         };
-        let mut core = Core::new(own, SmallRng::seed_from_u64(9));
+        let mut core = Core::new(own, PROBE_INTERVAL, SmallRng::seed_from_u64(9));
         core.announce(world.now, address(1));
         // As when they meet over TCP.
         core.learn(world.now, LATEST, world.nodes[&address(1)].state());
@@ -439,5 +443,12 @@ mod tests {
         world.run(Duration::from_secs(2));
         assert_eq!(world.seen(1, 2), Some(Liveness::Alive));
         assert_eq!(world.seen(2, 1), Some(Liveness::Alive));
+    }
+
+    #[test]
+    fn a_longer_interval_gives_a_silent_node_more_time() {
+        let mut world = World::probing_every(Duration::from_secs(2), 3);
+        world.silent.insert(address(2));
+        assert!(world.until(2, Liveness::Down, 20_000) > 6_000);
     }
 }

@@ -31,7 +31,7 @@ pub fn datagram(data: &[u8]) -> bool {
         id: "n1".to_owned(),
         life: 1,
     };
-    let mut core = Core::new(own, SmallRng::seed_from_u64(1));
+    let mut core = Core::new(own, crate::core::PROBE_INTERVAL, SmallRng::seed_from_u64(1));
     if data.len() <= MAX_DATAGRAM - SEAL {
         core.receive(now, LATEST, data);
     }

@@ -23,6 +23,7 @@ mod pending_connections;
 mod serve;
 mod wire;
 
+pub use crate::core::PROBE_INTERVAL;
 pub use keys::Keys;
 pub use member::Liveness;
 pub use serve::{Gossip, Options, PORT};

@@ -9,19 +9,26 @@ use foca::{Header, Message};
 
 use crate::member::Node;
 
-/// How often a probe is repeated until the node itself answers.
-const INTERVAL: Duration = Duration::from_millis(250);
 /// After this many repetitions, the node is unreachable.
 const MAX_REPEATS: u32 = 10;
 
 /// The probes that have no direct answer yet, by the address of their receiver.
-#[derive(Default)]
 pub(crate) struct Links {
     unanswered: BTreeMap<SocketAddr, (Header<Node>, u32)>,
+    /// How often a probe is repeated until the node itself answers.
+    interval: Duration,
     due: Duration,
 }
 
 impl Links {
+    pub(crate) fn new(interval: Duration) -> Links {
+        Links {
+            unanswered: BTreeMap::new(),
+            interval,
+            due: Duration::ZERO,
+        }
+    }
+
     pub(crate) fn sent(&mut self, datagram: &[u8]) {
         if let Some(probe) = header(datagram).filter(|it| matches!(it.message, Message::Ping(_))) {
             let to = probe.dst.address;
@@ -47,7 +54,7 @@ impl Links {
         if now < self.due {
             return probes;
         }
-        self.due = now + INTERVAL;
+        self.due = now + self.interval;
         self.unanswered.retain(|to, (probe, repeats)| {
             let Some(receiver) = current(*to) else {
                 return false;

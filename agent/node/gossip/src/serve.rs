@@ -48,6 +48,8 @@ pub struct Options {
     pub port: u16,
     /// The keys of its cluster.
     pub keys: Keys,
+    /// How often it probes another node. Its timeouts grow in proportion.
+    pub interval: Duration,
 }
 
 /// The running gossip of a node. It stops when this is dropped.
@@ -103,7 +105,7 @@ impl Gossip {
         let random = SmallRng::from_rng(&mut rand::rng());
         let (liveness_tx, liveness) = watch::channel(BTreeMap::new());
         let shared = Arc::new(Shared {
-            core: Mutex::new(Core::new(node, random)),
+            core: Mutex::new(Core::new(node, options.interval, random)),
             begun: Instant::now(),
             ring: Mutex::new(Keyring::new(options.keys)),
             own,
@@ -353,6 +355,7 @@ mod tests {
             address: IpAddr::from([127, 0, 91, number]),
             // Each has an address of its own on the loopback, so that all can have one port.
             port: 27_946,
+            interval: crate::core::PROBE_INTERVAL,
             keys: keys.clone(),
         };
         let (_, seeds) = watch::channel(vec![IpAddr::from([127, 0, 91, 1])]);
@@ -375,7 +378,7 @@ mod tests {
     async fn until(gossip: &Gossip, id: &str, standing: Liveness) {
         let mut liveness = gossip.liveness();
         let seen = liveness.wait_for(|all| all.get(id) == Some(&standing));
-        let seen = timeout(Duration::from_secs(20), seen).await;
+        let seen = timeout(testkit::wait::timeout(), seen).await;
         assert!(
             seen.is_ok(),
             "{id} never was {standing:?}: {:?}",

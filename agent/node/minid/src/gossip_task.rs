@@ -22,7 +22,7 @@ const SEEDS: usize = 16;
 const AVOIDED: Duration = Duration::from_secs(3);
 
 /// Runs gossip while the host is a node and has the key.
-pub(crate) async fn run(member: Member, port: u16) {
+pub(crate) async fn run(member: Member, port: u16, interval: Duration) {
     let mut keys = member.gossip_keys();
     loop {
         // Forget the suspicions of the previous gossip.
@@ -30,14 +30,19 @@ pub(crate) async fn run(member: Member, port: u16) {
         if keys.wait_for(Option::is_some).await.is_err() {
             return;
         }
-        if !take_part(&member, &mut keys, port).await {
+        if !take_part(&member, &mut keys, port, interval).await {
             tokio::time::sleep(AGAIN).await;
         }
     }
 }
 
 /// Returns whether this host has another address now, or no key any more.
-async fn take_part(member: &Member, keys: &mut watch::Receiver<Option<Keys>>, port: u16) -> bool {
+async fn take_part(
+    member: &Member,
+    keys: &mut watch::Receiver<Option<Keys>>,
+    port: u16,
+    interval: Duration,
+) -> bool {
     let Some(key) = keys.borrow_and_update().clone() else {
         return true;
     };
@@ -52,6 +57,7 @@ async fn take_part(member: &Member, keys: &mut watch::Receiver<Option<Keys>>, po
         address,
         port,
         keys: key,
+        interval,
     };
     let gossip = match Gossip::start(options, seen).await {
         Ok(gossip) => gossip,

@@ -7,10 +7,12 @@ use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use clap::{CommandFactory, Parser};
 use dashboard::Access;
 use serde::Deserialize;
+use spec::duration::Span;
 use spec::size::ByteSize;
 use worker::Tunnel;
 
@@ -102,6 +104,10 @@ struct Settings {
     /// limit [default: 100m]
     #[arg(long, value_name = "SIZE")]
     image_bandwidth: Option<String>,
+    /// Probe another node this often, from 100ms to 10s; use more for distant or busy hosts
+    /// [default: 300ms]
+    #[arg(long, env = "MINID_GOSSIP_INTERVAL", value_name = "DURATION")]
+    gossip_interval: Option<String>,
     /// Take a snapshot after this many entries of the managers' log [default: 10000]
     #[arg(long, value_name = "N")]
     snapshot_every: Option<u64>,
@@ -164,6 +170,7 @@ pub(crate) struct Options {
     pub(crate) cluster_port: u16,
     /// Bytes per second; `None` for no limit.
     pub(crate) image_bandwidth: Option<NonZeroU64>,
+    pub(crate) gossip_interval: Duration,
     pub(crate) snapshot_every: Option<u64>,
     pub(crate) metrics_address: Option<SocketAddr>,
     pub(crate) ui: Option<UiOptions>,
@@ -363,6 +370,7 @@ fn complete(flags: Settings, file: Settings) -> Result<Options, String> {
             .or(file.cluster_port)
             .unwrap_or(api::CLUSTER_PORT),
         image_bandwidth: image_bandwidth(flags.image_bandwidth.or(file.image_bandwidth))?,
+        gossip_interval: gossip_interval(flags.gossip_interval.or(file.gossip_interval))?,
         snapshot_every,
         metrics_address: flags.metrics_address.or(file.metrics_address),
         ui,
@@ -403,6 +411,14 @@ fn image_bandwidth(given: Option<String>) -> Result<Option<NonZeroU64>, String> 
         }
         Ok(ByteSize(bytes)) => Ok(NonZeroU64::new(bytes)),
         Err(error) => Err(format!("--image-bandwidth: {error}")),
+    }
+}
+
+fn gossip_interval(given: Option<String>) -> Result<Duration, String> {
+    match given.map(|text| text.parse()) {
+        None => Ok(gossip::PROBE_INTERVAL),
+        Some(Ok(Span(interval))) if (100..=10_000).contains(&interval.as_millis()) => Ok(interval),
+        Some(_) => Err("--gossip-interval must be a time from 100ms to 10s".to_owned()),
     }
 }
 
@@ -528,5 +544,12 @@ mod tests {
                 .expect_err("no value")
                 .contains("KEY=VALUE")
         );
+    }
+
+    #[test]
+    fn the_interval_of_gossip_has_bounds() {
+        let read = |text: &str| gossip_interval(Some(text.to_owned())).ok();
+        assert_eq!(read("1s"), Some(Duration::from_secs(1)));
+        assert_eq!(["0s", "99ms", "11s", "often"].map(read), [None; 4]);
     }
 }
