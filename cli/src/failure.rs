@@ -4,6 +4,7 @@
 use std::error::Error;
 use std::io::{self, IsTerminal};
 
+use engine::docker::moment::InvalidTime;
 use sys::error::chain;
 
 /// Why a verb failed.
@@ -95,6 +96,12 @@ impl From<io::Error> for Failure {
 
 impl From<spec::filter::FilterError> for Failure {
     fn from(error: spec::filter::FilterError) -> Self {
+        Failure::of(&error)
+    }
+}
+
+impl From<InvalidTime> for Failure {
+    fn from(error: InvalidTime) -> Self {
         Failure::of(&error)
     }
 }

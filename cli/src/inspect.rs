@@ -75,6 +75,9 @@ pub(crate) fn inspect(args: Args, context: &Context) -> Outcome {
             if args.size && kind == "container" {
                 container::inspect::add_size(&engine, &mut found)?;
             }
+            if kind == "network" {
+                found = network::inspect::completed(context, found);
+            }
             return Ok(found);
         }
         in_cluster(name)?.ok_or_else(|| Failure::new(format!("no such {what}: {name}")))

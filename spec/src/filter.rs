@@ -15,6 +15,9 @@ pub enum FilterError {
     /// The key of a switch, and its value.
     #[error("invalid filter {0}={1}: use true or false")]
     NotBoolean(String, String),
+    /// The key, its value, and the known values.
+    #[error("invalid filter {0}={1}: use one of {2}")]
+    UnknownValue(String, String, String),
 }
 
 /// One filter as typed.
@@ -73,6 +76,15 @@ pub fn switch(filters: &[Filter], key: &str) -> Result<Option<bool>, FilterError
         other => Err(FilterError::NotBoolean(key.to_owned(), other.to_owned())),
     };
     only(filters, &[key])?.map(parse).transpose()
+}
+
+/// Fails if a filter with this key has a value that is not `known`.
+pub fn check_values(filters: &[Filter], key: &str, known: &[&str]) -> Result<(), FilterError> {
+    let is_unknown = |it: &&Filter| it.key == key && !known.contains(&it.value.as_str());
+    match filters.iter().find(is_unknown).cloned() {
+        Some(Filter { key, value }) => Err(FilterError::UnknownValue(key, value, known.join(", "))),
+        None => Ok(()),
+    }
 }
 
 /// Whether an object matches. One filter of each key must match, but all filters for labels.

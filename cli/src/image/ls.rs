@@ -1,6 +1,7 @@
 //! `minictl images`: lists the images in the store, or those of the cluster.
 
 use api::v1::ImageView;
+use engine::docker::image::{FILTERS, matching};
 use engine::{ImageSummary, matches_reference};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -10,7 +11,7 @@ use crate::cluster_images;
 use crate::container::view::moment;
 use crate::context::Context;
 use crate::failure::{Outcome, print};
-use crate::output::filter;
+use crate::output::filter::{self, Filter};
 use crate::output::format::{Columns, listing};
 use crate::output::{age, short_id};
 use crate::remote::Client;
@@ -37,7 +38,8 @@ pub(crate) struct Args {
     /// Format the output: table, json, or a template such as '{{.ID}} {{.Repository}}'
     #[arg(long, value_name = "FORMAT")]
     format: Option<String>,
-    /// Show only images that match: dangling=true|false or reference=NAME
+    /// Show only images that match: reference=NAME, dangling=true|false, label=KEY[=VALUE],
+    /// before=IMAGE, since=IMAGE or until=TIME|AGE; with --cluster, only reference
     #[arg(short, long = "filter", value_name = "FILTER")]
     filters: Vec<String>,
     /// Show only images of this repository or reference
@@ -88,29 +90,34 @@ const OF_CLUSTER: Columns = Columns {
 
 /// Prints a row for each name of each image.
 pub(crate) fn list(args: Args, context: &Context) -> Outcome {
-    let filters = filter::parse_all(&args.filters, &["dangling", "reference"])?;
+    let known = if args.cluster {
+        &["reference"]
+    } else {
+        FILTERS
+    };
+    let mut filters = filter::parse_all(&args.filters, known)?;
+    if let Some(pattern) = &args.reference {
+        filters.push(Filter::new("reference", pattern, known)?);
+    }
     let now = Timestamp::now();
-    let mut rows: Vec<Value> = if args.cluster {
+    let rows: Vec<Value> = if args.cluster {
+        let is_named = |row: &Value| {
+            let name = |field: &str| row[field].as_str().unwrap_or_default();
+            filter::passes(&filters, |_, pattern| {
+                matches_reference(name("Repository"), name("Tag"), pattern)
+            })
+        };
         let images = cluster_images::list(&Client::of(context)?, "")?.into_iter();
         images
             .map(|image| cluster_row(image, args.no_trunc, now))
+            .filter(is_named)
             .collect()
     } else {
-        let images = context.engine()?.images()?.into_iter();
+        let images = matching(&context.engine()?, &filters)?.into_iter();
         images
             .flat_map(|image| rows(&image, args.no_trunc, now))
             .collect()
     };
-    rows.retain(|row| {
-        let name = |field: &str| row[field].as_str().unwrap_or_default();
-        let matches = |pattern: &str| matches_reference(name("Repository"), name("Tag"), pattern);
-        let dangling = name("Repository") == NONE;
-        args.reference.as_deref().is_none_or(matches)
-            && filter::passes(&filters, |key, value| match key {
-                "dangling" => value == dangling.to_string(),
-                _ => matches(value),
-            })
-    });
     if args.quiet && args.format.is_none() {
         let mut ids: Vec<&str> = rows.iter().filter_map(|row| row["ID"].as_str()).collect();
         ids.dedup();

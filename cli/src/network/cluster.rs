@@ -11,10 +11,8 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::members;
-use crate::container::view::moment;
 use crate::context::Context;
 use crate::failure::{Failure, print_error};
-use crate::output::{joined, short_id};
 use crate::remote::{hint, once};
 
 /// All networks; `None` if there is no manager. An error of this host's manager is only printed,
@@ -39,12 +37,7 @@ pub(super) fn all(context: &Context) -> Result<Option<Vec<Network>>, Failure> {
 /// Finds a network by name or id; `None` if it doesn't exist.
 pub(crate) fn find(context: &Context, name: &str) -> Option<Result<Value, Failure>> {
     let found = once(context, async |control| get(control, name).await)?;
-    Some(found.map(|reply| {
-        let mut shown = reply.network.as_ref().map_or(Value::Null, object);
-        shown["Peers"] = members::peers(&reply);
-        shown["Services"] = members::services(&reply);
-        shown
-    }))
+    Some(found.map(|reply| object(&reply)))
 }
 
 async fn get(mut control: ControlClient<Channel>, name: &str) -> Result<NetworkReply, Status> {
@@ -119,28 +112,16 @@ pub(crate) fn prune(
 }
 
 /// In the shape of `network inspect`.
-fn object(network: &Network) -> Value {
+fn object(reply: &NetworkReply) -> Value {
+    let network = reply.network.clone().unwrap_or_default();
     let extra = json!({
         "Encrypted": network.spec.encrypted,
         "StackID": network.stack_id,
         "Trouble": network.trouble,
+        "Peers": members::peers(reply),
+        "Services": members::services(reply),
     });
-    extended(docker_objects::network::show(network, None), extra)
-}
-
-/// In the shape of a row of `network ls`.
-pub(super) fn row(network: &Network, full: bool) -> Value {
-    let created = jiff::Timestamp::from_millisecond(network.meta.created_ms).unwrap_or_default();
-    json!({
-        "ID": short_id(&network.id, full),
-        "Name": network.spec.name,
-        "Driver": "overlay",
-        "Scope": "swarm",
-        "Internal": network.spec.internal.to_string(),
-        "Labels": joined(&network.spec.labels),
-        "CreatedAt": moment(created),
-        "Subnet": network.subnet,
-    })
+    extended(docker_objects::network::show_with_peers(reply, None), extra)
 }
 
 #[cfg(test)]
@@ -173,13 +154,16 @@ mod tests {
             subnet: "10.0.1.0/24".to_owned(),
             ..Network::default()
         };
-        let row = row(&network, false);
+        let object = object(&NetworkReply {
+            network: Some(network),
+            ..NetworkReply::default()
+        });
+        let row = crate::network::ls::row(&object, false);
         assert_eq!(
             (&row["Driver"], &row["Scope"]),
             (&json!("overlay"), &json!("swarm"))
         );
         assert_eq!(row["ID"], "0123456789ab");
-        let object = object(&network);
         assert_eq!(object["IPAM"]["Config"][0]["Subnet"], "10.0.1.0/24");
     }
 }

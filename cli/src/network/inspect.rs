@@ -1,14 +1,14 @@
 //! `minictl network inspect`.
 
-use std::collections::BTreeMap;
-
-use engine::{Driver, Endpoint, Engine, ErrorKind, Network};
+use docker_objects::object::extended;
+use engine::docker::network::{describe, describe_predefined};
+use engine::{Engine, ErrorKind};
 use serde_json::{Value, json};
 
 use crate::container::inspect::several;
 use crate::context::Context;
 use crate::failure::Outcome;
-use crate::network::{cluster, predefined};
+use crate::network::cluster;
 use crate::remote::not_in_cluster;
 
 /// Show details of networks
@@ -38,11 +38,7 @@ pub(crate) fn inspect(args: Args, context: &Context) -> Outcome {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 cluster::find(context, name).unwrap_or_else(|| Err(error.into()))
             }
-            Ok(here) if here["Scope"] == "swarm" => {
-                let whole = cluster::find(context, name).and_then(Result::ok);
-                Ok(whole.map_or_else(|| here.clone(), |whole| joined(whole, &here)))
-            }
-            found => Ok(found?),
+            found => Ok(completed(context, found?)),
         },
     )
 }
@@ -50,49 +46,23 @@ pub(crate) fn inspect(args: Args, context: &Context) -> Outcome {
 /// The network of this host of this name, in Docker's shape.
 pub(crate) fn object_of(engine: &Engine, name: &str) -> Result<Value, engine::Error> {
     if let Some(network) = engine::predefined::find(name) {
-        return Ok(predefined::object(network));
+        return Ok(describe_predefined(network));
     }
     let network = engine.network(name)?;
-    let mut connected: BTreeMap<String, Value> = BTreeMap::new();
-    for container in engine.containers(false)? {
-        for endpoint in container
-            .endpoints
-            .iter()
-            .filter(|endpoint| endpoint.network_id == network.id)
-        {
-            let object = json!({
-                "Name": container.name(),
-                "EndpointID": endpoint.id,
-                "IPv4Address": format!("{}/{}", endpoint.ip, endpoint.prefix_len),
-                "IPv6Address": ipv6(endpoint),
-                "MacAddress": endpoint.mac,
-            });
-            connected.insert(container.id().to_owned(), object);
-        }
-    }
-    Ok(json!({
-        "Name": network.name,
-        "Id": network.id,
-        "Created": network.created,
-        "Scope": scope(&network),
-        "Driver": network.driver.to_string(),
-        "Internal": network.internal,
-        "Attachable": network.attachable,
-        "IPAM": { "Driver": "default", "Config": config(&network) },
-        "Bridge": network.bridge,
-        "MTU": network.mtu,
-        "Labels": network.labels,
-        "Options": network.options,
-        "Containers": connected,
-    }))
+    let extra = json!({ "Bridge": network.bridge, "MTU": network.mtu });
+    Ok(extended(
+        describe(&network, &engine.containers(false)?),
+        extra,
+    ))
 }
 
-/// The IPv6 address with the prefix length of the network; empty if there is none.
-fn ipv6(endpoint: &Endpoint) -> String {
-    let ipv6 = endpoint
-        .ipv6
-        .map(|ipv6| format!("{ipv6}/{}", 96 + endpoint.prefix_len));
-    ipv6.unwrap_or_default()
+/// The whole network, if `here` is this host's part of one of the cluster and a manager answers.
+pub(crate) fn completed(context: &Context, here: Value) -> Value {
+    let name = here["Name"].as_str().filter(|_| here["Scope"] == "swarm");
+    match name.and_then(|name| cluster::find(context, name)) {
+        Some(Ok(whole)) => joined(whole, &here),
+        _ => here,
+    }
 }
 
 /// A network of the cluster, with what this host has of it.
@@ -101,22 +71,6 @@ fn joined(mut whole: Value, here: &Value) -> Value {
         whole[word] = here[word].clone();
     }
     whole
-}
-
-/// The local subnets of the network. A network of the cluster has slices on this host.
-fn config(network: &Network) -> Vec<Value> {
-    let ranges = network.ranges().into_iter();
-    ranges
-        .map(|(range, gateway)| json!({ "Subnet": range.to_string(), "Gateway": gateway }))
-        .collect()
-}
-
-/// The scope of the network: this host or the cluster.
-pub(super) fn scope(network: &Network) -> &'static str {
-    match network.driver {
-        Driver::Bridge => "local",
-        Driver::Overlay => "swarm",
-    }
 }
 
 #[cfg(test)]

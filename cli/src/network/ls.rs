@@ -1,16 +1,16 @@
 //! `minictl network ls`: lists the networks of this host, and those of the cluster if there is a
 //! manager.
 
-use engine::docker::filter::name_matches;
-use engine::{CLUSTER_NETWORK_LABEL, Network};
+use std::collections::BTreeMap;
+
+use docker_objects::network::replace_parts;
+use engine::docker::network::{FILTERS, of_host, retain};
 use serde_json::{Value, json};
 
 use crate::container::view::moment;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print, print_error, warn};
 use crate::network::cluster;
-use crate::network::inspect::scope;
-use crate::network::predefined;
 use crate::output::filter;
 use crate::output::format::{Columns, listing};
 use crate::output::{joined, short_id};
@@ -28,7 +28,8 @@ pub(crate) struct Args {
     /// Format the output: table, json, or a template such as '{{.Name}}'
     #[arg(long, value_name = "FORMAT")]
     format: Option<String>,
-    /// Show only networks that match: name, id, label, driver or scope
+    /// Show only networks that match: name, id, label, driver, scope, type=builtin|custom or
+    /// dangling=true|false
     #[arg(short, long = "filter", value_name = "FILTER")]
     filters: Vec<String>,
 }
@@ -39,6 +40,8 @@ const COLUMNS: Columns = Columns {
         ("Name", "NAME"),
         ("Driver", "DRIVER"),
         ("Scope", "SCOPE"),
+        ("IPv4", "IPV4"),
+        ("IPv6", "IPV6"),
         ("Internal", "INTERNAL"),
         ("Labels", "LABELS"),
         ("CreatedAt", "CREATED AT"),
@@ -48,11 +51,11 @@ const COLUMNS: Columns = Columns {
 };
 
 pub(crate) fn list(args: Args, context: &Context) -> Outcome {
-    let filters = filter::parse_all(&args.filters, &["name", "id", "label", "driver", "scope"])?;
+    let filters = filter::parse_all(&args.filters, FILTERS)?;
     let mut networks = Vec::new();
     if context.is_local() {
         let engine = context.engine()?;
-        networks = engine.networks()?;
+        networks = of_host(&engine, &filters)?;
         for error in engine.damaged_networks()? {
             Failure::from(error).report();
         }
@@ -61,45 +64,12 @@ pub(crate) fn list(args: Args, context: &Context) -> Outcome {
     if !context.is_local() {
         warn("only the networks of the cluster are listed, not those of the other host itself");
     }
-    // The cluster lists its own networks: one may have been removed a moment ago.
-    let is_shown = |network: &&Network| {
-        of_cluster.is_none() || !network.labels.contains_key(CLUSTER_NETWORK_LABEL)
-    };
-    let mut rows: Vec<Value> = networks
-        .iter()
-        .filter(is_shown)
-        .map(|network| row(network, args.no_trunc))
-        .collect();
-    rows.extend(
-        engine::predefined::ALL
-            .iter()
-            .filter(|_| context.is_local())
-            .map(|network| predefined::row(network, short_id(network.id, args.no_trunc))),
-    );
-    let of_cluster = of_cluster.iter().flatten();
-    rows.extend(
-        of_cluster
-            .clone()
-            .map(|network| cluster::row(network, args.no_trunc)),
-    );
-    rows.sort_by(|a, b| text(a, "Name").cmp(text(b, "Name")));
-    rows.retain(|row| {
-        let id = text(row, "ID");
-        let local = networks.iter().find(|network| network.id.starts_with(id));
-        let shared = of_cluster
-            .clone()
-            .find(|network| network.id.starts_with(id));
-        let labels = local
-            .map(|network| &network.labels)
-            .or(shared.map(|network| &network.spec.labels));
-        filter::passes(&filters, |key, value| match key {
-            "name" => name_matches(text(row, "Name"), value),
-            "id" => id.starts_with(short_id(value, args.no_trunc)),
-            "driver" => text(row, "Driver") == value,
-            "scope" => text(row, "Scope") == value,
-            _ => labels.is_some_and(|labels| filter::has_label(labels, value)),
-        })
-    });
+    if let Some(of_cluster) = &of_cluster {
+        replace_parts(&mut networks, of_cluster);
+    }
+    retain(&mut networks, &filters)?;
+    networks.sort_by(|a, b| text(a, "Name").cmp(text(b, "Name")));
+    let rows: Vec<Value> = networks.iter().map(|it| row(it, args.no_trunc)).collect();
     if args.quiet && args.format.is_none() {
         print(
             &rows
@@ -111,7 +81,11 @@ pub(crate) fn list(args: Args, context: &Context) -> Outcome {
     }
     print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
     if args.format.is_none() && filters.is_empty() {
-        for network in of_cluster.filter(|network| !network.trouble.is_empty()) {
+        for network in of_cluster
+            .iter()
+            .flatten()
+            .filter(|network| !network.trouble.is_empty())
+        {
             let name = &network.spec.name;
             print_error(&format!("warning: network {name}: {}", network.trouble));
         }
@@ -119,16 +93,21 @@ pub(crate) fn list(args: Args, context: &Context) -> Outcome {
     Ok(0)
 }
 
-fn row(network: &Network, full: bool) -> Value {
+/// The row of a network in Docker's JSON.
+pub(super) fn row(network: &Value, full: bool) -> Value {
+    let labels: BTreeMap<String, String> =
+        serde_json::from_value(network["Labels"].clone()).unwrap_or_default();
     json!({
-        "ID": short_id(&network.id, full),
-        "Name": network.name,
-        "Driver": network.driver.to_string(),
-        "Scope": scope(network),
-        "Internal": network.internal.to_string(),
-        "Labels": joined(&network.labels),
-        "CreatedAt": moment(network.created),
-        "Subnet": network.subnet.to_string(),
+        "ID": short_id(text(network, "Id"), full),
+        "Name": network["Name"],
+        "Driver": network["Driver"],
+        "Scope": network["Scope"],
+        "IPv4": network["EnableIPv4"].to_string(),
+        "IPv6": network["EnableIPv6"].to_string(),
+        "Internal": network["Internal"].to_string(),
+        "Labels": joined(&labels),
+        "CreatedAt": moment(text(network, "Created").parse().unwrap_or_default()),
+        "Subnet": text(&network["IPAM"]["Config"][0], "Subnet"),
     })
 }
 

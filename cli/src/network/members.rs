@@ -6,14 +6,12 @@ use serde_json::{Map, Value, json};
 
 use crate::service::spec::port;
 
-/// The nodes, by number.
+/// What Docker does not show of the nodes.
 pub(super) fn peers(reply: &NetworkReply) -> Value {
     let peers = reply.peers.iter().filter_map(|shown| {
         let peer = shown.peer.as_ref()?;
         Some(json!({
-            "Name": peer.hostname,
             "ID": peer.node_id,
-            "IP": peer.address,
             "Number": peer.number,
             "Subnets": shown.slices,
         }))
@@ -135,9 +133,7 @@ mod tests {
         assert_eq!(
             peers(&reply),
             json!([{
-                "Name": "asburn",
                 "ID": "n",
-                "IP": "192.0.2.3",
                 "Number": 3,
                 "Subnets": ["10.0.0.240/28"],
             }])

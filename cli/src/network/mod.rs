@@ -7,7 +7,6 @@ pub(crate) mod disconnect;
 pub(crate) mod inspect;
 pub(crate) mod ls;
 mod members;
-pub(crate) mod predefined;
 pub(crate) mod prune;
 pub(crate) mod rm;
 

@@ -7,8 +7,7 @@ use spec::units::decimal;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
 use crate::network::cluster;
-use crate::output::age::parse_moment;
-use crate::output::filter::{self, Filter};
+use crate::output::filter;
 use crate::terminal::confirmed;
 
 /// Remove unused data
@@ -66,19 +65,9 @@ pub(crate) fn prune(args: Args, context: &Context) -> Outcome {
 pub(crate) fn conditions(
     filters: &[String],
     now: Timestamp,
-) -> Result<Vec<PruneCondition>, String> {
-    conditions_of(
-        &filter::parse_all(filters, &["until", "label", "label!"])?,
-        now,
-    )
-}
-
-/// The same for filters whose keys the caller has checked.
-pub(crate) fn conditions_of(
-    filters: &[Filter],
-    now: Timestamp,
-) -> Result<Vec<PruneCondition>, String> {
-    PruneCondition::parse_all(filters, |text| parse_moment(text, now))
+) -> engine::Result<Vec<PruneCondition>> {
+    let filters = filter::parse_all(filters, &["until", "label", "label!"])?;
+    PruneCondition::parse_all(&filters, now)
 }
 
 /// Asks for confirmation unless `force` is set, removes the objects, and prints what was removed.

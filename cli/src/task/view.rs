@@ -40,7 +40,7 @@ const COLUMNS: Columns = Columns {
         "Ports",
     ],
 };
-const FILTERS: &[&str] = &["id", "name", "node", "desired-state"];
+const FILTERS: &[&str] = &["id", "name", "node", "service", "desired-state", "runtime"];
 /// Characters of an error that a table shows.
 const ERROR_WIDTH: usize = 60;
 
@@ -56,8 +56,8 @@ pub(crate) struct ListingArgs {
     /// Show IDs instead of names of nodes
     #[arg(long)]
     no_resolve: bool,
-    /// Show only tasks that match: id, name, node or desired-state (running, ready, shutdown,
-    /// accepted)
+    /// Show only tasks that match: id, name, node, service, runtime or desired-state (running,
+    /// ready, shutdown, accepted)
     #[arg(short, long = "filter", value_name = "KEY=VALUE")]
     filters: Vec<String>,
     /// Format the output: table, json, or a template such as '{{.Name}}'
@@ -134,6 +134,7 @@ fn fits(filters: &[Filter], view: &TaskView) -> bool {
     let task = task(view);
     passes(filters, |key, value| match key {
         "node" => view.node_name == value || task.node_id.starts_with(value),
+        "service" => view.service_name == value || task.service_id.starts_with(value),
         _ => matches(&task, view, key, value),
     })
 }

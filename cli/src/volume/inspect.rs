@@ -30,14 +30,7 @@ pub(crate) fn inspect(args: Args, context: &Context) -> Outcome {
 /// The volume of this name, in Docker's shape.
 pub(crate) fn object_of(engine: &Engine, name: &str) -> Result<Value, engine::Error> {
     let volume = engine.volume(name)?;
-    Ok(json!({
-        "Name": volume.name,
-        "CreatedAt": volume.created,
-        "Driver": "local",
-        "Labels": volume.labels,
-        "Mountpoint": volume.path,
-        "Options": volume.options,
-        "Scope": "local",
-        "Anonymous": volume.is_anonymous(),
-    }))
+    let mut object = engine::docker::volume::describe(&volume);
+    object["Anonymous"] = json!(volume.is_anonymous());
+    Ok(object)
 }

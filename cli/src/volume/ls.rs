@@ -1,6 +1,7 @@
 //! `minictl volume ls`.
 
 use engine::Volume;
+use engine::docker::volume::{FILTERS, labels, matching};
 use serde_json::{Value, json};
 
 use crate::context::Context;
@@ -19,7 +20,8 @@ pub(crate) struct Args {
     /// Format the output: table, json, or a template such as '{{.Name}}'
     #[arg(long, value_name = "FORMAT")]
     format: Option<String>,
-    /// Show only volumes that match: name or label
+    /// Show only volumes that match: name, label, driver or dangling=true|false (no container
+    /// has it)
     #[arg(short, long = "filter", value_name = "FILTER")]
     filters: Vec<String>,
 }
@@ -36,18 +38,12 @@ const COLUMNS: Columns = Columns {
 };
 
 pub(crate) fn list(args: Args, context: &Context) -> Outcome {
-    let filters = filter::parse_all(&args.filters, &["name", "label"])?;
+    let filters = filter::parse_all(&args.filters, FILTERS)?;
     let engine = context.engine()?;
-    let mut volumes = engine.volumes()?;
+    let volumes = matching(&engine, &filters)?;
     for error in engine.damaged_volumes()? {
         Failure::from(error).report();
     }
-    volumes.retain(|volume| {
-        filter::passes(&filters, |key, value| match key {
-            "name" => volume.name.contains(value),
-            _ => filter::has_label(&volume.labels, value),
-        })
-    });
     if args.quiet && args.format.is_none() {
         print(
             &volumes
@@ -66,7 +62,7 @@ fn row(volume: &Volume) -> Value {
     json!({
         "Driver": "local",
         "Name": volume.name,
-        "Labels": joined(&volume.labels),
+        "Labels": joined(&labels(volume)),
         "Mountpoint": volume.path,
         "Scope": "local",
     })

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome};
 use crate::output::filter;
-use crate::system::prune::{carry_out, conditions_of};
+use crate::system::prune::carry_out;
 
 /// Remove unused anonymous volumes
 #[derive(Debug, clap::Args)]
@@ -35,7 +35,7 @@ pub(crate) fn prune(args: Args, context: &Context) -> Outcome {
     let spec = PruneSpec {
         volumes: true,
         all_volumes: all,
-        conditions: conditions_of(&filters, Timestamp::now())?,
+        conditions: engine::PruneCondition::parse_all(&filters, Timestamp::now())?,
         ..PruneSpec::default()
     };
     let which = if all { "volumes" } else { "anonymous volumes" };

@@ -6,6 +6,7 @@ use std::io;
 use docker_objects::error::Invalid;
 use engine::ErrorKind;
 use http::StatusCode;
+use spec::filter::FilterError;
 
 /// The result of a handler.
 pub(crate) type Result<T, E = ApiError> = std::result::Result<T, E>;
@@ -96,6 +97,12 @@ impl From<builder::Error> for ApiError {
 
 impl From<spec::ParseError> for ApiError {
     fn from(error: spec::ParseError) -> ApiError {
+        ApiError::invalid(error)
+    }
+}
+
+impl From<FilterError> for ApiError {
+    fn from(error: FilterError) -> ApiError {
         ApiError::invalid(error)
     }
 }

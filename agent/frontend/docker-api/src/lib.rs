@@ -31,7 +31,6 @@ mod events;
 mod exec;
 mod exec_table;
 mod fields;
-mod filters;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 mod http;

@@ -1,25 +1,19 @@
 //! `/networks`.
 
-use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use bollard_stubs::models::{NetworkCreateRequest, NetworkDisconnectRequest};
-use engine::docker::filter::name_matches;
-use engine::predefined::{self, Predefined};
-use engine::{Container, Driver, Engine, Network, NetworkSpec, PruneSpec};
+use engine::docker::network::{FILTERS, describe, describe_predefined, of_host, retain};
+use engine::{NetworkSpec, PruneCondition, PruneSpec, predefined};
 use http::{Method, StatusCode};
 use jiff::Timestamp;
-use serde_json::{Map, Value, json};
-use spec::filter::{self, Filter};
+use serde_json::{Value, json};
 
 use crate::cluster::networks as overlay;
 use crate::endpoint;
 use crate::error::{ApiError, Result};
 use crate::fields::Fields;
-use crate::filters::{prune_conditions, switch};
 use crate::http::{Call, Response, Route, response};
-
-const FILTERS: &[&str] = &["dangling", "driver", "id", "label", "name", "scope", "type"];
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![
@@ -35,44 +29,11 @@ pub(crate) fn routes() -> Vec<Route> {
 
 async fn list(call: Call) -> Result<Response> {
     let filters = call.query.filters(FILTERS)?;
-    let dangling = switch(&filters, "dangling")?;
-    let mut networks = call
-        .blocking(move |engine, _| of_host(engine, dangling.is_some()))
-        .await?;
+    let local = call.blocking(move |engine, _| Ok((of_host(engine, &filters)?, filters)));
+    let (mut networks, filters) = local.await?;
     overlay::add_to(&call.state, &mut networks).await;
-    networks.retain(|network| matches(network, &filters, dangling));
+    retain(&mut networks, &filters)?;
     Ok(response::json(&networks))
-}
-
-/// The networks of this host. As in Docker, a list has no containers unless a filter needs them.
-fn of_host(engine: &Engine, with_containers: bool) -> Result<Vec<Value>> {
-    let containers = match with_containers {
-        true => engine.containers(false)?,
-        false => Vec::new(),
-    };
-    let networks = engine.networks()?;
-    let networks = networks
-        .iter()
-        .map(|network| describe(network, &containers));
-    Ok(networks
-        .chain(predefined::ALL.iter().map(describe_predefined))
-        .collect())
-}
-
-fn matches(network: &Value, filters: &[Filter], dangling: Option<bool>) -> bool {
-    let text = |field: &str| network[field].as_str().unwrap_or_default();
-    let is_builtin = matches!(text("Name"), "bridge" | "host" | "none");
-    let labels: BTreeMap<String, String> =
-        serde_json::from_value(network["Labels"].clone()).unwrap_or_default();
-    filter::passes(filters, |key, value| match key {
-        "dangling" => dangling == Some(!is_builtin && network["Containers"] == json!({})),
-        "driver" => text("Driver") == value,
-        "id" => text("Id").starts_with(value),
-        "label" => filter::has_label(&labels, value),
-        "name" => name_matches(text("Name"), value),
-        "scope" => text("Scope") == value,
-        _ => value == if is_builtin { "builtin" } else { "custom" },
-    })
 }
 
 async fn inspect(mut call: Call) -> Result<Response> {
@@ -87,12 +48,11 @@ async fn find(call: &mut Call) -> Result<Value> {
     if let Some(network) = predefined::find(&call.name) {
         // The docker command attaches a service to the ID that it gets here, and services know
         // these networks by name.
-        let id = if wants_swarm {
-            network.name
-        } else {
-            network.id
-        };
-        return Ok(skeleton(network.name, id, network.driver));
+        let mut shown = describe_predefined(network);
+        if wants_swarm {
+            shown["Id"] = json!(network.name);
+        }
+        return Ok(shown);
     }
     let local = call
         .blocking(|engine, name| Ok(describe(&engine.network(name)?, &engine.containers(false)?)));
@@ -190,7 +150,7 @@ async fn prune(call: Call) -> Result<Response> {
     let filters = call.query.filters(&["until", "label", "label!"])?;
     let spec = PruneSpec {
         networks: true,
-        conditions: prune_conditions(&filters, Timestamp::now())?,
+        conditions: PruneCondition::parse_all(&filters, Timestamp::now())?,
         ..PruneSpec::default()
     };
     let report = call
@@ -248,66 +208,4 @@ fn parse<T: FromStr>(field: &str, text: Option<String>) -> Result<Option<T>> {
             .map_err(|_| ApiError::invalid(format!("invalid {field}: {text:?}")))
     };
     text.filter(|text| !text.is_empty()).map(parse).transpose()
-}
-
-fn describe(network: &Network, containers: &[Container]) -> Value {
-    let mut object = skeleton(&network.name, &network.id, &network.driver.to_string());
-    let range = |(subnet, gateway)| json!({ "Subnet": subnet, "Gateway": gateway });
-    object["IPAM"]["Config"] = network.ranges().into_iter().map(range).collect();
-    if network.driver == Driver::Overlay {
-        object["Scope"] = json!("swarm");
-    }
-    object["Created"] = json!(network.created);
-    object["EnableIPv6"] = json!(network.ipv6.is_some());
-    object["Internal"] = json!(network.internal);
-    object["Attachable"] = json!(network.attachable);
-    object["Options"] = json!(network.options);
-    object["Labels"] = json!(network.labels);
-    object["Containers"] = Value::Object(members(network, containers));
-    object
-}
-
-fn members(network: &Network, containers: &[Container]) -> Map<String, Value> {
-    let member = |container: &Container| {
-        let mut endpoints = container.endpoints.iter();
-        let endpoint = endpoints.find(|endpoint| endpoint.network_id == network.id)?;
-        let ipv6 = endpoint
-            .ipv6
-            .map(|ip| format!("{ip}/{}", 96 + endpoint.prefix_len));
-        let member = json!({
-            "Name": container.name(),
-            "EndpointID": endpoint.id,
-            "MacAddress": endpoint.mac,
-            "IPv4Address": format!("{}/{}", endpoint.ip, endpoint.prefix_len),
-            "IPv6Address": ipv6.unwrap_or_default(),
-        });
-        Some((container.id().to_owned(), member))
-    };
-    containers.iter().filter_map(member).collect()
-}
-
-fn describe_predefined(network: &Predefined) -> Value {
-    skeleton(network.name, network.id, network.driver)
-}
-
-/// A local network without addresses, options and containers.
-fn skeleton(name: &str, id: &str, driver: &str) -> Value {
-    json!({
-        "Name": name,
-        "Id": id,
-        "Created": Timestamp::UNIX_EPOCH,
-        "Scope": "local",
-        "Driver": driver,
-        "EnableIPv4": true,
-        "EnableIPv6": false,
-        "IPAM": { "Driver": "default", "Options": null, "Config": [] },
-        "Internal": false,
-        "Attachable": false,
-        "Ingress": false,
-        "ConfigFrom": { "Network": "" },
-        "ConfigOnly": false,
-        "Containers": {},
-        "Options": {},
-        "Labels": {},
-    })
 }

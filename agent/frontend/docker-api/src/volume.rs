@@ -1,16 +1,15 @@
 //! `/volumes`.
 
-use engine::docker::filter::name_matches;
-use engine::{Container, MountKind, PruneSpec, Volume};
+use engine::docker::volume::{FILTERS, describe, matching};
+use engine::{PruneCondition, PruneSpec};
 use http::Method;
 use jiff::Timestamp;
-use serde_json::{Value, json};
-use spec::filter;
+use serde_json::json;
+use spec::filter::switch;
 use spec::volume::{VolumeOptions, VolumeSpec};
 
 use crate::error::{ApiError, Result};
 use crate::fields::Fields;
-use crate::filters::{prune_conditions, switch};
 use crate::http::{ApiVersion, Call, Response, Route, response};
 
 pub(crate) fn routes() -> Vec<Route> {
@@ -24,24 +23,9 @@ pub(crate) fn routes() -> Vec<Route> {
 }
 
 async fn list(call: Call) -> Result<Response> {
-    let filters = call
-        .query
-        .filters(&["dangling", "driver", "label", "name"])?;
-    let dangling = switch(&filters, "dangling")?;
+    let filters = call.query.filters(FILTERS)?;
     let list = call.blocking(move |engine, _| {
-        let containers = match dangling {
-            Some(_) => engine.containers(true)?,
-            None => Vec::new(),
-        };
-        let mut volumes = engine.volumes()?;
-        volumes.retain(|volume| {
-            filter::passes(&filters, |key, value| match key {
-                "dangling" => dangling == Some(users(volume, &containers) == 0),
-                "driver" => value == "local",
-                "label" => filter::has_label(&volume.labels, value),
-                _ => name_matches(&volume.name, value),
-            })
-        });
+        let volumes = matching(engine, &filters)?;
         let warnings = engine
             .damaged_volumes()?
             .iter()
@@ -85,7 +69,7 @@ async fn prune(call: Call) -> Result<Response> {
         volumes: true,
         // Older clients have told their users that named volumes are removed too.
         all_volumes: switch(&filters, "all")?.unwrap_or(call.version < ApiVersion(42)),
-        conditions: prune_conditions(&filters, Timestamp::now())?,
+        conditions: PruneCondition::parse_all(&filters, Timestamp::now())?,
         ..PruneSpec::default()
     };
     let report = call
@@ -93,29 +77,4 @@ async fn prune(call: Call) -> Result<Response> {
         .await?;
     let report = json!({ "VolumesDeleted": report.volumes, "SpaceReclaimed": report.space });
     Ok(response::json(&report))
-}
-
-pub(crate) fn describe(volume: &Volume) -> Value {
-    let mut labels = volume.labels.clone();
-    if volume.anonymous_of.is_some() {
-        labels.insert(Volume::ANONYMOUS_LABEL.to_owned(), String::new());
-    }
-    json!({
-        "Name": volume.name,
-        "Driver": "local",
-        "Scope": "local",
-        "Mountpoint": volume.path,
-        "CreatedAt": format!("{:.0}", volume.created),
-        "Labels": labels,
-        "Options": volume.options,
-    })
-}
-
-/// How many of `containers` mount the volume.
-pub(crate) fn users(volume: &Volume, containers: &[Container]) -> usize {
-    let uses = |container: &&Container| {
-        let mut kinds = container.record.mounts.iter().map(|mount| &mount.kind);
-        kinds.any(|kind| matches!(kind, MountKind::Volume { name, .. } if *name == volume.name))
-    };
-    containers.iter().filter(uses).count()
 }

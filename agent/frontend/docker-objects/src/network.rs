@@ -1,5 +1,6 @@
 //! Networks of the cluster.
 
+use api::v1::NetworkReply;
 use bollard_stubs::models::NetworkCreateRequest;
 use model::network::INGRESS;
 use model::{Network, NetworkSpec};
@@ -93,6 +94,30 @@ pub fn show(network: &Network, part: Option<&Value>) -> Value {
         "Options": options,
         "Labels": spec.labels,
     })
+}
+
+/// The same with the nodes that have a part of it, as `network inspect` shows it.
+pub fn show_with_peers(reply: &NetworkReply, part: Option<&Value>) -> Value {
+    let mut shown = show(&reply.network.clone().unwrap_or_default(), part);
+    let peers = reply.peers.iter().filter_map(|peer| peer.peer.as_ref());
+    shown["Peers"] = peers
+        .map(|peer| json!({ "Name": peer.hostname, "IP": peer.address }))
+        .collect();
+    shown
+}
+
+/// Puts the cluster's networks in place of a host's parts of them. The part of a network that was
+/// removed a moment ago is left out.
+pub fn replace_parts(of_host: &mut Vec<Value>, of_cluster: &[Network]) {
+    let parts: Vec<Value> = of_host
+        .extract_if(.., |it| it["Scope"] == "swarm")
+        .collect();
+    of_host.extend(of_cluster.iter().map(|network| {
+        show(
+            network,
+            parts.iter().find(|it| it["Name"] == network.spec.name),
+        )
+    }));
 }
 
 /// A network as part of a task.

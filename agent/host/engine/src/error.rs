@@ -38,6 +38,12 @@ pub enum Error {
     /// A value that a person typed.
     #[error(transparent)]
     Parse(#[from] ParseError),
+    /// A filter can't be used.
+    #[error(transparent)]
+    Filter(#[from] spec::filter::FilterError),
+    /// A time can't be read.
+    #[error(transparent)]
+    Time(#[from] crate::docker::moment::InvalidTime),
     /// No such container, volume, ...
     #[error("no such {what}: {name}")]
     NotFound {
@@ -198,7 +204,11 @@ impl Error {
     /// The error's kind.
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Error::Parse(_) | Error::Ambiguous { .. } | Error::Invalid(_) => ErrorKind::Invalid,
+            Error::Parse(_)
+            | Error::Filter(_)
+            | Error::Time(_)
+            | Error::Ambiguous { .. }
+            | Error::Invalid(_) => ErrorKind::Invalid,
             Error::NotFound { .. } => ErrorKind::NotFound,
             Error::NameTaken { .. } | Error::State { .. } => ErrorKind::Conflict,
             Error::Refused(_) => ErrorKind::Refused,

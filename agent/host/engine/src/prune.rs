@@ -9,6 +9,7 @@ use spec::network::NetworkAttach;
 
 use crate::container::Status;
 use crate::container::records;
+use crate::docker::moment::parse_moment;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::{Event, EventKind};
@@ -56,24 +57,22 @@ pub enum PruneCondition {
 }
 
 impl PruneCondition {
-    /// Reads the filters `until`, `label` and `label!`, and skips others. `moment` reads a time.
+    /// Reads the filters `until`, `label` and `label!`, and skips others. Ages count back from
+    /// `now`.
     ///
     /// # Errors
     /// A filter is in doubt. A label without a key usually comes from a variable that is not set.
-    pub fn parse_all(
-        filters: &[Filter],
-        moment: impl Fn(&str) -> Result<Timestamp, String>,
-    ) -> Result<Vec<Self>, String> {
+    pub fn parse_all(filters: &[Filter], now: Timestamp) -> Result<Vec<Self>> {
         let until = spec::filter::only(filters, &["until"])?
-            .map(moment)
+            .map(|text| parse_moment(text, now))
             .transpose()?;
         let mut conditions = Vec::from_iter(until.map(Self::CreatedBefore));
         for Filter { key, value } in filters {
             conditions.push(match key.as_str() {
                 "label" | "label!" if value.is_empty() || value.starts_with('=') => {
-                    return Err(format!(
+                    return Err(Error::Invalid(format!(
                         "invalid filter {key}={value}: use {key}=KEY or {key}=KEY=VALUE"
-                    ));
+                    )));
                 }
                 "label" => Self::HasLabel(value.clone()),
                 "label!" => Self::LacksLabel(value.clone()),

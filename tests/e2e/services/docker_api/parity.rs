@@ -1,4 +1,4 @@
-//! `minictl` and `docker` show the same objects of a cluster, and filter them alike.
+//! `minictl` and `docker` show the same objects, and filter them alike.
 
 use serde_json::{Value, json};
 use tests::cluster_registry::BUSYBOX;
@@ -6,7 +6,7 @@ use tests::docker_socket::DockerSocket;
 
 use crate::kit::cluster;
 
-/// The type of an object, the command that lists it, columns, and filters besides `id`.
+/// The type of an object, the command that lists it, columns, and filters. The test adds `id`.
 const LISTS: &[[&str; 4]] = &[
     [
         "service",
@@ -18,7 +18,7 @@ const LISTS: &[[&str; 4]] = &[
         "task",
         "service ps web",
         "ID Name Node DesiredState",
-        "name=web.1 name=web.1. name=eb node=node1 desired-state=running desired-state=shutdown",
+        "name=web.1 name=web.1. name=eb node=node1 desired-state=running desired-state=shutdown runtime=container",
     ],
     [
         "node",
@@ -30,9 +30,27 @@ const LISTS: &[[&str; 4]] = &[
     ["config", "config ls", "ID Name Labels", FILE_FILTERS],
     [
         "network",
-        "network ls -f driver=overlay",
-        "ID Name Driver Scope",
-        "name=ack name=^b label=a=b label=c scope=swarm scope=local",
+        "network ls",
+        "ID Name Driver Scope IPv6 Internal Labels",
+        "name=ack name=^b label=a=b label=c scope=swarm scope=local driver=overlay type=builtin type=custom dangling=true dangling=0",
+    ],
+    [
+        "volume",
+        "volume ls",
+        "Name Driver Scope Mountpoint Labels",
+        "name=^da name=ed label=a=b label=com.docker.volume.anonymous driver=local driver=nfs dangling=true dangling=false",
+    ],
+    [
+        "image",
+        "image ls",
+        "Repository Tag Size",
+        "reference=copy reference=c*:2 reference=none label=a=b label=c dangling=true dangling=false before=copy:1 since=copy:1 until=1",
+    ],
+    [
+        "container",
+        "container ls -a",
+        "ID Names State Ports Networks",
+        "name=^pl label=a=b status=running status=created exited=0 health=none ancestor=copy:1 network=own volume=data before=idle since=plain expose=80 publish=8081 is-task=true is-task=false",
     ],
 ];
 const FILE_FILTERS: &str = "name=k name=ey names=k names=key label=a=b label=c";
@@ -55,13 +73,23 @@ fn minictl_shows_what_docker_shows() {
          --update-monitor 100ms {BUSYBOX} sleep 1000"
     );
     minictl(&create).ok();
+    minictl("network create --label a=b own").ok();
+    minictl("network create --internal unused").ok();
+    minictl("volume create --label a=b unused").ok();
+    let options = "--name plain --init --label a=b --network own -v data:/data -v /more -p 8081:80";
+    minictl(&format!("run -d {options} {BUSYBOX} sleep 1000")).ok();
+    minictl("commit -c 'LABEL a=b' plain copy:1").ok();
+    minictl("tag copy:1 copy:2").ok();
+    minictl("create --name idle copy:1 true").ok();
 
     // Repeats both commands if the object changes between them.
     let both = |words: &str| {
         cluster.eventually(words, || {
             let before = socket.docker(words).ok();
             let ours = minictl(words);
-            (socket.docker(words).stdout == before.stdout).then_some((before, ours))
+            let is_stable =
+                ours.stdout == before.stdout || socket.docker(words).stdout == before.stdout;
+            is_stable.then_some((before, ours))
         })
     };
     let mut differences = Vec::new();
@@ -82,7 +110,10 @@ fn minictl_shows_what_docker_shows() {
         }
         let columns = columns.replace(' ', "}},{{.");
         let list = format!("{list} --format {{{{.{columns}}}}}");
-        let filters = format!("{filters} id={} id=none", &ids[0][..6]);
+        let mut filters = filters.to_string();
+        if !matches!(*kind, "volume" | "image") {
+            filters += &format!(" id={} id=none", &ids[0][..6]);
+        }
         commands.extend(filters.split(' ').map(|it| format!("{list} -f {it}")));
         commands.push(list);
     }
@@ -93,6 +124,7 @@ fn minictl_shows_what_docker_shows() {
         }
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
+    minictl("rm -fv plain idle").ok();
 }
 
 /// Adds each value of `docker` that is different in `ours`.

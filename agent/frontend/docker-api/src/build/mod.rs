@@ -7,12 +7,12 @@ use std::fs::File;
 use std::io;
 
 use builder::{PruneSpec, Source};
+use engine::docker::moment::parse_moment;
 use http::Method;
 use jiff::Timestamp;
 use serde_json::json;
 
 use crate::error::{ApiError, Result};
-use crate::filters::moment;
 use crate::http::{Call, Response, Route, response};
 use crate::{messages, registry_auth};
 use output::Output;
@@ -66,7 +66,7 @@ async fn prune(call: Call) -> Result<Response> {
     let keys = ["until", "unused-for"];
     let filters = call.query.filters(&keys)?;
     if let Some(until) = spec::filter::only(&filters, &keys).map_err(ApiError::invalid)? {
-        let until = moment(until, Timestamp::now())?;
+        let until = parse_moment(until, Timestamp::now()).map_err(ApiError::invalid)?;
         spec.until = Some(until.try_into().map_err(ApiError::invalid)?);
     }
     let report = call.blocking(move |engine, _| Ok(builder::prune(engine, &spec)?));

@@ -2,8 +2,8 @@
 
 use api::v1::{CreateNetworkRequest, GetNetworkRequest, ListNetworksRequest, RemoveNetworkRequest};
 use bollard_stubs::models::NetworkCreateRequest;
-use docker_objects::network::{read, show};
-use serde_json::{Value, json};
+use docker_objects::network::{read, replace_parts, show_with_peers};
+use serde_json::Value;
 use tonic::Code;
 
 use super::managers::{Managers, ask};
@@ -17,16 +17,9 @@ pub(crate) async fn add_to(state: &State, networks: &mut Vec<Value>) {
         return;
     };
     // The containers of this host must stay usable while the cluster has no leader.
-    let of_cluster = match ask!(managers, list_networks, ListNetworksRequest {}).await {
-        Ok(reply) => reply.networks,
-        Err(status) => return tracing::warn!("list the cluster's networks: {}", status.message()),
-    };
-    for network in &of_cluster {
-        let is_part =
-            |local: &Value| local["Scope"] == "swarm" && local["Name"] == network.spec.name;
-        let part = networks.iter().position(is_part);
-        let part = part.map(|index| networks.remove(index));
-        networks.push(show(network, part.as_ref()));
+    match ask!(managers, list_networks, ListNetworksRequest {}).await {
+        Ok(reply) => replace_parts(networks, &reply.networks),
+        Err(status) => tracing::warn!("list the cluster's networks: {}", status.message()),
     }
 }
 
@@ -45,12 +38,7 @@ pub(crate) async fn inspect(
         Err(status) if status.code() == Code::NotFound => return Ok(None),
         reply => reply?,
     };
-    let mut shown = show(&reply.network.unwrap_or_default(), part);
-    let peers = reply.peers.into_iter().filter_map(|peer| peer.peer);
-    shown["Peers"] = peers
-        .map(|peer| json!({ "Name": peer.hostname, "IP": peer.address }))
-        .collect();
-    Ok(Some(shown))
+    Ok(Some(show_with_peers(&reply, part)))
 }
 
 /// Whether a request asks for a network of the cluster.

@@ -11,6 +11,6 @@ mod router;
 
 pub(crate) use api_version::ApiVersion;
 pub(crate) use call::{Call, Caller, parse_json};
-pub(crate) use query::{Query, parse_time};
+pub(crate) use query::Query;
 pub(crate) use response::Response;
 pub(crate) use router::{Route, Router};

@@ -104,7 +104,7 @@ fn invalid(name: &str, value: &str, expected: &str) -> ApiError {
 }
 
 /// Reads seconds since 1970, with an optional fraction, or RFC 3339.
-pub(crate) fn parse_time(text: &str) -> Option<Timestamp> {
+fn parse_time(text: &str) -> Option<Timestamp> {
     let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
     match seconds.parse() {
         Ok(seconds) => Timestamp::new(seconds, format!("{fraction:0<9.9}").parse().ok()?).ok(),

@@ -7,15 +7,15 @@ mod registry;
 
 use std::io::Write;
 
-use engine::{ImagePrune, Reference, Removed};
+use engine::{ImagePrune, PruneCondition, Reference, Removed};
 use http::{Method, StatusCode};
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use spec::filter::switch;
 
 pub(crate) use describe::summaries;
 
 use crate::error::{ApiError, Result};
-use crate::filters::{prune_conditions, switch};
 use crate::http::{Call, Query, Response, Route, response};
 
 pub(crate) fn routes() -> Vec<Route> {
@@ -94,7 +94,7 @@ async fn prune(call: Call) -> Result<Response> {
         .query
         .filters(&["dangling", "until", "label", "label!"])?;
     let all = switch(&filters, "dangling")? == Some(false);
-    let conditions = prune_conditions(&filters, Timestamp::now())?;
+    let conditions = PruneCondition::parse_all(&filters, Timestamp::now())?;
     let report = call.blocking(move |engine, _| {
         Ok(engine.prune_images(&ImagePrune {
             all,

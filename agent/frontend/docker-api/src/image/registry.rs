@@ -2,11 +2,11 @@
 
 use engine::{Engine, Reference};
 use serde_json::{Value, json};
+use spec::filter::switch;
 
 use super::progress::{PullProgress, Throttle, push_message};
 use super::with_tag;
 use crate::error::{ApiError, Result};
-use crate::filters::switch;
 use crate::http::{Call, Response, response};
 use crate::messages::{self, Messages};
 use crate::registry_auth;

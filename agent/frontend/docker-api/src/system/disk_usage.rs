@@ -1,7 +1,7 @@
 //! `/system/df`: the disk usage of images, containers, volumes and the build cache.
 
 use builder::{CacheItem, CacheKind};
-use engine::docker::status;
+use engine::docker::{status, volume};
 use engine::{Engine, StoredObject};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::container_cache;
 use crate::error::{ApiError, Result};
 use crate::http::{ApiVersion, Call, Response, response};
-use crate::{image, volume};
+use crate::image;
 
 const TYPES: [&str; 4] = ["image", "container", "volume", "build-cache"];
 

@@ -3,13 +3,12 @@
 mod disk_usage;
 mod info;
 
-use engine::PruneSpec;
+use engine::{PruneCondition, PruneSpec};
 use http::Method;
 use jiff::Timestamp;
 use serde_json::json;
 
 use crate::error::Result;
-use crate::filters::prune_conditions;
 use crate::http::{Call, Response, Route, response};
 
 pub(crate) fn routes() -> Vec<Route> {
@@ -24,7 +23,7 @@ async fn prune_containers(call: Call) -> Result<Response> {
     let filters = call.query.filters(&["until", "label", "label!"])?;
     let spec = PruneSpec {
         containers: true,
-        conditions: prune_conditions(&filters, Timestamp::now())?,
+        conditions: PruneCondition::parse_all(&filters, Timestamp::now())?,
         ..PruneSpec::default()
     };
     let report = call

@@ -1,0 +1,123 @@
+//! The networks of a host in Docker's JSON, and the filters for all networks.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use network::{Driver, Network};
+use serde_json::{Map, Value, json};
+use spec::filter::{self, Filter, FilterError};
+
+use super::filter::name_matches;
+use crate::container::Container;
+use crate::engine::Engine;
+use crate::error::Result;
+use crate::networking::predefined::{self, Predefined};
+
+/// The keys of the filters.
+pub const FILTERS: &[&str] = &["name", "id", "label", "driver", "scope", "type", "dangling"];
+
+/// The networks of this host. As in Docker, a list has no containers unless a filter needs them.
+pub fn of_host(engine: &Engine, filters: &[Filter]) -> Result<Vec<Value>> {
+    let containers = match filters.iter().any(|it| it.key == "dangling") {
+        true => engine.containers(false)?,
+        false => Vec::new(),
+    };
+    let networks = engine.networks()?;
+    let networks = networks
+        .iter()
+        .map(|network| describe(network, &containers));
+    Ok(networks
+        .chain(predefined::ALL.iter().map(describe_predefined))
+        .collect())
+}
+
+/// Keeps the networks that match.
+///
+/// # Errors
+/// The value of `dangling` or `type` is unknown.
+pub fn retain(networks: &mut Vec<Value>, filters: &[Filter]) -> Result<(), FilterError> {
+    let dangling = filter::switch(filters, "dangling")?;
+    filter::check_values(filters, "type", &["builtin", "custom"])?;
+    networks.retain(|network| matches(network, filters, dangling));
+    Ok(())
+}
+
+fn matches(network: &Value, filters: &[Filter], dangling: Option<bool>) -> bool {
+    let text = |field: &str| network[field].as_str().unwrap_or_default();
+    let is_builtin = matches!(text("Name"), "bridge" | "host" | "none");
+    let labels: BTreeMap<String, String> =
+        serde_json::from_value(network["Labels"].clone()).unwrap_or_default();
+    filter::passes(filters, |key, value| match key {
+        "dangling" => dangling == Some(!is_builtin && network["Containers"] == json!({})),
+        "driver" => text("Driver") == value,
+        "id" => text("Id").starts_with(value),
+        "label" => filter::has_label(&labels, value),
+        "name" => name_matches(text("Name"), value),
+        "scope" => text("Scope") == value,
+        _ => value == if is_builtin { "builtin" } else { "custom" },
+    })
+}
+
+/// A network, with those of `containers` that are connected to it.
+pub fn describe(network: &Network, containers: &[Container]) -> Value {
+    let mut object = skeleton(&network.name, &network.id, &network.driver.to_string());
+    let range = |(subnet, gateway)| json!({ "Subnet": subnet, "Gateway": gateway });
+    object["IPAM"]["Config"] = network.ranges().into_iter().map(range).collect();
+    if network.driver == Driver::Overlay {
+        object["Scope"] = json!("swarm");
+    }
+    object["Created"] = json!(network.created);
+    object["EnableIPv6"] = json!(network.ipv6.is_some());
+    object["Internal"] = json!(network.internal);
+    object["Attachable"] = json!(network.attachable);
+    object["Options"] = json!(network.options);
+    object["Labels"] = json!(network.labels);
+    object["Containers"] = Value::Object(members(network, containers));
+    object
+}
+
+fn members(network: &Network, containers: &[Container]) -> Map<String, Value> {
+    let member = |container: &Container| {
+        let mut endpoints = container.endpoints.iter();
+        let endpoint = endpoints.find(|endpoint| endpoint.network_id == network.id)?;
+        let ipv6 = endpoint
+            .ipv6
+            .map(|ip| format!("{ip}/{}", 96 + endpoint.prefix_len));
+        let member = json!({
+            "Name": container.name(),
+            "EndpointID": endpoint.id,
+            "MacAddress": endpoint.mac,
+            "IPv4Address": format!("{}/{}", endpoint.ip, endpoint.prefix_len),
+            "IPv6Address": ipv6.unwrap_or_default(),
+        });
+        Some((container.id().to_owned(), member))
+    };
+    containers.iter().filter_map(member).collect()
+}
+
+/// The network `host` or `none`.
+pub fn describe_predefined(network: &Predefined) -> Value {
+    skeleton(network.name, network.id, network.driver)
+}
+
+/// A local network without addresses, options and containers.
+fn skeleton(name: &str, id: &str, driver: &str) -> Value {
+    json!({
+        "Name": name,
+        "Id": id,
+        "Created": Timestamp::UNIX_EPOCH,
+        "Scope": "local",
+        "Driver": driver,
+        "EnableIPv4": true,
+        "EnableIPv6": false,
+        "IPAM": { "Driver": "default", "Options": null, "Config": [] },
+        "Internal": false,
+        "Attachable": false,
+        "Ingress": false,
+        "ConfigFrom": { "Network": "" },
+        "ConfigOnly": false,
+        "Containers": {},
+        "Options": {},
+        "Labels": {},
+    })
+}
