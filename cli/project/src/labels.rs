@@ -2,8 +2,8 @@
 //! that other tools can read them.
 
 use engine::Container;
+use model::notation;
 use model::{Dependency, DependencyCondition};
-use orchestrator::gate::condition_name;
 
 /// The name of the project. Containers, networks and volumes have it.
 pub const PROJECT: &str = engine::COMPOSE_PROJECT_LABEL;
@@ -89,7 +89,7 @@ pub fn is_awaited_job(container: &Container, all: &[Container]) -> bool {
 /// The labels for dependencies, which have the short names of services.
 pub(crate) fn of_dependencies(dependencies: &[Dependency]) -> Vec<(&'static str, String)> {
     let entry = |on: &Dependency| {
-        let condition = condition_name(on.condition());
+        let condition = notation::word(on.condition());
         format!("{}:{condition}:{}", on.service, on.restart)
     };
     let all: Vec<String> = dependencies.iter().map(entry).collect();
@@ -116,7 +116,7 @@ fn parse_dependencies(all: &str, optional: &str) -> Vec<Dependency> {
     let parse = |entry: &str| {
         let mut parts = entry.split(':');
         let (service, name) = (parts.next()?, parts.next()?);
-        let is_named = |condition: &DependencyCondition| condition_name(*condition) == name;
+        let is_named = |condition: &DependencyCondition| notation::word(*condition) == name;
         Some(Dependency {
             service: service.to_owned(),
             condition: conditions.into_iter().find(is_named)?.into(),

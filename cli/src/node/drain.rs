@@ -163,7 +163,7 @@ fn slot_states(
             .find(|(_, task)| task.node_id == node_id && !task.status.state().is_final());
         let unplaced = of_slot.iter().find(|(view, task)| {
             let is_placed = task.status.state() >= TaskState::Assigned;
-            task.is_wanted() && !is_placed && !view.waiting.is_empty()
+            task.is_wanted() && !is_placed && view.waiting.is_some()
         });
         let Some((view, _)) = here.or(unplaced).or(of_slot.first()) else {
             continue;
@@ -183,9 +183,10 @@ fn slot_states(
 
 /// Why a task has no node, and what to do if that is known.
 fn reason(view: &TaskView) -> String {
+    let waiting = view.waiting.clone().unwrap_or_default();
     match view.advice.as_str() {
-        "" => view.waiting.clone(),
-        advice => format!("{}; {advice}", view.waiting),
+        "" => waiting.to_string(),
+        advice => format!("{waiting}; {advice}"),
     }
 }
 
@@ -206,7 +207,7 @@ mod tests {
         TaskView {
             task: Some(task),
             name: "db.1".to_owned(),
-            waiting: waiting.to_owned(),
+            waiting: (!waiting.is_empty()).then(|| model::ReasonKind::Obstacle.with(waiting)),
             ..TaskView::default()
         }
     }

@@ -84,7 +84,7 @@ fn extra(task: &Task, view: &TaskView) -> Value {
         "NodeName": view.node_name,
         "Draining": task.draining_ms != 0,
         "Reason": task.reason,
-        "Waiting": view.waiting,
+        "Waiting": view.waiting.clone().unwrap_or_default().to_string(),
         "Attempt": task.attempt,
         "NotBefore": moment_of(task.not_before_ms),
         "Status": {

@@ -176,6 +176,7 @@ fn row(view: &TaskView, newest: bool, args: &ListingArgs, now: Timestamp) -> Val
         true => error(&task),
         false => ellipsis(&error(&task), ERROR_WIDTH),
     };
+    let waiting = view.waiting.as_ref().map_or("", |it| &it.detail);
     let ports: Vec<String> = task.ports.iter().map(port::shown).collect();
     json!({
         "ID": short_id(&task.id, args.no_trunc),
@@ -183,7 +184,7 @@ fn row(view: &TaskView, newest: bool, args: &ListingArgs, now: Timestamp) -> Val
         "Image": image,
         "Node": if args.no_resolve { &task.node_id } else { &view.node_name },
         "DesiredState": capital(desired_state(&task)),
-        "CurrentState": current(&task, &view.waiting, view.node_is_down, now),
+        "CurrentState": current(&task, waiting, view.node_is_down, now),
         "Error": error,
         "Ports": if task.is_live() { ports.join(",") } else { String::new() },
         "Health": task.status.health().to_string(),
@@ -206,7 +207,6 @@ fn error(task: &Task) -> String {
 /// `Running 5 minutes ago (node is down)`.
 pub(crate) fn current(task: &Task, waiting: &str, node_is_down: bool, now: Timestamp) -> String {
     let state = capital(task.status.state());
-    let waiting = waiting.strip_prefix("waiting: ").unwrap_or(waiting);
     if !waiting.is_empty() {
         // The last report of a node that is down says nothing about the present.
         let state = if node_is_down { "Unknown" } else { &state };
@@ -312,7 +312,7 @@ mod tests {
         check(
             TaskState::Ready,
             0,
-            "waiting: db service_healthy 1/2, 00:12, deadline 04:48",
+            "db service_healthy 1/2, 00:12, deadline 04:48",
             "Ready (waiting: db service_healthy 1/2, 00:12, deadline 04:48)",
         );
     }

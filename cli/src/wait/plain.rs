@@ -30,7 +30,7 @@ impl PlainOutput {
             {
                 if self
                     .problems
-                    .insert((name.clone(), without_numbers(problem)))
+                    .insert((name.clone(), without_numbers(&problem.detail)))
                 {
                     lines.push(format!("{name}: {problem}"));
                 }
@@ -83,10 +83,6 @@ pub(super) fn without_clocks(text: &str) -> String {
 /// The text without clocks and counts: `db service_healthy 1/2, 00:12` is no news after
 /// `db service_healthy 0/2, 00:01`.
 fn without_numbers(text: &str) -> String {
-    let text = match text.split_once(" tasks: ") {
-        Some((count, rest)) if count.parse::<u64>().is_ok() => rest,
-        _ => text,
-    };
     without(text, |word| word.contains([':', '/']))
 }
 
@@ -109,16 +105,18 @@ fn without(text: &str, is_meant: impl Fn(&str) -> bool) -> String {
 mod tests {
     use std::time::Duration;
 
+    use model::{Reason, ReasonKind};
+
     use super::*;
 
-    fn web(running: u64, problems: &[&str]) -> ServiceProgress {
+    fn web(running: u64, problems: &[Reason]) -> ServiceProgress {
         ServiceProgress {
             name: "web".to_owned(),
             concerned: true,
             running,
             wanted: 2,
             converged: running == 2,
-            problems: problems.iter().map(|text| (*text).to_owned()).collect(),
+            problems: problems.to_vec(),
             ..ServiceProgress::default()
         }
     }
@@ -161,12 +159,16 @@ mod tests {
 
     #[test]
     fn what_is_in_the_way_is_told_once() {
-        let gate = "waiting: db service_healthy 0/2, 00:01, deadline 04:59";
-        let later = "waiting: db service_healthy 1/2, 00:13, deadline 04:47";
-        let crash = "failed: task: non-zero exit (3)";
+        let gate = ReasonKind::Gate.with("db service_healthy 0/2, 00:01, deadline 04:59");
+        let later = ReasonKind::Gate.with("db service_healthy 1/2, 00:13, deadline 04:47");
+        let crash = ReasonKind::Obstacle.with("failed: task: non-zero exit (3)");
+        let twice = Reason {
+            tasks: 2,
+            ..crash.clone()
+        };
         let failing = ServiceProgress {
             failing: true,
-            ..web(0, &["2 tasks: failed: task: non-zero exit (3)"])
+            ..web(0, &[twice])
         };
         check(&[
             (

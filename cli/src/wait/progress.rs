@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::v1::{ServiceView, StackView, TaskView};
-use model::{Rollout, RolloutState, ServiceMode, Task, TaskState};
+use model::{Reason, ReasonKind, Rollout, RolloutState, ServiceMode, Task, TaskState};
 
 /// Everything that is shown at one moment.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -45,7 +45,7 @@ pub(super) struct ServiceProgress {
     /// Why it hasn't converged.
     pub(super) reasons: Vec<String>,
     /// The reasons that are more than progress.
-    pub(super) problems: Vec<String>,
+    pub(super) problems: Vec<Reason>,
     pub(super) slots: Vec<SlotProgress>,
 }
 
@@ -127,11 +127,11 @@ fn of_view(view: &ServiceView, tasks: &[TaskView], prefix: &str) -> ServiceProgr
     let ends = |task: &Task| task.is_live() && (task.draining_ms != 0 || !task.is_wanted());
     let short = |name: &str| name.strip_prefix(prefix).unwrap_or(name).to_owned();
     let rollout = service.rollout.clone();
-    let reasons = reasons(view, &service.trouble);
-    let explain = |reason: &String| match *reason == view.progress {
-        true => format!("not all tasks are ready ({reason})"),
-        false => reason.clone(),
+    let explain = |reason: &Reason| match reason.kind() {
+        ReasonKind::Progress => format!("not all tasks are ready ({reason})"),
+        _ => reason.to_string(),
     };
+    let problems = view.reasons.iter().filter(|reason| reason.is_problem());
     ServiceProgress {
         name: short(&service.spec.name),
         full: service.spec.name.clone(),
@@ -152,33 +152,11 @@ fn of_view(view: &ServiceView, tasks: &[TaskView], prefix: &str) -> ServiceProgr
         leaving: service.removing,
         rollout: rollout.as_ref().map(model::Rollout::state),
         held: rollout.as_ref().is_some_and(Rollout::waits_to_be_promoted),
-        problems: problems(&reasons, view, rollout.as_ref()),
+        problems: problems.cloned().collect(),
         message: rollout.map_or_else(String::new, |rollout| rollout.message),
-        reasons: reasons.iter().map(explain).collect(),
+        reasons: view.reasons.iter().map(explain).collect(),
         slots: slots(own.into_iter(), &short),
     }
-}
-
-fn reasons(view: &ServiceView, problem: &str) -> Vec<String> {
-    let mut reasons = view.reasons.clone();
-    if !problem.is_empty() && !reasons.iter().any(|reason| reason.contains(problem)) {
-        reasons.push(problem.to_owned());
-    }
-    reasons
-}
-
-fn problems(reasons: &[String], view: &ServiceView, rollout: Option<&Rollout>) -> Vec<String> {
-    let goes_well = rollout.filter(|rollout| rollout.goes_well());
-    // A new rollout has no message yet, only a state.
-    let is_of_rollout = |reason: &str, rollout: &Rollout| match rollout.message.as_str() {
-        "" => matches!(reason, "updating" | "rolling back"),
-        message => reason.ends_with(message),
-    };
-    let is_progress = |reason: &&String| {
-        **reason == view.progress || goes_well.is_some_and(|rollout| is_of_rollout(reason, rollout))
-    };
-    let problems = reasons.iter().filter(|reason| !is_progress(reason));
-    problems.cloned().collect()
 }
 
 fn of(view: &TaskView) -> Option<&Task> {
@@ -209,15 +187,14 @@ fn slots<'a>(
     }
     let progress = |(view, task): &(&TaskView, &Task)| {
         let state = task.status.state();
-        let why = [&view.waiting, &task.status.error];
-        let text = why.into_iter().find(|text| !text.is_empty());
+        let waiting = view.waiting.as_ref().map(Reason::to_string);
         SlotProgress {
             name: short(&view.name),
             state,
             settled: matches!(state, TaskState::Running | TaskState::Complete),
             node: view.node_name.clone(),
             restarts: task.attempt,
-            text: text.cloned().unwrap_or_default(),
+            text: waiting.unwrap_or_else(|| task.status.error.clone()),
         }
     };
     best.values().map(progress).collect()
@@ -379,41 +356,6 @@ pub(super) mod tests {
         check(
             &[task("a", 1, Running, 1), task("b", 1, Preparing, 2)],
             &[("web.1", Preparing, "")],
-        );
-    }
-
-    #[test]
-    fn how_far_it_has_come_is_no_trouble() {
-        use model::rollout::RolloutWait::{self, Other, Tasks};
-
-        fn check(wait: RolloutWait, message: &str, reasons: &[&str], expected: &[&str]) {
-            let rollout = Rollout {
-                waits_for: wait.into(),
-                message: message.to_owned(),
-                ..Rollout::default()
-            };
-            let view = ServiceView {
-                progress: "1 preparing".to_owned(),
-                ..ServiceView::default()
-            };
-            let reasons: Vec<String> = reasons.iter().map(|text| (*text).to_owned()).collect();
-            assert_eq!(problems(&reasons, &view, Some(&rollout)), expected);
-        }
-        check(
-            Other,
-            "",
-            &["updating", "1 preparing", "rejected"],
-            &["rejected"],
-        );
-        let told = "1 of 3 tasks are of revision 2";
-        check(Tasks, told, &[&format!("updating: {told}")], &[]);
-        let late = "slot 1 is not running yet: it is preparing";
-        let late = format!("updating: {late}");
-        check(
-            Other,
-            "slot 1 is not running yet: it is preparing",
-            &[&late],
-            &[&late],
         );
     }
 

@@ -87,7 +87,7 @@ pub(super) fn diagnose(facts: &Facts, now: Timestamp) -> Report {
 fn never_started(container: &Container) -> Finding {
     let name = container.name();
     if let Some(error) = &container.state.error {
-        return failed_start(name, error);
+        return failed_start(name, error, container.state.exit_code);
     }
     let label = container.record.labels.get(DEPENDS_ON);
     let gates: Vec<String> = label
@@ -107,11 +107,12 @@ fn never_started(container: &Container) -> Finding {
     }
 }
 
-fn failed_start(name: &str, error: &str) -> Finding {
-    let advice = match error.to_lowercase().contains("exec format error") {
-        true => "use an image for this host's processor, and give scripts a first line such as #!/bin/sh".to_owned(),
-        false => format!("when the cause is gone, {}", start_it(name)),
-    };
+fn failed_start(name: &str, error: &str, exit_code: Option<i32>) -> Finding {
+    let advice = match exit_code {
+// The command can't be executed.
+Some(126) => "use an image for this host's processor; make scripts executable, with a first line such as #!/bin/sh".to_owned(),
+_ => format!("when the cause is gone, {}", start_it(name)),
+};
     Finding::problem(error, advice)
 }
 
@@ -188,7 +189,7 @@ fn last_exit(container: &Container) -> ExitStatus {
 fn cause(container: &Container, exit: &ExitStatus) -> Finding {
     let (name, code) = (container.name(), exit.exit_code);
     if let Some(error) = &exit.error {
-        return failed_start(name, error);
+        return failed_start(name, error, Some(code));
     }
     if exit.oom_killed {
         let limit = container.record.spec.container.resources.memory;

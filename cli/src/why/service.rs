@@ -3,7 +3,7 @@
 use api::v1::{ServiceView, TaskView};
 use engine::Protocol;
 use jiff::Timestamp;
-use model::{Cause, Health, PortProtocol, Service, Task, TaskState};
+use model::{Cause, Health, PortProtocol, ReasonKind, Service, Task, TaskState};
 
 use super::container;
 use super::listeners::check_port;
@@ -103,7 +103,7 @@ pub(super) fn diagnose(facts: &Facts, now: Timestamp) -> Report {
         let is_repeated = view
             .reasons
             .first()
-            .is_some_and(|first| alert.starts_with(first));
+            .is_some_and(|first| alert.starts_with(&first.to_string()));
         if !(is_repeated && (is_explained || facts.only.is_some())) {
             findings.push(Finding::problem(
                 alert,
@@ -173,7 +173,9 @@ fn of_service(view: &ServiceView, name: &str, found: &[Finding]) -> Vec<Finding>
     let reasons = view
         .reasons
         .iter()
-        .filter(|reason| !is_known(reason) && **reason != view.progress);
+        .filter(|reason| reason.kind() != ReasonKind::Progress)
+        .map(ToString::to_string)
+        .filter(|reason| !is_known(reason));
     let mut findings: Vec<Finding> = reasons
         .map(|reason| Finding::problem(reason, &advice))
         .collect();
@@ -216,10 +218,7 @@ fn failure(service: &str, task: &Task) -> Finding {
 /// What keeps a task that should run from running or answering.
 fn of_task(service: &str, view: &TaskView, now: Timestamp) -> Option<Finding> {
     let task = view.task.as_ref().filter(|task| task.is_wanted())?;
-    let waiting = view
-        .waiting
-        .strip_prefix("waiting: ")
-        .unwrap_or(&view.waiting);
+    let waiting = view.waiting.as_ref().map_or("", |it| &it.detail);
     if !view.advice.is_empty() {
         let text = format!("{} is waiting: {waiting}", view.name);
         return Some(Finding::problem(text, &view.advice));
@@ -358,7 +357,8 @@ mod tests {
         );
         check(
             |service, _, task| {
-                service.reasons = vec!["failed: task: non-zero exit (127)".to_owned()];
+                service.reasons =
+                    vec![ReasonKind::Obstacle.with("failed: task: non-zero exit (127)")];
                 fail(
                     task,
                     TaskState::Failed,
@@ -388,14 +388,14 @@ mod tests {
             &["denied", "registry login"],
         );
         check(
-            |_, view, _| view.waiting = "no suitable node".to_owned(),
+            |_, view, _| view.waiting = Some(ReasonKind::Obstacle.with("no suitable node")),
             true,
             &["no suitable node", "constraints"],
         );
         check(
             |_, view, task| {
                 task.node_id = "n1".to_owned();
-                view.waiting = "waiting: db service_healthy 0/1".to_owned();
+                view.waiting = Some(ReasonKind::Gate.with("db service_healthy 0/1"));
             },
             true,
             &["is waiting: db service_healthy", "another service"],
@@ -403,7 +403,8 @@ mod tests {
         check(|_, view, _| view.node_is_down = true, true, &["is down"]);
         check(
             |service, _, _| {
-                (service.failed, service.reasons) = (true, vec!["update paused".to_owned()])
+                (service.failed, service.reasons) =
+                    (true, vec![ReasonKind::Obstacle.with("update paused")])
             },
             true,
             &["update paused", "service rollback web"],

@@ -72,6 +72,7 @@ fn proto_files_and_model_say_the_same() {
     let files =
         protox::compile(["proto/objects.proto"], ["proto"]).expect("the proto files compile");
     let pool = DescriptorPool::from_file_descriptor_set(files).expect("descriptors");
+    check::<model::Reason>(&pool, "Reason");
     check::<model::Cluster>(&pool, "Cluster");
     check::<model::Node>(&pool, "Node");
     check::<model::Task>(&pool, "Task");
@@ -89,6 +90,7 @@ fn proto_files_and_model_say_the_same() {
         "Availability" => model::Availability::is_valid(number),
         "NodeState" => model::NodeState::is_valid(number),
         "TaskState" => model::TaskState::is_valid(number),
+        "ReasonKind" => model::ReasonKind::is_valid(number),
         "Cause" => model::Cause::is_valid(number),
         "RolloutWait" => model::rollout::RolloutWait::is_valid(number),
         "Health" => model::Health::is_valid(number),

@@ -43,4 +43,7 @@ pub struct GateWait {
     /// Whether the deadline has passed.
     #[prost(bool, tag = "6")]
     pub expired: bool,
+    /// The message for narrow places: `db healthy 1/2`.
+    #[prost(string, tag = "7")]
+    pub brief: String,
 }

@@ -19,6 +19,7 @@ pub mod network;
 pub mod node;
 pub mod notation;
 mod port;
+pub mod reason;
 pub mod rollout;
 pub mod secret;
 pub mod service;
@@ -47,6 +48,7 @@ pub use node::{
     NodeSpec, NodeState, NodeStatus, Platform, Resources,
 };
 pub use port::HostIpError;
+pub use reason::{Reason, ReasonKind};
 pub use rollout::{Rollout, RolloutState};
 pub use secret::{Secret, SecretSpec};
 pub use service::{

@@ -1,7 +1,7 @@
 //! Tasks.
 
 use api::v1::TaskView;
-use model::{Revision, Service, ServiceMode, Task, TaskState};
+use model::{Reason, Revision, Service, ServiceMode, Task, TaskState};
 use serde_json::{Value, json};
 use spec::filter::has_label;
 
@@ -90,7 +90,7 @@ impl Entry<'_> {
             "State": status.state().to_string(),
             "Message": status.message,
             // Docker's clients show only this field, so it also says why a task is waiting.
-            "Err": some(status.error.as_str()).or(some(self.view.waiting.as_str())),
+            "Err": some(status.error.clone()).or(self.view.waiting.as_ref().map(Reason::to_string)),
             "ContainerStatus": container,
             "PortStatus": without_nulls(json!({ "Ports": some(ports) })),
         }))

@@ -4,6 +4,7 @@ use api::v1::ServiceView;
 use docker_objects::names::Names;
 use docker_objects::object::extended;
 use docker_objects::service::{show, show_rollout};
+use model::reason::sentences;
 use model::{Latch, Service};
 use serde_json::{Value, json};
 
@@ -30,7 +31,7 @@ pub(super) fn of(service: &Service, view: &ServiceView, names: &Names) -> Value 
             "Converged": view.converged,
             "Failed": view.failed,
             "Failing": view.failing,
-            "Reasons": view.reasons,
+            "Reasons": sentences(&view.reasons),
         },
         "StackID": service.stack_id,
         "Revision": service.revision,

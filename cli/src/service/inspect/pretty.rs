@@ -2,6 +2,7 @@
 
 use api::v1::ServiceView;
 use model::notation::{self, duration};
+use model::reason::sentences;
 use model::{ContainerSpec, MountKind, Network, PublishMode, Service, ServiceMode, UpdateConfig};
 use spec::units::binary;
 
@@ -31,7 +32,7 @@ pub(super) fn text(service: &Service, view: &ServiceView, networks: &[Network]) 
             _ => "converging",
         };
         page.line("State", state);
-        view.reasons
+        sentences(&view.reasons)
             .iter()
             .for_each(|reason| page.under("Because", reason));
     }
@@ -365,7 +366,7 @@ mod tests {
         let view = ServiceView {
             running: 1,
             wanted: 3,
-            reasons: vec!["no suitable node".to_owned()],
+            reasons: vec![model::ReasonKind::Obstacle.with("no suitable node")],
             ..ServiceView::default()
         };
         let text = text(&service, &view, &[]);

@@ -1,6 +1,7 @@
 //! Checks of the services.
 
 use api::v1::{ListServicesRequest, ServiceView};
+use model::reason::sentences;
 
 use super::finding::Finding;
 use crate::failure::Failure;
@@ -24,7 +25,7 @@ fn of_service(view: &ServiceView) -> Option<Finding> {
         return is_changing.then(|| {
             Finding::note(format!(
                 "service {name} is not ready yet: {}",
-                view.reasons.join("; ")
+                sentences(&view.reasons).join("; ")
             ))
         });
     }

@@ -30,6 +30,8 @@ pub(crate) struct DependencyStatus {
     pub(crate) is_optional: bool,
     /// For people: `db service_healthy 1/2`.
     pub(crate) text: String,
+    /// The same for narrow places: `db healthy 1/2`.
+    pub(crate) brief: String,
 }
 
 impl DependencyStatus {
@@ -48,22 +50,25 @@ pub(super) fn dependency_status(
 ) -> DependencyStatus {
     let condition = dependency.condition();
     let name = short_name(view, service, &dependency.service);
-    let unmet = |revision, text| DependencyStatus {
+    let brief = match condition {
+        DependencyCondition::Started => "started",
+        DependencyCondition::Healthy => "healthy",
+        DependencyCondition::CompletedSuccessfully => "completed",
+    };
+    let unmet = |revision, state: String| DependencyStatus {
         dependency: dependency.service.clone(),
         revision,
         is_met: false,
         is_enough: false,
         has_failed: false,
         is_optional: dependency.optional,
-        text,
+        text: format!("{name} {} {state}", model::notation::word(condition)),
+        brief: format!("{name} {brief} {state}"),
     };
     let Some(on) = find(view, &dependency.service) else {
         return DependencyStatus {
             has_failed: true,
-            ..unmet(
-                0,
-                format!("{name} {} (no such service)", condition_name(condition)),
-            )
+            ..unmet(0, "(no such service)".to_owned())
         };
     };
     let tasks = Slots::of(view, &on.id);
@@ -73,12 +78,7 @@ pub(super) fn dependency_status(
         DependencyCondition::CompletedSuccessfully => completed(view, on, &tasks),
     };
     let (moving, stands) = rollout(on, since_ms);
-    let text = format!(
-        "{name} {} {}/{}",
-        condition_name(condition),
-        count.have,
-        count.want
-    );
+    let text = format!("{}/{}", count.have, count.want);
     DependencyStatus {
         is_met: count.is_enough() && moving.is_none(),
         is_enough: count.is_enough(),
@@ -210,15 +210,6 @@ pub fn required(condition: DependencyCondition, gate: &GateSpec, replicas: u64) 
         (DependencyCondition::Started, _) => replicas.min(1),
         (DependencyCondition::Healthy, enough @ 1..) => replicas.min(enough),
         _ => replicas,
-    }
-}
-
-/// A condition as compose files write it.
-pub fn condition_name(condition: DependencyCondition) -> &'static str {
-    match condition {
-        DependencyCondition::Started => "service_started",
-        DependencyCondition::Healthy => "service_healthy",
-        DependencyCondition::CompletedSuccessfully => "service_completed_successfully",
     }
 }
 

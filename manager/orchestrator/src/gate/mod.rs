@@ -23,7 +23,7 @@ pub(crate) mod scene;
 #[cfg(test)]
 mod tests;
 
-pub use condition::{condition_name, required};
+pub use condition::required;
 
 /// The default time that a service waits, in milliseconds.
 pub const DEFAULT_TIMEOUT_MS: i64 = 300_000;
@@ -78,8 +78,11 @@ pub fn status(view: &View, service: &Service, now_ms: i64) -> GateStatus {
             ..GateStatus::default()
         };
     }
+    let closed = statuses.into_iter().filter(|it| !it.opens(wait.expired));
+    let (texts, briefs): (Vec<_>, Vec<_>) = closed.map(|it| (it.text, it.brief)).unzip();
     let waiting = is_held(view, service).then(|| GateWait {
-        message: message(&statuses, wait.expired),
+        message: texts.join(", "),
+        brief: briefs.join(", "),
         ..wait
     });
     let recheck_ms = waiting
@@ -198,12 +201,6 @@ fn dependency_statuses(view: &View, service: &Service, since_ms: i64) -> Vec<Dep
     dependencies
         .map(|dependency| condition::dependency_status(view, service, dependency, since_ms))
         .collect()
-}
-
-fn message(statuses: &[DependencyStatus], expired: bool) -> String {
-    let closed = statuses.iter().filter(|status| !status.opens(expired));
-    let texts: Vec<&str> = closed.map(|status| status.text.as_str()).collect();
-    texts.join(", ")
 }
 
 /// Updates the wait. Time without a leader doesn't count, nor does time in which images are pulled.

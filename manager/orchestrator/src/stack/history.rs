@@ -101,7 +101,7 @@ fn trouble_of(
             // If the update completed, later failures don't count.
             let failed = status.failed || (status.failing && rollout.is_none());
             let why = status.reasons.into_iter().next().unwrap_or_default();
-            failed.then_some((FAILED, why))
+            failed.then_some((FAILED, why.to_string()))
         }
         // The service was changed since, or rolled back to this deployment.
         _ => None,

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Cause, Health, Rollout, RolloutState, Service, ServiceMode, Task, TaskState};
+use model::ReasonKind::{self, Obstacle};
+use model::{Cause, Health, Reason, Rollout, RolloutState, Service, ServiceMode, Task, TaskState};
 use store::View;
 
 use crate::gate::condition;
@@ -42,8 +43,8 @@ pub struct ServiceStatus {
     pub run_failed: bool,
     /// The states of its tasks, while the service has not converged: `1 preparing, 2 starting`.
     pub progress: String,
-    /// Why it has not converged, one line for each reason. If it has, what is still worth knowing.
-    pub reasons: Vec<String>,
+    /// Why it has not converged. If it has, what is still worth knowing.
+    pub reasons: Vec<Reason>,
 }
 
 /// How far a service has come.
@@ -127,29 +128,30 @@ pub fn of(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
             }
         };
     status.reasons = reasons(view, service, &remaining_slots, &status, now_ms);
-    status.reasons.splice(0..0, data_waits);
-    status.reasons.extend(unreachable);
+    let obstacles = |lines: Vec<String>| lines.into_iter().map(|line| Obstacle.with(line));
+    status.reasons.splice(0..0, obstacles(data_waits));
+    status.reasons.extend(obstacles(unreachable));
     // A scheduled job will run again.
     let given_up = given_up.into_iter().filter(|_| !is_scheduled(service));
     for reason in given_up.collect::<BTreeSet<_>>() {
-        status.reasons.push(format!("given up: {reason}"));
+        status.reasons.push(ReasonKind::GivenUp.with(reason));
     }
     if is_scheduled(service) {
         let earlier = Some(service.previous_failure.clone())
             .filter(|why| !why.is_empty() && completed < status.wanted);
         if let Some(why) = condition::run_failure(service, &tasks).or(earlier) {
             status.run_failed = true;
-            status.reasons.retain(|reason| *reason != why);
-            status
-                .reasons
-                .insert(0, format!("its last run did not succeed ({why})"));
+            status.reasons.retain(|reason| reason.detail != why);
+            status.reasons.insert(0, ReasonKind::LastRun.with(why));
         }
     }
     if !status.converged {
         let wanted = if service.removing { 0 } else { status.wanted };
         status.progress = progress(&newest_tasks, wanted);
         if status.reasons.is_empty() {
-            status.reasons.push(status.progress.clone());
+            status
+                .reasons
+                .push(ReasonKind::Progress.with(&status.progress));
         }
     }
     status
@@ -198,26 +200,22 @@ fn data_waits(
     tasks.iter().filter_map(waits).chain(of_job).collect()
 }
 
-/// What a task waits for, for people: `waiting: db service_healthy 1/2, 00:12, deadline 04:48`.
-/// Empty if it doesn't wait.
-pub fn waiting(view: &View, task: &Task, now_ms: i64) -> String {
-    if let Some(wait) = data::wait_of(view, task) {
-        return wait.reason;
-    }
-    if !task.is_wanted() || task.is_live() {
-        return String::new();
-    }
-    if task.not_before_ms > now_ms {
-        return format!("starts in {}", clock(task.not_before_ms - now_ms + 999));
-    }
-    if task.status.state() <= TaskState::Pending {
-        return task.status.message.clone();
-    }
-    if let Some(pull) = slow_pull(view, task, now_ms) {
-        return pull;
-    }
-    let wait = gate_wait(view, task);
-    wait.map_or_else(String::new, |wait| gate_line(wait, now_ms))
+/// What a task waits for, if it does.
+pub fn waiting(view: &View, task: &Task, now_ms: i64) -> Option<Reason> {
+    let detail = if let Some(wait) = data::wait_of(view, task) {
+        wait.reason
+    } else if !task.is_wanted() || task.is_live() {
+        return None;
+    } else if task.not_before_ms > now_ms {
+        format!("starts in {}", clock(task.not_before_ms - now_ms + 999))
+    } else if task.status.state() <= TaskState::Pending {
+        task.status.message.clone()
+    } else if let Some(pull) = slow_pull(view, task, now_ms) {
+        pull
+    } else {
+        return Some(gate_reason(gate_wait(view, task)?, now_ms));
+    };
+    (!detail.is_empty()).then(|| Obstacle.with(detail))
 }
 
 /// The explanation for a task that has been preparing for long.
@@ -368,7 +366,7 @@ fn reasons(
     tasks: &Slots<'_>,
     status: &ServiceStatus,
     now_ms: i64,
-) -> Vec<String> {
+) -> Vec<Reason> {
     let mut newest_tasks = newest(view, service, tasks);
     // A successor that can't start matters too, although the task before it still runs.
     let successors = tasks
@@ -379,29 +377,30 @@ fn reasons(
     newest_tasks.extend(successors.filter(|task| !task.is_live() && !status.converged));
     let mut reasons = Vec::new();
     if !service.trouble.is_empty() {
-        reasons.push(service.trouble.clone());
+        reasons.push(Obstacle.with(&service.trouble));
     }
     if let Some(rollout) = &service.rollout
         && rollout.state() != RolloutState::Completed
         && !(rollout.state() == RolloutState::RolledBack && was_asked_for(rollout))
     {
         let what = progress_of(rollout.state());
+        let kind = if rollout.goes_well() {
+            ReasonKind::Rollout
+        } else {
+            Obstacle
+        };
         reasons.push(match rollout.message.as_str() {
-            "" => what.to_owned(),
-            message => format!("{what}: {message}"),
+            "" => kind.with(what),
+            message => kind.with(format!("{what}: {message}")),
         });
     }
-    if !service.holdup.is_empty()
-        && !reasons
-            .iter()
-            .any(|messages| messages.contains(&service.holdup))
-    {
-        reasons.push(service.holdup.clone());
+    if !service.holdup.is_empty() && !reasons.iter().any(|it| it.detail.contains(&service.holdup)) {
+        reasons.push(Obstacle.with(&service.holdup));
     }
     if let Some(wait) = &service.waiting {
-        reasons.push(gate_line(wait, now_ms));
+        reasons.push(gate_reason(wait, now_ms));
     }
-    let mut messages: BTreeMap<String, usize> = BTreeMap::new();
+    let mut messages: BTreeMap<String, u64> = BTreeMap::new();
     for task in &newest_tasks {
         let what = what_is_wrong(task).or_else(|| slow_pull(view, task, now_ms));
         if let Some(what) = what.filter(|_| data::wait_of(view, task).is_none()) {
@@ -416,19 +415,19 @@ fn reasons(
             }
         }
     }
-    reasons.extend(messages.into_iter().map(|(what, count)| match count {
-        1 => what,
-        count => format!("{count} tasks: {what}"),
+    reasons.extend(messages.into_iter().map(|(what, tasks)| Reason {
+        tasks,
+        ..Obstacle.with(what)
     }));
     let current = service
         .latches
         .iter()
         .filter(|latch| latch.revision == service.revision && !latch.warning.is_empty());
-    reasons.extend(current.map(|latch| latch.warning.clone()));
+    reasons.extend(current.map(|latch| Obstacle.with(&latch.warning)));
     reasons.extend(
         gate::degraded(view, service)
             .into_iter()
-            .map(|text| format!("dependency degraded: {text}")),
+            .map(|text| ReasonKind::Degraded.with(text)),
     );
     reasons
 }
@@ -478,19 +477,17 @@ fn before<'a>(tasks: &Slots<'a>, newest_tasks: &[&Task]) -> Vec<&'a Task> {
     found
 }
 
-fn gate_line(wait: &model::GateWait, now_ms: i64) -> String {
-    let (message, waited) = (&wait.message, now_ms - wait.since_ms);
-    match wait.expired {
-        true => format!(
-            "gave up waiting after {}: {message}",
-            clock(wait.deadline_ms - wait.since_ms)
-        ),
-        false => format!(
-            "waiting: {message}, {}, deadline {}",
-            clock(waited),
-            clock(wait.deadline_ms - now_ms)
-        ),
+fn gate_reason(wait: &model::GateWait, now_ms: i64) -> Reason {
+    let message = &wait.message;
+    if wait.expired {
+        let waited = clock(wait.deadline_ms - wait.since_ms);
+        return Obstacle.with(format!("gave up waiting after {waited}: {message}"));
     }
+    let (waited, left) = (
+        clock(now_ms - wait.since_ms),
+        clock(wait.deadline_ms - now_ms),
+    );
+    ReasonKind::Gate.with(format!("{message}, {waited}, deadline {left}"))
 }
 
 /// The states of tasks that are not done yet: `1 preparing, 2 starting, 1 draining`.

@@ -1,7 +1,8 @@
 use model::DependencyCondition::Healthy;
+use model::reason::sentences;
 use model::{
-    GateWait, Global, Health, NodeState, RestartCondition, RolloutState, ServiceMode, Task,
-    TaskState, TaskStatus,
+    GateWait, Global, Health, NodeState, RestartCondition, Rollout, RolloutState, Service,
+    ServiceMode, Task, TaskState, TaskStatus,
 };
 
 use super::{ServiceStatus, of, waiting};
@@ -24,7 +25,7 @@ fn check(set: impl FnOnce(&mut Scene), expected: (u64, u64, &str), reasons: &[&s
         (true, true) => "both",
     };
     assert_eq!((found.running, found.wanted, word), expected, "{found:?}");
-    assert_eq!(found.reasons, reasons);
+    assert_eq!(sentences(&found.reasons), reasons);
 }
 
 fn run(scene: &mut Scene, slots: std::ops::RangeInclusive<u64>) {
@@ -114,7 +115,7 @@ fn replicas_are_counted() {
         scene.now_ms += 600_000;
         let found = status(&scene, "web");
         assert_eq!(
-            (found.failing, found.reasons),
+            (found.failing, sentences(&found.reasons)),
             (wanted == 2, vec![reason.to_owned()])
         );
     }
@@ -199,7 +200,10 @@ fn what_only_runs_for_the_moment_is_told() {
     ended(&mut scene, 1);
     let found = status(&scene, "web");
     assert_eq!((found.failing, found.failed), (true, false));
-    assert_eq!(found.reasons, ["failed: task: non-zero exit (3)"]);
+    assert_eq!(
+        sentences(&found.reasons),
+        ["failed: task: non-zero exit (3)"]
+    );
 }
 
 #[test]
@@ -469,7 +473,10 @@ fn gate_point_05_a_dependency_that_turned_ill_is_told() {
     scene.tasks("db", |task| task.status.set_health(Health::Unhealthy));
     let web = status(&scene, "web");
     assert!(web.converged);
-    assert_eq!(web.reasons, ["dependency degraded: db service_healthy 0/1"]);
+    assert_eq!(
+        sentences(&web.reasons),
+        ["dependency degraded: db service_healthy 0/1"]
+    );
 }
 
 #[test]
@@ -485,6 +492,8 @@ fn gate_point_12_who_waits_says_for_what_since_when_and_until_when() {
     let told = |scene: &Scene| {
         let task = scene.state.tasks_of("web").next().expect("a task");
         waiting(&scene.state, task, scene.now_ms)
+            .unwrap_or_default()
+            .to_string()
     };
     scene.update_gate("web");
     for _ in 0..3 {
@@ -493,7 +502,7 @@ fn gate_point_12_who_waits_says_for_what_since_when_and_until_when() {
     }
     let expected = "waiting: db service_healthy 1/2, 00:12, deadline 04:48";
     assert_eq!(told(&scene), expected);
-    assert_eq!(status(&scene, "web").reasons, [expected]);
+    assert_eq!(sentences(&status(&scene, "web").reasons), [expected]);
     assert!(!status(&scene, "web").converged);
 
     scene.task("db", 2, |_| {});
@@ -511,4 +520,25 @@ fn gate_point_12_who_waits_says_for_what_since_when_and_until_when() {
     assert_eq!(told(&scene), "no suitable node");
     scene.tasks("web", state(TaskState::Running));
     assert_eq!(told(&scene), "");
+}
+
+#[test]
+fn a_rollout_is_a_problem_only_if_it_is_held_up() {
+    use model::rollout::RolloutWait::{Other, Tasks};
+    for (wait, message, is_problem) in [
+        (Other, "", false),
+        (Tasks, "1 of 3 tasks are of revision 2", false),
+        (Other, "slot 1 is not running yet", true),
+    ] {
+        let service = Service {
+            rollout: Some(Rollout {
+                waits_for: wait.into(),
+                message: message.to_owned(),
+                ..Rollout::default()
+            }),
+            ..Service::default()
+        };
+        let reasons = of(&store::View::default(), &service, 0).reasons;
+        assert_eq!(reasons[0].is_problem(), is_problem, "{reasons:?}");
+    }
 }

@@ -2,6 +2,7 @@
 //! all show these alerts, so none of them can miss what another knows. Pure.
 
 use api::v1::{NodeUsage, NodeView};
+use model::reason::{ReasonKind, sentences};
 use model::{Availability, Node, NodeState, Service, Task, TaskState};
 use orchestrator::rollout::SLOW_MS;
 use orchestrator::status::{self, ServiceStatus};
@@ -76,9 +77,11 @@ pub(super) fn of_service(
     if service.removing || is_off {
         return Vec::new();
     }
-    let of_nodes = problems.of_service(view, service);
-    let own = status.reasons.iter().filter(|it| !of_nodes.contains(it));
-    let reasons = Vec::from_iter(own.map(String::as_str)).join("; ");
+    let own = status
+        .reasons
+        .iter()
+        .filter(|it| it.kind() != ReasonKind::Node);
+    let reasons = sentences(own).join("; ");
     let lacks_tasks = !service.spec.is_job() && status.running + status.completed < status.wanted;
     let is_wrong = status.failed
         || status.failing

@@ -237,7 +237,9 @@ pub(super) fn status_of(
         // Nothing else is missing, so a person has to repair the node.
         status.failed |= status.converged && are_current;
         status.converged = false;
-        status.reasons.extend(problems);
+        status
+            .reasons
+            .extend(problems.iter().map(|it| model::ReasonKind::Node.with(it)));
     }
     status
 }

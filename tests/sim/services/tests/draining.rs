@@ -2,6 +2,7 @@
 //! however slowly nodes program changes: the same number of tasks keeps serving, and no node sends
 //! requests to a task that is stopped.
 
+use model::reason::sentences;
 use model::{Availability, ServiceSpec, UpdateOrder};
 use proptest::prelude::*;
 use world::World;
@@ -248,7 +249,7 @@ fn a_node_that_programs_nothing_is_named_and_holds_up_nothing_else() {
     });
     world.run_for(MINUTE_MS);
     let late = "waiting for node n4 to update its endpoints before old tasks are stopped";
-    let told = |world: &World, name: &str| world.status(name).reasons;
+    let told = |world: &World, name: &str| sentences(&world.status(name).reasons);
     assert_eq!(
         told(&world, "web"),
         [format!("updating: 1 of 3 tasks are of revision 2; {late}")]

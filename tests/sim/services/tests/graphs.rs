@@ -1,5 +1,6 @@
 //! Any acyclic graph of services converges, or says what it waits for.
 
+use model::reason::sentences;
 use model::{DependencyCondition, ServiceSpec};
 use proptest::prelude::*;
 use world::specs::{after, job, probed, replicated, stack};
@@ -114,7 +115,7 @@ proptest! {
                 continue;
             }
             prop_assert!(!status.converged, "{} of {:?}: {:?}", name(at), graph, status);
-            let told = status.reasons.join("; ");
+            let told = sentences(&status.reasons).join("; ");
             prop_assert!(!told.is_empty(), "{} of {:?} gives no reason", name(at), graph);
             if graph[at].0.is_sound() {
                 let named = needs(at).filter(|other| !sound[*other]).any(|other| {

@@ -1,5 +1,6 @@
 //! The first tasks of a new revision are watched before the others follow.
 
+use model::reason::sentences;
 use model::{
     Canary, FailureAction, RolloutState, ServiceMode, ServiceSpec, TaskState, UpdateConfig,
 };
@@ -46,7 +47,7 @@ fn state(world: &World, id: &str) -> RolloutState {
 }
 
 fn reasons(world: &World, id: &str) -> Vec<String> {
-    status::of(&world.state, world.service(id), world.now_ms).reasons
+    sentences(&status::of(&world.state, world.service(id), world.now_ms).reasons)
 }
 
 #[test]

@@ -160,16 +160,12 @@ pub(super) fn summary(view: &View, service: &Service, task: &Task, now_ms: i64) 
             (Phase::Waiting, status.message.clone())
         }
         _ => match status::gate_wait(view, task) {
-            Some(wait) if wait.expired => (
-                Phase::Failed,
-                format!("gave up waiting for {}", conditions(&wait.message)),
-            ),
+            Some(wait) if wait.expired => {
+                (Phase::Failed, format!("gave up waiting for {}", wait.brief))
+            }
             Some(wait) => {
                 (since_ms, until_ms) = (wait.since_ms, wait.deadline_ms);
-                (
-                    Phase::Waiting,
-                    format!("waits for {}", conditions(&wait.message)),
-                )
+                (Phase::Waiting, format!("waits for {}", wait.brief))
             }
             None => (Phase::Starting, String::new()),
         },
@@ -192,14 +188,6 @@ pub(super) fn summary(view: &View, service: &Service, task: &Task, now_ms: i64) 
     }
 }
 
-/// Shortens the conditions of `depends_on` in a gate's message, so that it fits on a box.
-fn conditions(message: &str) -> String {
-    message
-        .replace(" service_completed_successfully", " completed")
-        .replace(" service_healthy", " healthy")
-        .replace(" service_started", " started")
-}
-
 #[cfg(test)]
 mod tests {
     use model::{GateWait, Node, NodeState};
@@ -215,7 +203,7 @@ mod tests {
         let mut service = Service {
             id: "web".to_owned(),
             waiting: Some(GateWait {
-                message: "db service_healthy 0/1".to_owned(),
+                brief: "db healthy 0/1".to_owned(),
                 ..GateWait::default()
             }),
             ..Service::default()

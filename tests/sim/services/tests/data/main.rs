@@ -54,7 +54,10 @@ fn nodes_of(world: &World, service: &str) -> Vec<String> {
 #[track_caller]
 fn assert_waits(world: &World, service: &str, words: &str) {
     let status = world.status(service);
-    let says_why = status.reasons.iter().any(|reason| reason.contains(words));
+    let says_why = status
+        .reasons
+        .iter()
+        .any(|reason| reason.detail.contains(words));
     assert!(
         says_why && status.failing && !status.converged,
         "{status:#?}"
