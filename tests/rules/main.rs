@@ -305,6 +305,28 @@ fn comments_are_no_wider_than_code() {
     }
 }
 
+/// Inside a parser or a check, a sentence may travel alone until its place is added.
+#[test]
+fn errors_that_leave_a_crate_are_typed() {
+    let product = packages()
+        .iter()
+        .flat_map(sources)
+        .filter(|path| !path.starts_with(repository().join("tests")))
+        .collect::<Vec<_>>();
+    for path in product {
+        let text = std::fs::read_to_string(&path).expect("a source file");
+        for function in text
+            .replace("pub async fn ", "pub fn ")
+            .split("pub fn ")
+            .skip(1)
+        {
+            let signature = function.split(" {").next().unwrap_or_default();
+            let is_text = signature.contains("-> Result<") && signature.ends_with(", String>");
+            assert!(!is_text, "{}: {signature}", path.display());
+        }
+    }
+}
+
 #[test]
 fn every_crate_has_a_description() {
     for package in packages() {

@@ -46,7 +46,7 @@ pub enum ForceError {
     Log(String),
     /// The state machine does not understand its log.
     #[error("{0}")]
-    Refused(String),
+    Refused(crate::machine::MachineError),
 }
 
 /// Makes `member`, with the new Raft ID `id`, the only member of its group: replays the whole log

@@ -32,7 +32,7 @@ mod status;
 
 pub use config::{Timings, TimingsError};
 pub use force::{ForceError, Forced, force_new_group, seed_group};
-pub use machine::{Position, StateMachine};
+pub use machine::{MachineError, Position, StateMachine};
 pub use member::Member;
 pub use network::{Rpc, SnapshotStream, Transport, TransportError};
 pub use node::{

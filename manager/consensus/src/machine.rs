@@ -32,6 +32,9 @@ impl From<LogId> for Position {
     }
 }
 
+/// Why a [`StateMachine`] refuses a command or a snapshot.
+pub type MachineError = Box<dyn std::error::Error + Send + Sync>;
+
 /// The state that the group replicates. It must be deterministic: no clock, no randomness, and no
 /// input except the commands.
 pub trait StateMachine: Send + Sync + 'static {
@@ -41,7 +44,7 @@ pub trait StateMachine: Send + Sync + 'static {
     /// # Errors
     /// If the command can't be understood. Then the state must not change, and the member stops,
     /// because it can't skip a command.
-    fn apply(&mut self, at: Position, command: &[u8]) -> Result<Bytes, String>;
+    fn apply(&mut self, at: Position, command: &[u8]) -> Result<Bytes, MachineError>;
 
     /// Makes everything that was applied visible to readers. Called after a batch, in a long one
     /// after every thousand commands, and before their replies are sent.
@@ -56,7 +59,7 @@ pub trait StateMachine: Send + Sync + 'static {
         &mut self,
         at: Position,
         records: &mut dyn Iterator<Item = Result<Bytes, SnapshotError>>,
-    ) -> Result<(), String>;
+    ) -> Result<(), MachineError>;
 }
 
 /// How many entries of a long batch are published together. After a restart, there may be a
@@ -90,7 +93,7 @@ struct BatchResult {
     replies: Vec<Bytes>,
     membership: Option<GroupMembership>,
     applied: Option<LogId>,
-    refused: Option<String>,
+    refused: Option<MachineError>,
 }
 
 impl Batch {
@@ -169,9 +172,9 @@ impl<S: StateMachine, D: Disk> Machine<S, D> {
             .last_log_id
             .map(Position::from)
             .unwrap_or_default();
-        let refused = |reason| SnapshotError::Refused {
+        let refused = |error: MachineError| SnapshotError::Refused {
             name: snapshot.name.clone(),
-            reason,
+            reason: error.to_string(),
         };
         {
             let mut state = lock(&self.state);
@@ -184,7 +187,7 @@ impl<S: StateMachine, D: Disk> Machine<S, D> {
     }
 
     /// Applies an entry outside of the protocol, to replay the log of a forced group.
-    pub(crate) fn replay(&mut self, entry: Entry) -> Result<(), String> {
+    pub(crate) fn replay(&mut self, entry: Entry) -> Result<(), MachineError> {
         let at = Position::from(entry.log_id);
         let mut state = lock(&self.state);
         if let EntryPayload::Normal(command) = &entry.payload {

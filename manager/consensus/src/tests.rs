@@ -25,9 +25,9 @@ struct Ledger {
 }
 
 impl StateMachine for Ledger {
-    fn apply(&mut self, _at: Position, command: &[u8]) -> Result<Bytes, String> {
+    fn apply(&mut self, _at: Position, command: &[u8]) -> Result<Bytes, MachineError> {
         if command == UNREADABLE {
-            return Err("this line can't be read".to_owned());
+            return Err("this line can't be read".into());
         }
         self.lines.push(Bytes::copy_from_slice(command));
         Ok(format!("line {}", self.lines.len()).into())
@@ -45,10 +45,8 @@ impl StateMachine for Ledger {
         &mut self,
         _at: Position,
         records: &mut dyn Iterator<Item = Result<Bytes, SnapshotError>>,
-    ) -> Result<(), String> {
-        self.lines = records
-            .collect::<Result<_, _>>()
-            .map_err(|error| error.to_string())?;
+    ) -> Result<(), MachineError> {
+        self.lines = records.collect::<Result<_, _>>()?;
         Ok(())
     }
 }

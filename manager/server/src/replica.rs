@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
 
 use bytes::Bytes;
-use consensus::{Position, SnapshotError, StateMachine};
+use consensus::{MachineError, Position, SnapshotError, StateMachine};
 use prost::Message;
 use store::{Batch, BatchReply, Compacted, Event, EventRing, State, View};
 use tokio::sync::watch;
@@ -190,16 +190,18 @@ pub(crate) struct Machine {
     replica: Replica,
 }
 
+/// The index of an entry of the log that this version can't read.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "entry {0} was written by a later version of this program; start that version here, or remove this manager from the cluster"
+)]
+struct UnknownEntry(u64);
+
 impl StateMachine for Machine {
-    fn apply(&mut self, at: Position, command: &[u8]) -> Result<Bytes, String> {
+    fn apply(&mut self, at: Position, command: &[u8]) -> Result<Bytes, MachineError> {
         let batch = match Batch::decode(command) {
             Ok(batch) if batch.transactions.iter().all(State::understands) => batch,
-            _ => {
-                return Err(format!(
-                    "entry {} was written by a later version of this program; start that version here, or remove this manager from the cluster",
-                    at.index
-                ));
-            }
+            _ => return Err(UnknownEntry(at.index).into()),
         };
         // Index 0 is the creation of the group. Versions count from 1, and 0 means "any".
         self.state.advance(at.term, at.index);
@@ -238,8 +240,8 @@ impl StateMachine for Machine {
         &mut self,
         at: Position,
         records: &mut dyn Iterator<Item = Result<Bytes, SnapshotError>>,
-    ) -> Result<(), String> {
-        self.state = State::from_records(records).map_err(|error| error.to_string())?;
+    ) -> Result<(), MachineError> {
+        self.state = State::from_records(records)?;
         self.new_events.clear();
         let mut events = self.replica.events();
         *self

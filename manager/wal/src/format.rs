@@ -108,27 +108,36 @@ pub fn header(sequence: u64, length: u64) -> [u8; HEADER] {
     bytes
 }
 
+/// What is wrong with the header of a segment.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum HeaderError {
+    /// The file has only this many bytes.
+    #[error("it is {0} bytes long, shorter than a header")]
+    Short(usize),
+    /// The magic number or the checksum is wrong.
+    #[error("the header is not that of a log")]
+    Foreign,
+    /// The length of the file, and the length that the header gives.
+    #[error("it is {0} bytes long and was made with {1}")]
+    Resized(usize, u64),
+    /// The number of its format.
+    #[error("it is of format {0}; this version reads {FORMAT}: start the version that wrote it")]
+    Format(u32),
+}
+
 /// Parses a header, and returns the number of the segment's first record.
-pub fn parse_header(bytes: &[u8]) -> Result<u64, String> {
+pub fn parse_header(bytes: &[u8]) -> Result<u64, HeaderError> {
     if bytes.len() < HEADER {
-        return Err(format!(
-            "it is {} bytes long, shorter than a header",
-            bytes.len()
-        ));
+        return Err(HeaderError::Short(bytes.len()));
     }
     if &bytes[..8] != MAGIC || crc32c::crc32c(&bytes[..28]) != number32(&bytes[28..]) {
-        return Err("the header is not that of a log".to_owned());
+        return Err(HeaderError::Foreign);
     }
+    let length = number64(&bytes[20..]);
     match number32(&bytes[8..]) {
-        FORMAT if number64(&bytes[20..]) != bytes.len() as u64 => Err(format!(
-            "it is {} bytes long and was made with {}",
-            bytes.len(),
-            number64(&bytes[20..])
-        )),
+        FORMAT if length != bytes.len() as u64 => Err(HeaderError::Resized(bytes.len(), length)),
         FORMAT => Ok(number64(&bytes[12..])),
-        other => Err(format!(
-            "it is of format {other}; this version reads {FORMAT}: start the version that wrote it"
-        )),
+        other => Err(HeaderError::Format(other)),
     }
 }
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use consensus::{
-    Consensus, Member, Position, Rpc, Setup, SnapshotError, SnapshotStream, StateMachine, Timings,
-    Transport, TransportError,
+    Consensus, MachineError, Member, Position, Rpc, Setup, SnapshotError, SnapshotStream,
+    StateMachine, Timings, Transport, TransportError,
 };
 use identity::{DataKey, Vault};
 use prost::Message;
@@ -34,7 +34,7 @@ impl Cipher for Sealing {
 struct Forgetful;
 
 impl StateMachine for Forgetful {
-    fn apply(&mut self, _: Position, _: &[u8]) -> Result<Bytes, String> {
+    fn apply(&mut self, _: Position, _: &[u8]) -> Result<Bytes, MachineError> {
         Ok(Bytes::new())
     }
 
@@ -48,7 +48,7 @@ impl StateMachine for Forgetful {
         &mut self,
         _: Position,
         _: &mut dyn Iterator<Item = Result<Bytes, SnapshotError>>,
-    ) -> Result<(), String> {
+    ) -> Result<(), MachineError> {
         Ok(())
     }
 }

@@ -9,7 +9,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use api::overview::Subject;
-use api::retry::{connection_error, message};
 use api::v1::host_client::HostClient;
 use api::v1::host_reply::State as HostState;
 use api::v1::{Details, GetHostRequest, Overview, SubjectRef, WatchOverviewRequest};
@@ -21,6 +20,7 @@ use tonic::Status;
 use tonic::transport::Channel;
 
 use crate::board::Board;
+use crate::error::{Error, Result};
 use crate::headline::Headline;
 use crate::host::Host;
 use crate::now_ms;
@@ -146,7 +146,7 @@ impl Dashboard {
     }
 
     /// The details of a subject, or why there are none.
-    pub(crate) async fn details(&self, subject: &Subject) -> Result<Details, String> {
+    pub(crate) async fn details(&self, subject: &Subject) -> Result<Details> {
         if let Some(host) = self.shown_host() {
             return host.details(subject);
         }
@@ -185,7 +185,7 @@ impl Dashboard {
             if let Err(reason) = followed {
                 self.0
                     .state
-                    .send_modify(|state| state.stale = crate::printable(&reason));
+                    .send_modify(|state| state.stale = crate::printable(&reason.to_string()));
             }
             tokio::time::sleep_until(started + RETRY_PAUSE).await;
         }
@@ -205,7 +205,7 @@ impl Dashboard {
     }
 
     /// Returns without an error when the host has become a manager.
-    async fn follow_host(&self, host: &Host) -> Result<(), String> {
+    async fn follow_host(&self, host: &Host) -> Result<()> {
         let answers = AtomicBool::new(self.is_manager().await.is_some());
         let promoted = async {
             loop {
@@ -232,7 +232,7 @@ impl Dashboard {
         }
     }
 
-    async fn follow_cluster(&self) -> Result<(), String> {
+    async fn follow_cluster(&self) -> Result<()> {
         let mut control = api::control(self.daemon());
         let mut stream = answer(control.watch_overview(WatchOverviewRequest {}))
             .await?
@@ -240,7 +240,7 @@ impl Dashboard {
         while let Some(overview) = answer(stream.message()).await? {
             self.publish(overview);
         }
-        Err("the leader has stopped".to_owned())
+        Err(Error::LeaderStopped)
     }
 
     fn publish(&self, overview: Overview) {
@@ -254,17 +254,7 @@ impl Dashboard {
     }
 }
 
-/// Waits for an answer of the daemon. An error is a sentence for the viewer.
-async fn answer<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T, String> {
-    let answered = timeout(SILENCE, call)
-        .await
-        .map_err(|_| "the managers don't answer")?;
-    answered.map_err(|status| explain(&status))
-}
-
-pub(crate) fn explain(status: &Status) -> String {
-    match connection_error(status) {
-        Some(kind) => format!("can't connect to minid: {kind}"),
-        None => message(status),
-    }
+/// Waits for an answer of the daemon.
+async fn answer<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T> {
+    Ok(timeout(SILENCE, call).await??)
 }

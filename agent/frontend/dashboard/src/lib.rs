@@ -20,6 +20,7 @@
 
 mod actions;
 mod board;
+mod error;
 mod feed;
 mod headline;
 mod host;

@@ -10,7 +10,8 @@ use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::feed::{Dashboard, explain};
+use crate::error::{Error, Result};
+use crate::feed::Dashboard;
 use crate::headline::plural;
 use crate::protocol::Reply;
 use crate::text::{MAX_CHARS, printable};
@@ -54,7 +55,9 @@ pub(crate) async fn follow(
                     .logs(&subject, tail, sender.clone())
                     .await
                     .map_err(|error| error.to_string()),
-                None => read_cluster(&dashboard, &subject, tail, &sender).await,
+                None => read_cluster(&dashboard, &subject, tail, &sender)
+                    .await
+                    .map_err(|error| error.to_string()),
             };
             if let Err(warning) = read {
                 let _ = sender
@@ -79,7 +82,7 @@ async fn read_cluster(
     subject: &Subject,
     tail: u64,
     pieces: &mpsc::Sender<LogsReply>,
-) -> Result<(), String> {
+) -> Result<()> {
     let mut request = LogsRequest {
         follow: true,
         tail: Some(tail),
@@ -89,13 +92,11 @@ async fn read_cluster(
         Subject::Task(id) => request.task = id,
         Subject::Service(id) => request.service = id,
         Subject::Stack(name) => request.stack = name,
-        Subject::Node(_) => {
-            return Err("a node has no log here: see `journalctl -u minid` on it".to_owned());
-        }
+        Subject::Node(_) => return Err(Error::NodeLog),
     }
     let stream = api::control(dashboard.daemon()).logs(request).await;
-    let mut stream = stream.map_err(|status| explain(&status))?.into_inner();
-    while let Some(reply) = stream.message().await.map_err(|status| explain(&status))? {
+    let mut stream = stream?.into_inner();
+    while let Some(reply) = stream.message().await? {
         let _ = pieces.send(reply).await;
     }
     // The task has ended, and its log is complete.

@@ -10,6 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::actions::{self, Action, Plan};
 use crate::board::Cursor;
+use crate::error::{Error, Result};
 use crate::feed::{Dashboard, Viewer};
 use crate::panel::{Panel, shorten_digests};
 use crate::protocol::{Reply, Request};
@@ -101,7 +102,9 @@ impl Session {
                     self.answer = Some(Job::spawn(async move {
                         let reply = match preview(&dashboard, &plan).await {
                             Ok(preview) => Reply::Plan(Plan { preview, ..plan }),
-                            Err(reason) => Reply::Failed { reason },
+                            Err(error) => Reply::Failed {
+                                reason: error.to_string(),
+                            },
                         };
                         let _ = replies.send(reply).await;
                     }));
@@ -211,7 +214,7 @@ async fn send_panel(
             ))),
             Err(reason) => Reply::NoPanel {
                 subject: subject.clone(),
-                reason: printable(&reason),
+                reason: printable(&reason.to_string()),
             },
         };
         if sent.as_ref() != Some(&reply) && replies.send(sent.insert(reply).clone()).await.is_err()
@@ -224,7 +227,7 @@ async fn send_panel(
 }
 
 /// Lists the changes of a rollback; empty for other actions.
-async fn preview(dashboard: &Dashboard, plan: &Plan) -> Result<Vec<String>, String> {
+async fn preview(dashboard: &Dashboard, plan: &Plan) -> Result<Vec<String>> {
     let mut lines: Vec<String> = match (&plan.subject, plan.action) {
         (Subject::Stack(_), _) => {
             let arguments = [plan.arguments.clone(), vec!["--dry-run".to_owned()]].concat();
@@ -265,17 +268,17 @@ async fn minictl(
     dashboard: &Dashboard,
     arguments: &[String],
     expected: &[i32],
-) -> Result<(String, String), String> {
+) -> Result<(String, String)> {
     let mut command = tokio::process::Command::from(dashboard.minictl(arguments));
     let output = command
         .stdin(Stdio::null())
         .kill_on_drop(true)
         .output()
         .await;
-    let output = output.map_err(|error| format!("run minictl: {error}"))?;
+    let output = output.map_err(Error::Spawn)?;
     let stderr = printable(&String::from_utf8_lossy(&output.stderr).replace("minictl: ", ""));
     match output.status.code().filter(|code| expected.contains(code)) {
         Some(_) => Ok((String::from_utf8_lossy(&output.stdout).into_owned(), stderr)),
-        None => Err(stderr),
+        None => Err(Error::Command(stderr)),
     }
 }

@@ -15,6 +15,27 @@ pub(crate) struct Local {
     pub(crate) is_single: bool,
 }
 
+/// An address that is wrong, or can't be chosen.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum AddressError {
+    #[error("`{0}` is not a valid listen address: use ADDRESS or ADDRESS:PORT")]
+    Listen(String),
+    #[error("`{0}` is not a valid manager address: use HOST:PORT")]
+    Manager(String),
+    #[error(
+        "`{0}` is not an address or interface of this host: use --advertise-addr ADDRESS[:PORT]"
+    )]
+    Advertise(String),
+    #[error("this host has no address that other nodes can reach: set one with --advertise-addr")]
+    None,
+    #[error("this host has several addresses ({}): choose the one for other nodes with --advertise-addr", .0.join(", "))]
+    Several(Vec<String>),
+    #[error("{0} is not an address that other nodes can reach: set one with --advertise-addr")]
+    Unspecified(SocketAddr),
+}
+
+spec::into_message!(AddressError);
+
 /// The name prefix of the links of container networks.
 const OURS: &str = "mini";
 
@@ -64,18 +85,16 @@ pub(crate) fn choose(
 }
 
 /// What to listen on: an address, a port, both, or neither.
-fn listen(text: &str, port: u16) -> Result<SocketAddr, String> {
+fn listen(text: &str, port: u16) -> Result<SocketAddr, AddressError> {
     if text.is_empty() {
         return Ok(SocketAddr::from(([0, 0, 0, 0], port)));
     }
-    with_port(text, port).ok_or_else(|| {
-        format!("`{text}` is not a valid listen address: use ADDRESS or ADDRESS:PORT")
-    })
+    with_port(text, port).ok_or_else(|| AddressError::Listen(text.to_owned()))
 }
 
 /// The advertised address: the given address or interface, with or without a port, or the only
 /// address of the host.
-fn advertise(text: &str, listen: SocketAddr, local: &[Local]) -> Result<String, String> {
+fn advertise(text: &str, listen: SocketAddr, local: &[Local]) -> Result<String, AddressError> {
     let named = |name: &str| main_of(name, local).map(|one| one.address);
     let chosen = if text.is_empty() {
         if !listen.ip().is_unspecified() {
@@ -83,19 +102,13 @@ fn advertise(text: &str, listen: SocketAddr, local: &[Local]) -> Result<String, 
         }
         match local {
             [only] => SocketAddr::new(only.address, listen.port()),
-            [] => return Err(
-                "this host has no address that other nodes can reach: set one with --advertise-addr"
-                    .to_owned(),
-            ),
+            [] => return Err(AddressError::None),
             several => {
                 let list: Vec<String> = several
                     .iter()
                     .map(|one| format!("{} on {}", one.address, one.interface))
                     .collect();
-                return Err(format!(
-                    "this host has several addresses ({}): choose the one for other nodes with --advertise-addr",
-                    list.join(", ")
-                ));
+                return Err(AddressError::Several(list));
             }
         }
     } else {
@@ -108,12 +121,10 @@ fn advertise(text: &str, listen: SocketAddr, local: &[Local]) -> Result<String, 
         let by_interface = named(name).map(|address| SocketAddr::new(address, port));
         by_interface
             .or_else(|| with_port(text, listen.port()))
-            .ok_or_else(|| format!("`{text}` is not an address or interface of this host: use --advertise-addr ADDRESS[:PORT]"))?
+            .ok_or_else(|| AddressError::Advertise(text.to_owned()))?
     };
     if chosen.ip().is_unspecified() {
-        return Err(format!(
-            "{chosen} is not an address that other nodes can reach: set one with --advertise-addr"
-        ));
+        return Err(AddressError::Unspecified(chosen));
     }
     Ok(chosen.to_string())
 }
@@ -142,7 +153,7 @@ pub(crate) fn current(
 }
 
 /// A manager's address, with the usual port if none is given; a name stays a name.
-pub(crate) fn remote(text: &str) -> Result<String, String> {
+pub(crate) fn remote(text: &str) -> Result<String, AddressError> {
     if let Some(address) = with_port(text, api::CLUSTER_PORT) {
         return Ok(address.to_string());
     }
@@ -152,7 +163,7 @@ pub(crate) fn remote(text: &str) -> Result<String, String> {
         }
         None => (!text.is_empty()).then(|| format!("{text}:{}", api::CLUSTER_PORT)),
     };
-    named.ok_or_else(|| format!("`{text}` is not a valid manager address: use HOST:PORT"))
+    named.ok_or_else(|| AddressError::Manager(text.to_owned()))
 }
 
 /// The IP address of `host:port`; none where the host is a name.
@@ -219,7 +230,7 @@ mod tests {
             match (advertise(text, any, local), expected) {
                 (Ok(found), Ok(expected)) => assert_eq!(found, expected, "{text}"),
                 (Err(found), Err(expected)) => {
-                    assert!(found.contains(expected), "{text}: {found}")
+                    assert!(found.to_string().contains(expected), "{text}: {found}")
                 }
                 (found, expected) => panic!("{text}: {found:?}, not {expected:?}"),
             }

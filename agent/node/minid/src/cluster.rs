@@ -7,6 +7,7 @@ use server::Tls;
 use worker::Worker;
 
 use crate::daemon::{Daemon, Phase};
+use crate::error::Result;
 use crate::member::Member;
 use crate::options::Options;
 use crate::repair::{self, FIRST_PAUSE, LONGEST_PAUSE};
@@ -50,17 +51,13 @@ impl Daemon {
     pub(crate) async fn activate(&self, identity: Identity, unlock: Option<UnlockKey>) -> Phase {
         match self.start_member(identity, unlock).await {
             Ok(member) => Phase::Member(member),
-            Err(reason) => Phase::Failed(reason),
+            Err(error) => Phase::Failed(error.to_string()),
         }
     }
 
-    async fn start_member(
-        &self,
-        identity: Identity,
-        unlock: Option<UnlockKey>,
-    ) -> Result<Member, String> {
+    async fn start_member(&self, identity: Identity, unlock: Option<UnlockKey>) -> Result<Member> {
         let state = self.files().load()?;
-        let tls = Tls::new(identity.credential).map_err(|error| error.to_string())?;
+        let tls = Tls::new(identity.credential)?;
         let node_id = tls.peer().node_id;
         let worker = Worker::start(work::executor(self.options(), &node_id), &node_id);
         let member = Member::new(
@@ -115,13 +112,13 @@ impl Daemon {
     }
 
     /// Removes the cluster's tasks and all data of the cluster.
-    pub(crate) async fn reset(&self) -> Result<(), String> {
+    pub(crate) async fn reset(&self) -> Result<()> {
         self.remove_tasks().await;
         self.deactivate().await
     }
 
     /// Leaves the cluster on this host. Its tasks have been removed before.
-    pub(crate) async fn deactivate(&self) -> Result<(), String> {
+    pub(crate) async fn deactivate(&self) -> Result<()> {
         if let Phase::Member(member) = self.phase() {
             member.abort_tasks();
             self.stop_manager(&member).await;

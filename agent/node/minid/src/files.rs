@@ -12,6 +12,8 @@ use model::FEATURE_LEVEL;
 use serde::{Deserialize, Serialize};
 use sys::files::{self, Durable};
 
+use crate::error::{Error, Result};
+
 /// The saved state of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -62,12 +64,12 @@ impl Files {
     }
 
     /// Creates the directory, only for root.
-    pub(crate) fn prepare(&self) -> Result<(), String> {
+    pub(crate) fn prepare(&self) -> Result<()> {
         let made = fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(&self.directory);
-        made.map_err(|error| format!("create the directory {}: {error}", self.directory.display()))
+        made.map_err(Error::io("create the directory", self.directory.display()))
     }
 
     pub(crate) fn vault(&self) -> Vault {
@@ -79,54 +81,54 @@ impl Files {
         self.directory.join("raft")
     }
 
-    pub(crate) fn load(&self) -> Result<NodeState, String> {
+    pub(crate) fn load(&self) -> Result<NodeState> {
         let path = self.directory.join("state.json");
         match fs::read(&path) {
-            Ok(bytes) => serde_json::from_slice(&bytes)
-                .map_err(|error| format!("{} is damaged: {error}", path.display())),
+            Ok(bytes) => {
+                serde_json::from_slice(&bytes).map_err(|error| Error::Damaged(path, error))
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(NodeState::default()),
-            Err(error) => Err(format!("read {}: {error}", path.display())),
+            Err(error) => Err(Error::io("read", path.display())(error)),
         }
     }
 
     /// Refuses files of a later version of this program.
-    pub(crate) fn refuse_later(&self) -> Result<(), String> {
+    pub(crate) fn refuse_later(&self) -> Result<()> {
         match self.load() {
-            Ok(state) if state.feature_level > FEATURE_LEVEL => Err(format!(
-                "{} has feature level {}, but this version supports only {FEATURE_LEVEL}: install the previous version again, or a later one",
-                self.directory.display(),
-                state.feature_level
+            Ok(state) if state.feature_level > FEATURE_LEVEL => Err(Error::LaterVersion(
+                self.directory.clone(),
+                state.feature_level,
             )),
             // Errors are reported when the node starts.
             _ => Ok(()),
         }
     }
 
-    pub(crate) fn save(&self, state: &NodeState) -> Result<(), String> {
+    pub(crate) fn save(&self, state: &NodeState) -> Result<()> {
         let path = self.directory.join("state.json");
         serde_json::to_vec_pretty(state)
             .map_err(io::Error::from)
             .and_then(|bytes| files::replace(&path, &bytes, Durable::Yes))
-            .map_err(|error| format!("write {}: {error}", path.display()))
+            .map_err(Error::io("write", path.display()))
     }
 
     /// Forgets the managers' log and snapshots.
-    pub(crate) fn forget_raft(&self) -> Result<(), String> {
+    pub(crate) fn forget_raft(&self) -> Result<()> {
         remove(&self.raft())
     }
 
     /// Deletes everything, the identity first: after a crash in between, the host belongs to no
     /// cluster.
-    pub(crate) fn forget(&self) -> Result<(), String> {
-        self.vault().remove().map_err(|error| error.to_string())?;
+    pub(crate) fn forget(&self) -> Result<()> {
+        self.vault().remove()?;
         remove(&self.directory)
     }
 }
 
-fn remove(directory: &Path) -> Result<(), String> {
+fn remove(directory: &Path) -> Result<()> {
     files::remove_tree(directory)
         .and_then(|()| files::if_there(files::sync_parent(directory)).map(drop))
-        .map_err(|error| format!("remove {}: {error}", directory.display()))
+        .map_err(Error::io("remove", directory.display()))
 }
 
 #[cfg(test)]
@@ -142,7 +144,9 @@ mod tests {
             fs::write(home.path().join("cluster/state.json"), text).expect("written");
             match (files.refuse_later(), refused) {
                 (Ok(()), None) => {}
-                (Err(reason), Some(words)) => assert!(reason.contains(words), "{reason}"),
+                (Err(reason), Some(words)) => {
+                    assert!(reason.to_string().contains(words), "{reason}")
+                }
                 (other, _) => panic!("{text}: {other:?}"),
             }
         }
@@ -152,7 +156,7 @@ mod tests {
         check(&of(FEATURE_LEVEL), None);
         check(&of(FEATURE_LEVEL + 1), Some("install the previous version"));
         let nothing = tempfile::tempdir().expect("a directory");
-        assert_eq!(Files::under(nothing.path()).refuse_later(), Ok(()));
+        assert!(Files::under(nothing.path()).refuse_later().is_ok());
     }
 
     #[test]

@@ -96,7 +96,10 @@ pub(crate) fn update_address(member: &Member) {
         (state.advertise, state.interface) = (now, interface);
     });
     if let Err(reason) = saved {
-        tracing::error!(reason, "the new address of this host can't be kept");
+        tracing::error!(
+            reason = reason.to_string(),
+            "the new address of this host can't be kept"
+        );
     }
 }
 

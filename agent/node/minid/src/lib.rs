@@ -15,6 +15,7 @@ mod cluster;
 mod daemon;
 mod description;
 mod docker_socket;
+mod error;
 mod files;
 mod gossip_task;
 mod host;
@@ -42,6 +43,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use daemon::Daemon;
+use error::{Error, Result};
 use options::Options;
 
 /// The exit code for a configuration error in systemd: a restart doesn't help.
@@ -85,7 +87,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn fail(reason: &str) -> ExitCode {
+fn fail(reason: &dyn std::fmt::Display) -> ExitCode {
     eprintln!("minid: {reason}");
     ExitCode::FAILURE
 }
@@ -103,11 +105,11 @@ fn log_to_stderr(filter_text: &str) {
         .init();
 }
 
-async fn run(options: Options) -> Result<(), String> {
+async fn run(options: Options) -> Result<()> {
     let mut terminate =
-        signal(SignalKind::terminate()).map_err(|error| format!("listen for signals: {error}"))?;
+        signal(SignalKind::terminate()).map_err(Error::io("listen for", "signals"))?;
     let mut interrupt =
-        signal(SignalKind::interrupt()).map_err(|error| format!("listen for signals: {error}"))?;
+        signal(SignalKind::interrupt()).map_err(Error::io("listen for", "signals"))?;
     // The socket comes last: when it exists, everything else is ready.
     let metrics = metrics::MetricsListener::on(options.metrics_address).await?;
     let socket = socket::Socket::take(&options)?;
@@ -120,7 +122,7 @@ async fn run(options: Options) -> Result<(), String> {
     tokio::select! {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
-        served = serving => return Err(served.map_or_else(|error| error.to_string(), |served| served.err().unwrap_or_default())),
+        served = serving => return served.map_err(|error| Error::Serve(error.into()))?,
     }
     notify::stopping();
     daemon.shutdown(HAND_OVER).await;

@@ -8,28 +8,23 @@ use server::{Listening, Manager, ManagerSetup, timings};
 
 use crate::daemon::Daemon;
 use crate::description::{describe, hostname};
+use crate::error::{Error, Result};
 use crate::images;
 use crate::member::Member;
 
 impl Daemon {
     /// Starts the manager of a node that is in the Raft group.
-    pub(crate) async fn start_manager(&self, member: &Member) -> Result<Manager, String> {
+    pub(crate) async fn start_manager(&self, member: &Member) -> Result<Manager> {
         let state = member.state();
-        let raft_id = state
-            .raft_id
-            .ok_or("this node has no place in the managers' group")?;
+        let raft_id = state.raft_id.ok_or(Error::NoRaftId)?;
         let listen: SocketAddr = state
             .listen
             .parse()
-            .map_err(|error| format!("the listen address `{}`: {error}", state.listen))?;
+            .map_err(|error| Error::ListenAddress(state.listen.clone(), error))?;
         if server::runs_elsewhere(member.tls(), &state.advertise, raft_id).await {
-            return Err(format!(
-                "another host runs this same manager, and answers at {}: if this host is a clone of it, run `minictl cluster leave --force` here and join again",
-                state.advertise
-            ));
+            return Err(Error::Clone(state.advertise));
         }
-        let listening =
-            Listening::on(listen).map_err(|error| format!("listen on {listen}: {error}"))?;
+        let listening = Listening::on(listen).map_err(Error::io("listen on", listen))?;
         let mut spec = model::ClusterSpec::standard();
         if state.heartbeat_ms > 0 && state.election_ms > 0 {
             (spec.heartbeat_ms, spec.election_ms) = (state.heartbeat_ms, state.election_ms);
@@ -48,7 +43,7 @@ impl Daemon {
         };
         let manager = Manager::start(setup, listening)
             .await
-            .map_err(|error| format!("start the manager: {error}"))?;
+            .map_err(Error::StartManager)?;
         member.set_manager_error("");
         let settings_task = tokio::spawn(keep_settings(member.clone(), manager.clone()));
         member.set_manager(manager.clone(), settings_task);
@@ -56,7 +51,7 @@ impl Daemon {
     }
 
     /// Stops the manager of a node that was demoted, and deletes its data.
-    pub(crate) async fn remove_manager(&self, member: &Member) -> Result<(), String> {
+    pub(crate) async fn remove_manager(&self, member: &Member) -> Result<()> {
         self.stop_manager(member).await;
         member.change_state(|state| state.raft_id = None)?;
         self.files().forget_raft()?;
@@ -72,11 +67,7 @@ impl Daemon {
     }
 
     /// Makes this manager the only member of its group, with a new Raft id.
-    pub(crate) async fn force_new_cluster(
-        &self,
-        member: &Member,
-        raft_id: u64,
-    ) -> Result<(), String> {
+    pub(crate) async fn force_new_cluster(&self, member: &Member, raft_id: u64) -> Result<()> {
         member.change_state(|state| state.forcing = Some(raft_id))?;
         let peer = member.peer();
         let founder = Founder {
@@ -86,7 +77,7 @@ impl Daemon {
         };
         let key = member.data_key().clone();
         let forced = backup::force(&self.files().raft(), key, &peer.cluster_id, &founder).await;
-        let forced = forced.map_err(|error| format!("force a new cluster: {error}"))?;
+        let forced = forced.map_err(Error::ForceCluster)?;
         tracing::warn!(
             last = forced.last.index,
             replayed = forced.replayed,
@@ -94,9 +85,7 @@ impl Daemon {
         );
         member.change_state(|state| state.raft_id = Some(raft_id))?;
         let manager = self.start_manager(member).await?;
-        backup::settle(&manager, &founder, &describe(self.options()))
-            .await
-            .map_err(|status| status.message().to_owned())?;
+        backup::settle(&manager, &founder, &describe(self.options())).await?;
         member.change_state(|state| {
             state.forcing = None;
             state.managers = vec![state.advertise.clone()];
@@ -122,7 +111,7 @@ async fn keep_settings(member: Member, manager: Manager) {
             let kept = key
                 .map(str::parse::<UnlockKey>)
                 .transpose()
-                .map_err(|error| error.to_string())
+                .map_err(Error::from)
                 .and_then(|key| {
                     member.set_unlock_key(key)?;
                     member.change_state(|state| {
@@ -131,7 +120,10 @@ async fn keep_settings(member: Member, manager: Manager) {
                     })
                 });
             if let Err(reason) = kept {
-                tracing::error!(reason, "the cluster's settings can't be kept on disk");
+                tracing::error!(
+                    reason = reason.to_string(),
+                    "the cluster's settings can't be kept on disk"
+                );
             }
         }
         if version.changed().await.is_err() {

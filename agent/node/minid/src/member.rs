@@ -10,6 +10,7 @@ use tokio::task::JoinHandle;
 use tonic::transport::Channel;
 use worker::Worker;
 
+use crate::error::Result;
 use crate::files::{Files, NodeState};
 
 /// A node of a cluster; clones share its state.
@@ -198,7 +199,7 @@ impl Member {
     }
 
     /// Changes the saved state, on disk first.
-    pub(crate) fn change_state(&self, change: impl FnOnce(&mut NodeState)) -> Result<(), String> {
+    pub(crate) fn change_state(&self, change: impl FnOnce(&mut NodeState)) -> Result<()> {
         let mut state = lock(&self.0.state);
         let mut changed = state.clone();
         change(&mut changed);
@@ -210,19 +211,16 @@ impl Member {
     }
 
     /// Uses another credential from now on, on disk first.
-    pub(crate) fn replace_credential(&self, credential: Credential) -> Result<(), String> {
+    pub(crate) fn replace_credential(&self, credential: Credential) -> Result<()> {
         // Both writers of the identity hold this lock to the end, or each could overwrite the
         // other's change.
         let unlock_key = lock(&self.0.unlock_key);
         self.save_identity(credential.clone(), unlock_key.as_ref())?;
-        self.0
-            .tls
-            .replace(credential)
-            .map_err(|error| error.to_string())
+        Ok(self.0.tls.replace(credential)?)
     }
 
     /// Encrypts the identity on disk with this key from now on, or not at all.
-    pub(crate) fn set_unlock_key(&self, key: Option<UnlockKey>) -> Result<(), String> {
+    pub(crate) fn set_unlock_key(&self, key: Option<UnlockKey>) -> Result<()> {
         let mut known = lock(&self.0.unlock_key);
         if *known != key {
             self.save_identity(self.0.tls.credential(), key.as_ref())?;
@@ -231,12 +229,11 @@ impl Member {
         Ok(())
     }
 
-    fn save_identity(&self, credential: Credential, key: Option<&UnlockKey>) -> Result<(), String> {
+    fn save_identity(&self, credential: Credential, key: Option<&UnlockKey>) -> Result<()> {
         let identity = Identity {
             credential,
             data_key: self.0.data_key.clone(),
         };
-        let saved = self.0.files.vault().save(&identity, key);
-        saved.map_err(|error| error.to_string())
+        Ok(self.0.files.vault().save(&identity, key)?)
     }
 }

@@ -42,6 +42,7 @@ use tokio::task::JoinHandle;
 use worker::WorkerStats;
 
 use crate::daemon::{Daemon, Phase};
+use crate::error::{Error, Result};
 use crate::member::Member;
 
 /// The format, as Prometheus names it.
@@ -59,13 +60,12 @@ pub(crate) struct MetricsListener(Option<TcpListener>);
 
 impl MetricsListener {
     /// Takes the port.
-    pub(crate) async fn on(address: Option<SocketAddr>) -> Result<Self, String> {
+    pub(crate) async fn on(address: Option<SocketAddr>) -> Result<Self> {
         let Some(address) = address else {
             return Ok(MetricsListener(None));
         };
         let bound = TcpListener::bind(address).await;
-        let listener =
-            bound.map_err(|error| format!("listen on {address} for metrics: {error}"))?;
+        let listener = bound.map_err(Error::io("listen on", format!("{address} for metrics")))?;
         Ok(MetricsListener(Some(listener)))
     }
 

@@ -186,6 +186,22 @@ pub(crate) struct UiOptions {
     pub(crate) tls: Option<(PathBuf, PathBuf)>,
 }
 
+/// A setting that can't be used.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SettingError {
+    #[error("read {0}: {1}")]
+    Read(PathBuf, #[source] std::io::Error),
+    #[error("{0}: {1}")]
+    Syntax(PathBuf, #[source] Box<toml::de::Error>),
+    #[error("the label `{0}` has no value: use KEY=VALUE")]
+    Label(String),
+    #[error("--image-bandwidth: {0}")]
+    Bandwidth(#[source] spec::ParseError),
+    /// The rule that it breaks.
+    #[error("{0}")]
+    Rule(&'static str),
+}
+
 /// A command line that starts no daemon.
 pub(crate) enum StartError {
     /// It asks for the manual page.
@@ -193,7 +209,7 @@ pub(crate) enum StartError {
     /// By clap, which prints it, or `--help`.
     Usage(clap::Error),
     /// By us.
-    Reason(String),
+    Reason(SettingError),
 }
 
 impl StartError {
@@ -274,9 +290,9 @@ impl NodeSettings {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         match read {
             Some(Ok(names)) => *last = (names, String::new()),
-            Some(Err(reason)) if reason != last.1 => {
-                tracing::warn!(reason, "name and labels stay as they were");
-                last.1 = reason;
+            Some(Err(error)) if error.to_string() != last.1 => {
+                last.1 = error.to_string();
+                tracing::warn!(reason = last.1, "name and labels stay as they were");
             }
             _ => {}
         }
@@ -284,12 +300,12 @@ impl NodeSettings {
     }
 }
 
-fn names(flags: &Settings, file: &Settings) -> Result<Names, String> {
+fn names(flags: &Settings, file: &Settings) -> Result<Names, SettingError> {
     let mut labels = BTreeMap::new();
     for label in file.labels.iter().chain(&flags.labels) {
         let (key, value) = label
             .split_once('=')
-            .ok_or_else(|| format!("the label `{label}` has no value: use KEY=VALUE"))?;
+            .ok_or_else(|| SettingError::Label(label.clone()))?;
         labels.insert(key.to_owned(), value.to_owned());
     }
     Ok(Names {
@@ -298,20 +314,20 @@ fn names(flags: &Settings, file: &Settings) -> Result<Names, String> {
     })
 }
 
-fn read_if_there(path: &Path) -> Result<Settings, String> {
+fn read_if_there(path: &Path) -> Result<Settings, SettingError> {
     match path.exists() {
         true => read(path),
         false => Ok(Settings::default()),
     }
 }
 
-fn read(path: &Path) -> Result<Settings, String> {
+fn read(path: &Path) -> Result<Settings, SettingError> {
     let text = std::fs::read_to_string(path)
-        .map_err(|error| format!("read {}: {error}", path.display()))?;
-    toml::from_str(&text).map_err(|error| format!("{}: {error}", path.display()))
+        .map_err(|error| SettingError::Read(path.to_owned(), error))?;
+    toml::from_str(&text).map_err(|error| SettingError::Syntax(path.to_owned(), error.into()))
 }
 
-fn complete(flags: Settings, file: Settings) -> Result<Options, String> {
+fn complete(flags: Settings, file: Settings) -> Result<Options, SettingError> {
     let names = names(&flags, &file)?;
     let ui = ui(&flags, &file)?;
     let run_root = flags
@@ -320,12 +336,12 @@ fn complete(flags: Settings, file: Settings) -> Result<Options, String> {
         .unwrap_or_else(|| RUN_ROOT.into());
     let snapshot_every = flags.snapshot_every.or(file.snapshot_every);
     if snapshot_every.is_some_and(|every| every < 10) {
-        return Err("--snapshot-every must be at least 10".to_owned());
+        return Err(SettingError::Rule("--snapshot-every must be at least 10"));
     }
     let docker_socket = flags.docker_socket.or(file.docker_socket);
     let docker_view = flags.docker_view.or(file.docker_view);
     if docker_view.is_some() && docker_socket.is_none() {
-        return Err("--docker-view needs --docker-socket".to_owned());
+        return Err(SettingError::Rule("--docker-view needs --docker-socket"));
     }
     let mut insecure_registries = file.insecure_registries;
     insecure_registries.extend(flags.insecure_registries);
@@ -381,17 +397,19 @@ fn complete(flags: Settings, file: Settings) -> Result<Options, String> {
     })
 }
 
-fn ui(flags: &Settings, file: &Settings) -> Result<Option<UiOptions>, String> {
+fn ui(flags: &Settings, file: &Settings) -> Result<Option<UiOptions>, SettingError> {
     let certificate = flags.ui_cert.clone().or(file.ui_cert.clone());
     let key = flags.ui_key.clone().or(file.ui_key.clone());
     if certificate.is_some() != key.is_some() {
-        return Err("--ui-cert and --ui-key must be given together".to_owned());
+        return Err(SettingError::Rule(
+            "--ui-cert and --ui-key must be given together",
+        ));
     }
     let has_actions = flags.ui_actions || file.ui_actions;
     match flags.ui.or(file.ui) {
-        None if has_actions || key.is_some() => {
-            Err("--ui-actions, --ui-cert and --ui-key need --ui".to_owned())
-        }
+        None if has_actions || key.is_some() => Err(SettingError::Rule(
+            "--ui-actions, --ui-cert and --ui-key need --ui",
+        )),
         address => Ok(address.map(|address| UiOptions {
             address,
             access: if has_actions {
@@ -404,21 +422,23 @@ fn ui(flags: &Settings, file: &Settings) -> Result<Option<UiOptions>, String> {
     }
 }
 
-fn image_bandwidth(given: Option<String>) -> Result<Option<NonZeroU64>, String> {
+fn image_bandwidth(given: Option<String>) -> Result<Option<NonZeroU64>, SettingError> {
     match given.as_deref().unwrap_or(IMAGE_BANDWIDTH).parse() {
-        Ok(ByteSize(1..MIN_IMAGE_BANDWIDTH)) => {
-            Err("--image-bandwidth must be at least 64k, or 0 for no limit".to_owned())
-        }
+        Ok(ByteSize(1..MIN_IMAGE_BANDWIDTH)) => Err(SettingError::Rule(
+            "--image-bandwidth must be at least 64k, or 0 for no limit",
+        )),
         Ok(ByteSize(bytes)) => Ok(NonZeroU64::new(bytes)),
-        Err(error) => Err(format!("--image-bandwidth: {error}")),
+        Err(error) => Err(SettingError::Bandwidth(error)),
     }
 }
 
-fn gossip_interval(given: Option<String>) -> Result<Duration, String> {
+fn gossip_interval(given: Option<String>) -> Result<Duration, SettingError> {
     match given.map(|text| text.parse()) {
         None => Ok(gossip::PROBE_INTERVAL),
         Some(Ok(Span(interval))) if (100..=10_000).contains(&interval.as_millis()) => Ok(interval),
-        Some(_) => Err("--gossip-interval must be a time from 100ms to 10s".to_owned()),
+        Some(_) => Err(SettingError::Rule(
+            "--gossip-interval must be a time from 100ms to 10s",
+        )),
     }
 }
 
@@ -431,7 +451,7 @@ pub(crate) fn program(name: &str) -> PathBuf {
 mod tests {
     use clap::CommandFactory;
 
-    use super::{Flags, NodeSettings, Settings, complete};
+    use super::{Duration, Flags, NodeSettings, Settings, complete, gossip_interval};
 
     #[test]
     fn wording_of_the_help() {
@@ -542,6 +562,7 @@ mod tests {
         assert!(
             complete(wrong, Settings::default())
                 .expect_err("no value")
+                .to_string()
                 .contains("KEY=VALUE")
         );
     }

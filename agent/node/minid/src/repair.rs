@@ -57,7 +57,8 @@ pub(crate) async fn restart_manager(daemon: &Daemon, member: &Member, reason: &s
         }
         match daemon.start_manager(member).await {
             Ok(_) => return,
-            Err(reason) => {
+            Err(error) => {
+                let reason = error.to_string();
                 tracing::error!(reason, "this manager can't start");
                 member.set_manager_error(&reason);
             }

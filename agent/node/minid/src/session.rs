@@ -19,6 +19,7 @@ use worker::AddressChanges;
 
 use crate::addresses;
 use crate::daemon::Daemon;
+use crate::error::Result;
 use crate::host_state::{self, HostState};
 use crate::join::with_cause;
 use crate::manager::new_raft_id;
@@ -250,6 +251,7 @@ async fn run_one(
                         heartbeats.reset_immediately();
                     }
                     if let Err(reason) = apply(daemon, member, &address, &message).await {
+                        let reason = reason.to_string();
                         tracing::warn!(reason, "the managers' instructions can't be carried out now");
                         return Status::aborted(reason);
                     }
@@ -369,7 +371,7 @@ async fn apply(
     member: &Member,
     address: &str,
     message: &SessionMessage,
-) -> Result<(), String> {
+) -> Result<()> {
     member.change_state(|state| {
         if !message.manager_addresses.is_empty() {
             state.managers.clone_from(&message.manager_addresses);
@@ -378,8 +380,7 @@ async fn apply(
     })?;
     let credential = member.tls().credential();
     if credential.bundle.pem() != message.roots_pem {
-        let bundle =
-            TrustBundle::from_pem(&message.roots_pem).map_err(|error| error.to_string())?;
+        let bundle = TrustBundle::from_pem(&message.roots_pem)?;
         member.replace_credential(Credential {
             bundle,
             ..credential
@@ -406,9 +407,7 @@ async fn apply(
     }
     let current = member.peer().role;
     if role != current || member.state().issuer != message.issuer {
-        renew(member, address)
-            .await
-            .map_err(|status| status.message().to_owned())?;
+        renew(member, address).await?;
         member.change_state(|state| state.issuer.clone_from(&message.issuer))?;
     }
     if member.peer().role != Role::Manager || member.manager().is_some() {
@@ -416,10 +415,8 @@ async fn apply(
     }
     let _changing = daemon.lock().await;
     tracing::info!("this node becomes a manager");
-    join_group(daemon, member, &message.manager_addresses)
-        .await
-        .map(drop)
-        .map_err(|status| status.message().to_owned())
+    join_group(daemon, member, &message.manager_addresses).await?;
+    Ok(())
 }
 
 /// Asks for another certificate with the one that the node has.

@@ -19,6 +19,7 @@ use tonic::service::Routes;
 use tower::{Service, ServiceExt};
 
 use crate::daemon::Daemon;
+use crate::error::{Error, Result};
 use crate::host::{Host, HostService};
 use crate::options::Options;
 use crate::ui::Ui;
@@ -31,19 +32,19 @@ pub(crate) struct Socket {
 impl Socket {
     /// Opens the socket. Replaces that of a dead daemon, but not that of a running one. A socket
     /// with another path than the usual one gets a link there.
-    pub(crate) fn take(options: &Options) -> Result<Self, String> {
+    pub(crate) fn take(options: &Options) -> Result<Self> {
         // `minictl` takes the daemon at this path for that of its own host.
         let usual = options.run_root.join("minid.sock");
         let is_moved = options.socket != usual;
-        let failed = |error| format!("replace {}: {error}", usual.display());
+        let failed = Error::io("replace", usual.display());
         let is_in_the_way = usual.is_symlink() || (is_moved && usual.exists());
         if is_in_the_way && UnixStream::connect(&usual).is_err() {
-            fs::remove_file(&usual).map_err(failed)?;
+            fs::remove_file(&usual).map_err(&failed)?;
         }
         let opened = engine::socket::listen(&options.socket, options.socket_group.as_deref());
-        let (listener, file) = opened.map_err(|error| sys::error::chain(&error))?;
+        let (listener, file) = opened?;
         let listener = UnixListener::from_std(listener)
-            .map_err(|error| format!("listen on {}: {error}", options.socket.display()))?;
+            .map_err(Error::io("listen on", options.socket.display()))?;
         if !usual.exists() {
             DirBuilder::new()
                 .recursive(true)
@@ -55,7 +56,7 @@ impl Socket {
         Ok(Socket { listener, file })
     }
 
-    pub(crate) async fn serve(self, daemon: Daemon, ui: Option<Ui>) -> Result<(), String> {
+    pub(crate) async fn serve(self, daemon: Daemon, ui: Option<Ui>) -> Result<()> {
         let _gone_at_the_end = self.file;
         let host = HostServer::new(HostService {
             host: Host(daemon.clone()),
@@ -71,7 +72,7 @@ impl Socket {
             .add_service(host)
             .serve_with_incoming(UnixListenerStream::new(self.listener))
             .await;
-        served.map_err(|error| format!("serve the socket: {error}"))
+        served.map_err(|error| Error::Serve(error.into()))
     }
 }
 

@@ -13,6 +13,7 @@ use sys::files::{self, Durable};
 use tokio::sync::watch;
 use tonic::Status;
 
+use crate::error::{Error, Result};
 use crate::options::Options;
 use crate::work;
 
@@ -30,7 +31,7 @@ pub(crate) struct Ui {
 
 impl Ui {
     /// Starts to serve; `None` if the options don't ask for it.
-    pub(crate) async fn start(options: &Options) -> Result<Option<Ui>, String> {
+    pub(crate) async fn start(options: &Options) -> Result<Option<Ui>> {
         let Some(ui) = &options.ui else {
             return Ok(None);
         };
@@ -38,18 +39,15 @@ impl Ui {
             .tls
             .as_ref()
             .map(|(chain, key)| (chain.as_path(), key.as_path()));
-        let listener = Listener::bind(ui.address, tls)
-            .await
-            .map_err(|error| error.to_string())?;
-        let url = listener.url().map_err(|error| error.to_string())?;
+        let listener = Listener::bind(ui.address, tls).await?;
+        let url = listener.url().map_err(Error::io("listen on", ui.address))?;
         if tls.is_none() && !ui.address.ip().is_loopback() {
             tracing::warn!(
                 "tokens of the dashboard cross the network unencrypted: set --ui-cert and --ui-key"
             );
         }
         let key_file = options.data_root.join(KEY_FILE);
-        let key =
-            load_key(&key_file).map_err(|error| format!("open {}: {error}", key_file.display()))?;
+        let key = load_key(&key_file).map_err(Error::io("open", key_file.display()))?;
         let key = watch::Sender::new(key);
         // The dashboard is a client like any other, so that it shows what `minictl ui` shows.
         let dashboard = Dashboard::start(Setup {

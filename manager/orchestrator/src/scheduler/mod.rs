@@ -401,7 +401,7 @@ impl Scheduler {
 /// Whether a global service may have a task on this node: the node is available, matches the
 /// constraints, can run the image, and has enough resources left by other services. The error says
 /// why not.
-pub fn fits(view: &View, revision: &Revision, node: &Node) -> Result<(), String> {
+pub(crate) fn fits(view: &View, revision: &Revision, node: &Node) -> Result<(), String> {
     if !data::global_job_fits(view, revision, node) {
         return Err("its data is on another node".to_owned());
     }

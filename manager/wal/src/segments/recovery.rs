@@ -26,7 +26,8 @@ impl<D: Disk> Segments<D> {
             offset,
             reason: reason.to_owned(),
         };
-        let sequence = format::parse_header(&bytes).map_err(|reason| corrupt(0, &reason))?;
+        let sequence =
+            format::parse_header(&bytes).map_err(|error| corrupt(0, &error.to_string()))?;
         if file_name(sequence) != name {
             return Err(corrupt(0, "its name is not the one in its header"));
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use consensus::{Position, SnapshotError, StateMachine};
+use consensus::{MachineError, Position, SnapshotError, StateMachine};
 
 use crate::planted::Planted;
 use crate::power::lock;
@@ -224,7 +224,7 @@ impl Registers {
 }
 
 impl StateMachine for Registers {
-    fn apply(&mut self, at: Position, command: &[u8]) -> Result<Bytes, String> {
+    fn apply(&mut self, at: Position, command: &[u8]) -> Result<Bytes, MachineError> {
         self.lived += 1;
         if self.planted == Some(Planted::ApplySkipped) && self.skips == Some(self.lived) {
             let skipped = Reply {
@@ -257,18 +257,16 @@ impl StateMachine for Registers {
         &mut self,
         at: Position,
         records: &mut dyn Iterator<Item = Result<Bytes, SnapshotError>>,
-    ) -> Result<(), String> {
-        let records: Vec<Bytes> = records
-            .collect::<Result<_, _>>()
-            .map_err(|error| error.to_string())?;
+    ) -> Result<(), MachineError> {
+        let records: Vec<Bytes> = records.collect::<Result<_, _>>()?;
         let mut records = records.iter().map(|record| split(record));
         let Some(&[chain]) = records.next().as_deref() else {
-            return Err("the first record is not a hash".to_owned());
+            return Err("the first record is not a hash".into());
         };
         let mut registers = BTreeMap::new();
         for record in records {
             let &[key, value] = record.as_slice() else {
-                return Err("a record is not a register".to_owned());
+                return Err("a record is not a register".into());
             };
             registers.insert(key, value);
         }

@@ -13,10 +13,10 @@ use std::time::Duration;
 use api::overview::{Histories, Subject};
 use api::v1::{Details, NodeUsage, Overview, UsageSample};
 use engine::{Container, Engine, Stats};
-use sys::error::chain;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use crate::error::{Error, Result};
 use crate::host_meter::HostMeter;
 use crate::{lock, now_ms};
 
@@ -77,11 +77,10 @@ impl Host {
 
     /// Publishes a complete overview now, after each event, and after each measurement. Returns
     /// only with an error.
-    pub(crate) async fn follow(&self, publish: impl Fn(Overview)) -> Result<(), String> {
-        let failed = |error: std::io::Error| format!("follow the events of this host: {error}");
-        let mut events = self.0.engine.events(false).map_err(|error| chain(&error))?;
-        let descriptor = events.as_fd().try_clone_to_owned().map_err(failed)?;
-        let written = crate::register(descriptor).map_err(failed)?;
+    pub(crate) async fn follow(&self, publish: impl Fn(Overview)) -> Result<()> {
+        let mut events = self.0.engine.events(false)?;
+        let descriptor = events.as_fd().try_clone_to_owned().map_err(Error::Events)?;
+        let written = crate::register(descriptor).map_err(Error::Events)?;
         let mut measurement = Instant::now();
         loop {
             let (host, is_due) = (self.clone(), measurement <= Instant::now());
@@ -89,17 +88,13 @@ impl Host {
                 measurement = Instant::now() + MEASURE_INTERVAL;
             }
             let listed = tokio::task::spawn_blocking(move || host.overview(is_due)).await;
-            publish(
-                listed
-                    .map_err(|error| error.to_string())?
-                    .map_err(|error| chain(&error))?,
-            );
+            publish(listed.map_err(|error| Error::Events(error.into()))??);
             sleep(MIN_PAUSE).await;
             tokio::select! {
-                ready = written.readable() => ready.map_err(failed)?.clear_ready(),
+                ready = written.readable() => ready.map_err(Error::Events)?.clear_ready(),
                 () = sleep_until(measurement) => {}
             }
-            events.read::<engine::Event>().map_err(failed)?;
+            events.read::<engine::Event>().map_err(Error::Events)?;
         }
     }
 
@@ -170,11 +165,11 @@ impl Host {
     }
 
     /// The details of a subject, or why there are none.
-    pub(crate) fn details(&self, subject: &Subject) -> Result<Details, String> {
+    pub(crate) fn details(&self, subject: &Subject) -> Result<Details> {
         let details = summaries::details(subject, &self.containers_of(subject));
         Ok(Details {
             usage: lock(&self.0.histories).of(subject),
-            ..details.ok_or("it no longer exists")?
+            ..details.ok_or(Error::Gone)?
         })
     }
 }

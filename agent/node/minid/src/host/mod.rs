@@ -245,15 +245,12 @@ impl Host {
             .map_err(internal)?;
         let files = self.0.files();
         files.prepare().map_err(Status::internal)?;
-        let written = files.save(state).and_then(|()| {
-            files
-                .vault()
-                .save(&identity, lock.as_ref())
-                .map_err(|error| error.to_string())
-        });
+        let written = files
+            .save(state)
+            .and_then(|()| Ok(files.vault().save(&identity, lock.as_ref())?));
         let phase = match written {
             Ok(()) => self.0.activate(identity, lock).await,
-            Err(reason) => Phase::Failed(reason),
+            Err(error) => Phase::Failed(error.to_string()),
         };
         match phase {
             Phase::Member(member) => {
