@@ -194,7 +194,7 @@ pub struct Network {
     /// Whether it has no way out.
     pub internal: bool,
     /// Its IPv4 range in CIDR notation.
-    pub subnet: Option<String>,
+    pub subnet: Option<ipnet::Ipv4Net>,
     /// The host's address in that range.
     pub gateway: Option<std::net::Ipv4Addr>,
     /// Labels.

@@ -95,15 +95,11 @@ impl Runner<'_> {
                 "network {name}: the driver option {option} is ignored"
             ));
         }
-        let subnet = subnet.as_ref().map(|text| {
-            let invalid = |_| Error::Invalid(format!("network {name}: invalid subnet {text}"));
-            text.parse().map_err(invalid)
-        });
         let mut labels = self.labelled(labels, labels::NETWORK, key);
         labels.insert(labels::HASH.to_owned(), hash);
         self.engine.create_network(&NetworkSpec {
             name: name.clone(),
-            subnet: subnet.transpose()?,
+            subnet: *subnet,
             gateway: *gateway,
             internal: *internal,
             labels,

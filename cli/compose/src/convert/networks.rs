@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
+use ipnet::{IpNet, Ipv4Net};
 use model::{NetworkAttachment, NetworkSpec, StackSpec};
 use spec::network::MacAddress;
 use spec::suggest::did_you_mean;
@@ -21,6 +22,8 @@ struct Network {
     name: String,
     /// `None` for an external network.
     spec: Option<NetworkSpec>,
+    /// Its first IPv4 subnet, the only one that it has on one host.
+    subnet: Option<Ipv4Net>,
     /// The address of the host in it. Only one host follows it.
     gateway: Option<Ipv4Addr>,
     used: Cell<bool>,
@@ -66,9 +69,9 @@ impl Networks {
                 name: _,
                 labels,
                 internal,
-                subnets,
                 options,
                 // Only for a cluster.
+                subnets: _,
                 attachable: _,
                 ipv6: _,
                 encrypted: _,
@@ -78,7 +81,7 @@ impl Networks {
                 name: network.name,
                 external,
                 internal,
-                subnet: subnets.into_iter().find(|subnet| !subnet.contains(':')),
+                subnet: network.subnet,
                 gateway: network.gateway,
                 labels,
                 options,
@@ -228,13 +231,17 @@ fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
     labels.extend(StackSpec::labels(stack));
     let encrypted = options.remove("encrypted");
     let (subnets, gateway) = fields.or_default("ipam", ipam)?;
+    let subnet = subnets.iter().find_map(|subnet| match subnet {
+        IpNet::V4(subnet) => Some(*subnet),
+        IpNet::V6(_) => None,
+    });
     let spec = NetworkSpec {
         name: name.clone().unwrap_or(plain.name),
         labels,
         internal: fields.or_default("internal", View::boolean)?,
         attachable: fields.or_default("attachable", View::boolean)?,
         ipv6: fields.or_default("enable_ipv6", View::boolean)?,
-        subnets,
+        subnets: subnets.iter().map(IpNet::to_string).collect(),
         // Unknown values count as true: encryption is the safe choice.
         encrypted: encrypted
             .is_some_and(|text| text.is_empty() || values::boolean(&text) != Ok(false)),
@@ -284,6 +291,7 @@ fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
         }
     }
     Ok(Network {
+        subnet,
         gateway,
         ..own(spec)
     })
@@ -294,6 +302,7 @@ fn existing(name: String) -> Network {
     Network {
         name,
         spec: None,
+        subnet: None,
         gateway: None,
         used: Cell::default(),
         refused: None,
@@ -309,7 +318,7 @@ fn own(spec: NetworkSpec) -> Network {
 }
 
 /// The subnets, and on one host the gateway.
-fn ipam(view: &View<'_>) -> Result<(Vec<String>, Option<Ipv4Addr>)> {
+fn ipam(view: &View<'_>) -> Result<(Vec<IpNet>, Option<Ipv4Addr>)> {
     let fields = view.fields()?;
     if let Some(driver) = fields.get("driver")
         && driver.text()? != "default"
@@ -338,17 +347,9 @@ fn ipam(view: &View<'_>) -> Result<(Vec<String>, Option<Ipv4Addr>)> {
     Ok((subnets, gateway))
 }
 
-fn cidr(view: &View<'_>) -> Result<String> {
-    let text = view.text()?;
-    let parts = text.split_once('/').and_then(|(address, length)| {
-        let address: std::net::IpAddr = address.parse().ok()?;
-        let length: u8 = length.parse().ok()?;
-        Some(length <= if address.is_ipv4() { 32 } else { 128 })
-    });
-    match parts {
-        Some(true) => Ok(text.to_owned()),
-        _ => Err(view.fault(format!(
-            "`{text}` is not a valid subnet: use a range such as 10.5.0.0/16"
-        ))),
-    }
+fn cidr(view: &View<'_>) -> Result<IpNet> {
+    view.read(|text| {
+        text.parse()
+            .map_err(|_| format!("`{text}` is not a valid subnet: use a range such as 10.5.0.0/16"))
+    })
 }
