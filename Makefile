@@ -8,7 +8,7 @@ TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 # The binaries of each profile are copied here, so tests run what `make` built, even if cargo builds something else
 # meanwhile.
 DEV_BIN    := $(abspath $(TARGET_DIR))/mini/debug
-RELEASE_BIN := $(abspath $(TARGET_DIR))/mini/release
+QUICK_BIN  := $(abspath $(TARGET_DIR))/mini/quick
 DIST_BIN   := $(abspath $(TARGET_DIR))/mini/dist
 
 # $(call collect,PROFILE,DIRECTORY,OTHERS): minid, mini-ingress and mini-docker-api are one file with three names.
@@ -33,7 +33,7 @@ PROFILE        ?= dist
 .PHONY: help build dist dev deb docs demo shell pictures test test-all stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos differential soak soak-dashboard fuzz lint images install uninstall clean build-packages
 
 help:
-	@echo 'make build      the programs, lightly optimised: $(RELEASE_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
+	@echo 'make build      the programs, lightly optimised: $(QUICK_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
 	@echo 'make dist       the same, fully optimised, for packages and benchmarks: $(DIST_BIN)'
 	@echo 'make demo       runs two containers, a cluster that loses its leader, and a blog that is updated under load; leaves nothing behind'
 	@echo "make shell      opens a shell on the demo's host, to try things out; leaves nothing behind"
@@ -63,8 +63,8 @@ build-packages:
 	@command -v cc >/dev/null || tests/setup/packages 'building' $(BUILD_PACKAGES)
 
 build: build-packages
-	$(CARGO) build --release --package cli --package mini --package runtime --package load
-	$(call collect,release,$(RELEASE_BIN),load)
+	$(CARGO) build --profile quick --package cli --package mini --package runtime --package load
+	$(call collect,quick,$(QUICK_BIN),load)
 
 dist: build-packages
 	$(CARGO) build --profile dist --package cli --package mini --package runtime
@@ -87,11 +87,11 @@ images:
 
 demo: build
 	@tests/setup/packages 'the demo' $(DEMO_PACKAGES)
-	@$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' tests/demo/run
+	@$(SUDO) env MINI_BIN_DIR=$(QUICK_BIN) MINI_CACHE='$(MINI_CACHE)' tests/demo/run
 
 shell: build
 	@tests/setup/packages 'the demo' $(DEMO_PACKAGES)
-	@$(SUDO) env MINI_BIN_DIR=$(RELEASE_BIN) MINI_CACHE='$(MINI_CACHE)' tests/demo/run shell
+	@$(SUDO) env MINI_BIN_DIR=$(QUICK_BIN) MINI_CACHE='$(MINI_CACHE)' tests/demo/run shell
 
 pictures: SCRIPT := pictures.js
 soak-dashboard: SCRIPT := soak.js
