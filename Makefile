@@ -30,7 +30,7 @@ SUDO := $(if $(ROOT),,sudo)
 # The profile that `make deb` packages: dist, or debug, which builds much faster.
 PROFILE        ?= dist
 
-.PHONY: help build dist dev deb docs demo shell pictures test test-all stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos differential soak soak-dashboard fuzz lint images install uninstall clean build-packages
+.PHONY: help build dist dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos differential soak soak-dashboard fuzz lint images install uninstall clean build-packages
 
 help:
 	@echo 'make build      the programs, lightly optimised: $(QUICK_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
@@ -40,6 +40,7 @@ help:
 	@echo 'make test       runs what CI checks: lint, unit tests, simulations, and the main end-to-end tests (these need root)'
 	@echo 'make test-all   the same with all end-to-end tests, and three virtual machines in place of one'
 	@echo 'make test-tools runs benchmarks, chaos, soak, differential and fuzzers once, at a tiny size (part of make test-all)'
+	@echo 'make test-one   builds the programs, and runs some end-to-end tests (TESTS=NAME SUITE=host)'
 	@echo 'make stress     repeats tests on a busy machine (TESTS=NAME TIMES=20)'
 	@echo "make test-vm    tests a cluster of three virtual machines with Debian 12's kernel and systemd (part of make test-all)"
 	@echo 'make lab-test   the same, with power cuts, reboots, pulled cables, and the tests of single hosts on that kernel'
@@ -123,6 +124,10 @@ endif
 ifneq ($(ROOT),)
 	@$(MAKE) --no-print-directory test-vm $(if $(filter all,$(TIER)),test-tools) VM_EXTENT=$(VM_EXTENT)
 endif
+
+# Builds only what one suite of tests/e2e needs, which is quicker than all test programs.
+test-one: dev
+	@MINI_BIN_DIR=$(DEV_BIN) $(CARGO) nextest run --workspace --test $(or $(SUITE),host) $(TESTS)
 
 stress: dev
 	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run stress '$(TESTS)'
