@@ -138,7 +138,8 @@ impl Networks {
             mtu: None,
             labels: Default::default(),
             options: Default::default(),
-            created: jiff::Timestamp::now(),
+            // It has always been there, like `host` and `none`.
+            created: jiff::Timestamp::UNIX_EPOCH,
             default: true,
         })
     }
