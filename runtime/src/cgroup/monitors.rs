@@ -7,7 +7,7 @@
 use std::ffi::CString;
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::ffi::OsStrExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use nix::errno::Errno;
@@ -91,6 +91,12 @@ pub fn tidy(parent: &str) {
     }
 }
 
+/// The cgroup of the init process, below `root`.
+fn of_init(root: &Path) -> Option<PathBuf> {
+    let groups = std::fs::read_to_string("/proc/1/cgroup").ok()?;
+    Some(root.join(groups.lines().find_map(|line| line.strip_prefix("0::/"))?))
+}
+
 /// Forks a child that removes the directory after the end of this process. The child is in another
 /// cgroup, and allocates nothing.
 pub(crate) fn remove_after_exit(parent: &str) -> crate::Result<()> {
@@ -100,13 +106,18 @@ pub(crate) fn remove_after_exit(parent: &str) -> crate::Result<()> {
     let Ok(path) = CString::new(path.as_os_str().as_bytes()) else {
         return Ok(());
     };
-    let root = files::open_directory(&root)?;
     let this = pidfd::open(std::process::id().cast_signed())
         .map_err(Error::sys("open", "this process"))?;
     let number = this.as_raw_fd().cast_unsigned();
-    // This fails if the root is that of a cgroup namespace. Then the directory stays until `tidy`
-    // removes it.
-    if let Ok(Cloned::Child) = clone::clone(0, Some(root.as_fd())) {
+    let mut cloned = clone::clone(0, Some(files::open_directory(&root)?.as_fd()));
+    // The root of a cgroup namespace takes no process once it passes on controllers (cgroups(7)).
+    if let Err(Errno::EBUSY) = cloned
+        && let Some(init) = of_init(&root).and_then(|it| files::open_directory(&it).ok())
+    {
+        cloned = clone::clone(0, Some(init.as_fd()));
+    }
+    // Otherwise the directory stays until `tidy` removes it.
+    if let Ok(Cloned::Child) = cloned {
         // The child must not keep this process's descriptors, such as locks and sockets.
         for (first, last) in [(0, number.wrapping_sub(1)), (number + 1, libc::c_uint::MAX)] {
             // SAFETY: no memory is involved, and none of the others is used or dropped any more:
