@@ -1,6 +1,7 @@
-//! Times as people type them in filters. Pure.
+//! Times as people type them in filters.
 
 use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use spec::duration::Span;
 
 /// A text that is neither a time nor an age.
@@ -13,14 +14,18 @@ pub struct InvalidTime(String);
 spec::into_message!(InvalidTime);
 
 /// Parses a time relative to `now`: RFC 3339 (`2026-01-02T03:04:05Z`), a date, a date and time
-/// (UTC), seconds since 1970 (`1767323045.5`), or an age (`10m`, `1h30m`, `2d`).
+/// (local, as in Docker), seconds since 1970 (`1767323045.5`), or an age (`10m`, `1h30m`, `2d`).
 pub fn parse_moment(text: &str, now: Timestamp) -> Result<Timestamp, InvalidTime> {
+    parse_in(TimeZone::system, text, now)
+}
+
+fn parse_in(
+    zone: impl Fn() -> TimeZone,
+    text: &str,
+    now: Timestamp,
+) -> Result<Timestamp, InvalidTime> {
     let age = || now.checked_sub(text.parse::<Span>().ok()?.0).ok();
-    let civil = || {
-        jiff::tz::TimeZone::UTC
-            .to_timestamp(text.parse().ok()?)
-            .ok()
-    };
+    let civil = || zone().to_timestamp(text.parse().ok()?).ok();
     let exact = text.parse().ok().or_else(|| unix_seconds(text));
     exact
         .or_else(age)
@@ -49,14 +54,14 @@ mod tests {
     fn moments_are_read() {
         let now: Timestamp = "2026-01-02T03:04:05Z".parse().unwrap();
         let check = |text: &str, expected: Option<&str>| {
-            let read = parse_moment(text, now).ok();
+            let read = parse_in(|| TimeZone::fixed(jiff::tz::offset(9)), text, now).ok();
             let expected: Option<Timestamp> = expected.map(|text| text.parse().unwrap());
             assert_eq!(read, expected, "{text}");
         };
         check("2026-01-01T00:00:00Z", Some("2026-01-01T00:00:00Z"));
         check("2026-01-01T01:00:00+01:00", Some("2026-01-01T00:00:00Z"));
-        check("2026-01-01", Some("2026-01-01T00:00:00Z"));
-        check("2026-01-01T10:20:30", Some("2026-01-01T10:20:30Z"));
+        check("2026-01-01", Some("2025-12-31T15:00:00Z"));
+        check("2026-01-01T10:20:30", Some("2026-01-01T01:20:30Z"));
         check("0", Some("1970-01-01T00:00:00Z"));
         check("1.5", Some("1970-01-01T00:00:01.5Z"));
         check("5s", Some("2026-01-02T03:04:00Z"));
