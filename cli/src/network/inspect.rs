@@ -46,7 +46,7 @@ pub(crate) fn inspect(args: Args, context: &Context) -> Outcome {
 /// The network of this host of this name, in Docker's shape.
 pub(crate) fn object_of(engine: &Engine, name: &str) -> Result<Value, engine::Error> {
     if let Some(network) = engine::predefined::find(name) {
-        return Ok(describe_predefined(network));
+        return Ok(describe_predefined(network, &engine.containers(false)?));
     }
     let network = engine.network(name)?;
     let extra = json!({ "Bridge": network.bridge, "MTU": network.mtu });

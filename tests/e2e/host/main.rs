@@ -13,6 +13,7 @@ mod events;
 mod exec;
 mod faults;
 mod files;
+mod filters;
 mod health;
 mod image_archives;
 mod image_store;

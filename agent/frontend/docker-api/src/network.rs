@@ -48,7 +48,8 @@ async fn find(call: &mut Call) -> Result<Value> {
     if let Some(network) = predefined::find(&call.name) {
         // The docker command attaches a service to the ID that it gets here, and services know
         // these networks by name.
-        let mut shown = describe_predefined(network);
+        let containers = call.blocking(|engine, _| Ok(engine.containers(false)?));
+        let mut shown = describe_predefined(network, &containers.await?);
         if wants_swarm {
             shown["Id"] = json!(network.name);
         }

@@ -82,6 +82,13 @@ impl Engine {
         Ok(records::readable(&self.layout)?.1)
     }
 
+    /// Like [`containers`](Self::containers), to find out what is unused: fails if a record is
+    /// damaged.
+    pub(crate) fn containers_without_doubt(&self, all: bool) -> Result<Vec<Container>> {
+        records::all(&self.layout)?;
+        self.containers(all)
+    }
+
     /// The container of this name, id, or beginning of an id.
     pub fn container(&self, name: &str) -> Result<Container> {
         let record = records::find(&self.layout, name)?;

@@ -54,7 +54,7 @@ fn summary(
         "ParentId": "",
         "RepoTags": tags(image),
         "RepoDigests": digests(image),
-        "Created": created(image).as_second(),
+        "Created": created(image).unwrap_or_default().as_second(),
         "Size": image.size,
         "SharedSize": -1,
         "Labels": labels,

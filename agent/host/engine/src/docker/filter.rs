@@ -89,7 +89,11 @@ impl ContainerFilter {
     pub fn matches(&self, container: &Container) -> bool {
         let record = &container.record;
         passes(&self.filters, |key, value| match key {
-            "name" => name_matches(&record.name, value),
+            // In Docker, the name of a container also begins with a slash.
+            "name" => {
+                name_matches(&record.name, value)
+                    || name_matches(&format!("/{}", record.name), value)
+            }
             "id" => !value.is_empty() && record.id.starts_with(value),
             "status" => container.state.status.to_string() == value,
             "exited" => container
@@ -144,9 +148,8 @@ fn publishes(container: &Container, wanted: ExposedPort) -> bool {
     })
 }
 
-/// Whether the regular expression `filter` matches a part of the name. As in Docker, the name may
-/// begin with a slash, and an invalid expression matches nothing.
-pub fn name_matches(name: &str, filter: &str) -> bool {
-    Regex::new(filter)
-        .is_ok_and(|filter| filter.is_match(name) || filter.is_match(&format!("/{name}")))
+/// Whether the regular expression `filter` matches a part of the name. As in Docker, an invalid
+/// expression matches nothing.
+pub(super) fn name_matches(name: &str, filter: &str) -> bool {
+    Regex::new(filter).is_ok_and(|filter| filter.is_match(name))
 }

@@ -32,8 +32,8 @@ pub fn matching(engine: &Engine, filters: &[Filter]) -> Result<Vec<ImageSummary>
             "dangling" => dangling == Some(image.references.is_empty()),
             "label" => labels(engine, image).is_some_and(|all| filter::has_label(&all, value)),
             "reference" => !image.digests.is_empty(),
-            "since" => created(image) > since,
-            _ => created(image) < before,
+            "since" => created(image).is_some_and(|time| time > since),
+            _ => created(image).is_some_and(|time| time < before),
         })
     });
     Ok(images)
@@ -47,11 +47,19 @@ pub fn labels(engine: &Engine, image: &ImageSummary) -> Option<BTreeMap<String, 
 
 /// The times between which the filters want an image to be created.
 fn period(engine: &Engine, filters: &[Filter]) -> Result<(Timestamp, Timestamp)> {
+    let time_of = |name: &str| {
+        let unknown = || {
+            Error::Invalid(format!(
+                "image {name} does not say when it was built; compare with another one"
+            ))
+        };
+        created(&find(engine, name)?).ok_or_else(unknown)
+    };
     let (mut since, mut before) = (Timestamp::MIN, Timestamp::MAX);
     for Filter { key, value } in filters {
         match key.as_str() {
-            "since" => since = since.max(created(&find(engine, value)?)),
-            "before" => before = before.min(created(&find(engine, value)?)),
+            "since" => since = since.max(time_of(value)?),
+            "before" => before = before.min(time_of(value)?),
             "until" => before = before.min(parse_moment(value, Timestamp::now())?),
             _ => {}
         }
@@ -70,7 +78,7 @@ pub fn describe(image: &ImageSummary, config: &Value) -> Value {
         "RepoDigests": digests(image),
         "Parent": "",
         "Comment": text(&last_step.unwrap_or(&Value::Null)["comment"]),
-        "Created": created(image),
+        "Created": created(image).map_or_else(String::new, |time| time.to_string()),
         "DockerVersion": "",
         "Author": text(&config["author"]),
         "Config": defaults(&config["config"]),
@@ -109,10 +117,9 @@ pub fn find(engine: &Engine, name: &str) -> Result<ImageSummary> {
     })
 }
 
-/// When it was built; 1970 if it does not say.
-pub fn created(image: &ImageSummary) -> Timestamp {
-    let created = image.created.as_ref().and_then(|text| text.parse().ok());
-    created.unwrap_or_default()
+/// When it was built, if it says so.
+pub fn created(image: &ImageSummary) -> Option<Timestamp> {
+    image.created.as_ref()?.parse().ok()
 }
 
 fn is_like(name: &Reference, pattern: &str) -> bool {

@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 use spec::filter::{self, Filter, FilterError};
 
 use super::filter::name_matches;
+use super::status::networks;
 use crate::container::Container;
 use crate::engine::Engine;
 use crate::error::Result;
@@ -19,7 +20,7 @@ pub const FILTERS: &[&str] = &["name", "id", "label", "driver", "scope", "type",
 /// The networks of this host. As in Docker, a list has no containers unless a filter needs them.
 pub fn of_host(engine: &Engine, filters: &[Filter]) -> Result<Vec<Value>> {
     let containers = match filters.iter().any(|it| it.key == "dangling") {
-        true => engine.containers(false)?,
+        true => engine.containers_without_doubt(false)?,
         false => Vec::new(),
     };
     let networks = engine.networks()?;
@@ -27,7 +28,11 @@ pub fn of_host(engine: &Engine, filters: &[Filter]) -> Result<Vec<Value>> {
         .iter()
         .map(|network| describe(network, &containers));
     Ok(networks
-        .chain(predefined::ALL.iter().map(describe_predefined))
+        .chain(
+            predefined::ALL
+                .iter()
+                .map(|it| describe_predefined(it, &[])),
+        )
         .collect())
 }
 
@@ -45,10 +50,12 @@ pub fn retain(networks: &mut Vec<Value>, filters: &[Filter]) -> Result<(), Filte
 fn matches(network: &Value, filters: &[Filter], dangling: Option<bool>) -> bool {
     let text = |field: &str| network[field].as_str().unwrap_or_default();
     let is_builtin = matches!(text("Name"), "bridge" | "host" | "none");
+    // Other nodes may use a network of the cluster.
+    let is_unused = !is_builtin && text("Scope") == "local" && network["Containers"] == json!({});
     let labels: BTreeMap<String, String> =
         serde_json::from_value(network["Labels"].clone()).unwrap_or_default();
     filter::passes(filters, |key, value| match key {
-        "dangling" => dangling == Some(!is_builtin && network["Containers"] == json!({})),
+        "dangling" => dangling == Some(is_unused),
         "driver" => text("Driver") == value,
         "id" => text("Id").starts_with(value),
         "label" => filter::has_label(&labels, value),
@@ -95,9 +102,18 @@ fn members(network: &Network, containers: &[Container]) -> Map<String, Value> {
     containers.iter().filter_map(member).collect()
 }
 
-/// The network `host` or `none`.
-pub fn describe_predefined(network: &Predefined) -> Value {
-    skeleton(network.name, network.id, network.driver)
+/// The network `host` or `none`, with those of `containers` that use it.
+pub fn describe_predefined(network: &Predefined, containers: &[Container]) -> Value {
+    let mut object = skeleton(network.name, network.id, network.driver);
+    for user in containers
+        .iter()
+        .filter(|it| networks(it) == [network.name])
+    {
+        object["Containers"][user.id()] = json!({
+            "Name": user.name(), "EndpointID": "", "MacAddress": "", "IPv4Address": "", "IPv6Address": "",
+        });
+    }
+    object
 }
 
 /// A local network without addresses, options and containers.

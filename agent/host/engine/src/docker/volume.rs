@@ -18,7 +18,7 @@ pub const FILTERS: &[&str] = &["name", "label", "driver", "dangling"];
 pub fn matching(engine: &Engine, filters: &[Filter]) -> Result<Vec<Volume>> {
     let dangling = filter::switch(filters, "dangling")?;
     let containers = match dangling {
-        Some(_) => engine.containers(true)?,
+        Some(_) => engine.containers_without_doubt(true)?,
         None => Vec::new(),
     };
     let mut volumes = engine.volumes()?;

@@ -200,7 +200,10 @@ pub(crate) fn parse_tag(name: &str) -> Result<Reference> {
 /// Whether an image name matches a pattern such as `redis`, `redis:7` or `team/*:7.*`. As in
 /// Docker, `*` does not match a slash.
 pub fn matches_reference(repository: &str, tag: &str, pattern: &str) -> bool {
-    Pattern::for_paths(pattern).is_ok_and(|pattern| {
+    // In paths, `**` would match slashes.
+    let mut letters: Vec<char> = pattern.chars().collect();
+    letters.dedup_by(|one, other| (*one, *other) == ('*', '*'));
+    Pattern::for_paths(&String::from_iter(letters)).is_ok_and(|pattern| {
         pattern.matches(repository) || pattern.matches(&format!("{repository}:{tag}"))
     })
 }
