@@ -30,17 +30,18 @@ SUDO := $(if $(ROOT),,sudo)
 # The profile that `make deb` packages: dist, or debug, which builds much faster.
 PROFILE        ?= dist
 
-.PHONY: help build dist dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos differential soak soak-dashboard fuzz lint images install uninstall clean build-packages
+.PHONY: help build dist dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos differential soak soak-dashboard fuzz lint images install uninstall clean build-packages test-packages
 
 help:
 	@echo 'make build      the programs, lightly optimised: $(QUICK_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
 	@echo 'make dist       the same, fully optimised, for packages and benchmarks: $(DIST_BIN)'
+	@echo 'make dev        the same, unoptimised, for tests: $(DEV_BIN)'
 	@echo 'make demo       runs two containers, a cluster that loses its leader, and a blog that is updated under load; leaves nothing behind'
 	@echo "make shell      opens a shell on the demo's host, to try things out; leaves nothing behind"
 	@echo 'make test       runs what CI checks: lint, unit tests, simulations, and the main end-to-end tests (these need root)'
 	@echo 'make test-all   the same with all end-to-end tests, and three virtual machines in place of one'
 	@echo 'make test-tools runs benchmarks, chaos, soak, differential and fuzzers once, at a tiny size (part of make test-all)'
-	@echo 'make test-one   builds the programs, and runs some end-to-end tests (TESTS=NAME SUITE=host)'
+	@echo 'make test-one   builds the programs, and runs some end-to-end tests (TESTS=NAME; SUITE=stacks if they are not in tests/e2e/host)'
 	@echo 'make stress     repeats tests on a busy machine (TESTS=NAME TIMES=20)'
 	@echo "make test-vm    tests a cluster of three virtual machines with Debian 12's kernel and systemd (part of make test-all)"
 	@echo 'make lab-test   the same, with power cuts, reboots, pulled cables, and the tests of single hosts on that kernel'
@@ -56,12 +57,15 @@ help:
 	@echo 'make fuzz       fuzzes all parsers of untrusted input, a minute each (TARGET=layer SECONDS=3600; INPUT=FILE repeats one input)'
 	@echo 'make lint       checks format, code (clippy) and spelling'
 	@echo "make install    installs the programs and minid's systemd unit to \$$(DESTDIR)\$$(PREFIX), $(PREFIX) by default"
-	@echo "make deb        builds a Debian package: \$$(TARGET_DIR)/mini/dist/mini_VERSION_ARCH.deb (PROFILE=debug: with the binaries of make dev)"
+	@echo "make deb        builds a Debian package: $(DIST_BIN)/mini_VERSION_ARCH.deb (PROFILE=debug: with the binaries of make dev)"
 	@echo 'make docs       builds the documentation as a site, and checks its links: $(TARGET_DIR)/site/index.html'
 	@echo 'make clean      removes what make built here, but not the cached images (tests/images/build --print)'
 
 build-packages:
 	@command -v cc >/dev/null || tests/setup/packages 'building' $(BUILD_PACKAGES)
+
+test-packages:
+	@$(if $(ROOT),tests/setup/packages 'the tests' $(VM_PACKAGES) python3 php-cli ruby ruby-webrick)
 
 build: build-packages
 	$(CARGO) build --profile quick --package cli --package mini --package runtime --package load
@@ -116,7 +120,7 @@ ifeq ($(ROOT),)
 	@echo 'not root: the tests that need it are skipped (to run them too: sudo -E make $@)'
 	@$(MAKE) --no-print-directory lint dev
 else
-	@tests/setup/packages 'the tests' $(VM_PACKAGES) python3 php-cli ruby ruby-webrick
+	@$(MAKE) --no-print-directory test-packages
 	@{ tests/images/build && tests/setup/browser && vagrant/image/build; } >/dev/null & images=$$!; \
 	    $(MAKE) --no-print-directory lint dev; status=$$?; wait $$images && exit $$status
 endif
@@ -126,10 +130,10 @@ ifneq ($(ROOT),)
 endif
 
 # Builds only what one suite of tests/e2e needs, which is quicker than all test programs.
-test-one: dev
+test-one: dev test-packages
 	@MINI_BIN_DIR=$(DEV_BIN) $(CARGO) nextest run --workspace --test $(or $(SUITE),host) $(TESTS)
 
-stress: dev
+stress: dev test-packages
 	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run stress '$(TESTS)'
 
 # On Debian 12's own kernel and systemd, cgroup v2 only: three virtual machines, provisioned as in vagrant/README.md.

@@ -147,6 +147,7 @@ const PURE: &[&str] = &[
     "spec",
     "connections",
     "dockerfile",
+    "docker-objects",
     "model",
     "store",
     "orchestrator",
