@@ -39,6 +39,9 @@ pub struct Task {
     /// It is not started before: milliseconds since 1970 (UTC); 0 for at once.
     #[prost(int64, tag = "12")]
     pub not_before_ms: i64,
+    /// The delay after the task that it restarts, in milliseconds; 0 for none.
+    #[prost(int64, tag = "18")]
+    pub delay_ms: i64,
     /// Which run of a job it belongs to.
     #[prost(uint64, tag = "13")]
     pub job_iteration: u64,

@@ -2,8 +2,7 @@
 //!
 //! - The first restart waits for the policy's delay. The default is 5 s, but a task that ran for at
 //!   least 10 s is restarted at once.
-//! - If a task ended sooner, the delay doubles each time, up to 5 minutes. The last delay is the
-//!   time from the task's creation to its `not_before_ms`, so nothing else has to be stored.
+//! - If a task ended sooner, the delay doubles each time, up to 5 minutes.
 //! - Restarts are counted within the policy's window. The first restart after the window starts a
 //!   new one.
 
@@ -93,7 +92,8 @@ fn counted(policy: &RestartPolicy, task: &Task) -> u32 {
     }
 }
 
-fn pause_ms(policy: &RestartPolicy, task: &Task) -> i64 {
+/// The delay between the end of a task and its restart.
+pub(crate) fn pause_ms(policy: &RestartPolicy, task: &Task) -> i64 {
     let delay_ms = match policy.delay_ms {
         0 => DEFAULT_DELAY_MS,
         delay_ms => delay_ms,
@@ -104,12 +104,6 @@ fn pause_ms(policy: &RestartPolicy, task: &Task) -> i64 {
     if task.status.ran_ms() >= WORKED_MS {
         return if policy.delay_ms == 0 { 0 } else { delay_ms };
     }
-    let before_ms = (task.not_before_ms - task.meta.created_ms).max(0);
-    let mut pause_ms = delay_ms;
-    // A task is created a moment after its delay was computed, so the rest of the delay is a little
-    // shorter.
-    while pause_ms <= before_ms.saturating_add(before_ms / 8) && pause_ms < MAX_DELAY_MS {
-        pause_ms *= 2;
-    }
-    pause_ms.min(MAX_DELAY_MS.max(delay_ms))
+    let doubled_ms = task.delay_ms.saturating_mul(2);
+    doubled_ms.min(MAX_DELAY_MS).max(delay_ms)
 }

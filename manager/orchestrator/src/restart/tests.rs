@@ -135,8 +135,9 @@ fn pauses_grow_while_tasks_fail_quickly() {
         };
         pauses.push((due_ms - now_ms) / 1000);
         task = ended(TaskState::Failed, due_ms + 100, 50);
-        // Made 15 ms after it was decided on.
-        task.meta.created_ms = now_ms + 15;
+        // A busy leader creates it only when most of the delay is over.
+        task.meta.created_ms = due_ms - 15;
+        task.delay_ms = due_ms - now_ms;
         task.not_before_ms = due_ms;
         now_ms = due_ms + 100;
     }

@@ -67,6 +67,7 @@ fn retry<'a>(draft: &mut Draft<'a, '_>, rules: &Rules<'a>, slot: &[&'a Task], ta
         attempt: 0,
         window_ms: 0,
         not_before_ms: 0,
+        delay_ms: 0,
         ..successor_of(draft, rules, task, task.revision)
     };
     let desired = initial_state(draft, rules, slot, &next, None);
@@ -136,6 +137,7 @@ pub(super) fn start_successor<'a>(
     };
     let mut next = successor_of(draft, rules, task, rules.kept(task));
     next.not_before_ms = not_before_ms;
+    next.delay_ms = restart::pause_ms(&policy, task);
     (next.attempt, next.window_ms) = restart::history(&policy, task, draft.now_ms);
     let desired = initial_state(draft, rules, slot, &next, beside);
     next.set_desired_state(desired);
@@ -381,6 +383,7 @@ fn successor_of(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task, revision:
         (next.attempt, next.window_ms) = (task.attempt, task.window_ms);
         if task.not_before_ms > draft.now_ms {
             next.not_before_ms = task.not_before_ms;
+            next.delay_ms = task.delay_ms;
         }
     }
     next
