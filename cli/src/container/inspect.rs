@@ -73,7 +73,7 @@ pub(crate) fn several(
 /// The container of this name, as JSON.
 pub(crate) fn object_of(engine: &Engine, name: &str) -> Result<Value, engine::Error> {
     let container = engine.container(name)?;
-    Ok(inspect::object(&container, engine.config()))
+    Ok(inspect::with_network_ids(&container, engine))
 }
 
 #[cfg(test)]

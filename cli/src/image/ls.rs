@@ -156,10 +156,17 @@ fn rows(image: &ImageSummary, full: bool, now: Timestamp) -> Vec<Value> {
             image.digest.to_string(),
         )];
     }
-    image
-        .digests
-        .iter()
-        .map(|(reference, digest)| row(split(&reference.to_string()), digest.to_string()))
+    // As in Docker, a name with a digest has a row only if its repository has no tag here.
+    let is_tagged = |repository: String| {
+        image
+            .digests
+            .keys()
+            .any(|it| it.digest().is_none() && it.familiar_name() == repository)
+    };
+    let names = image.digests.iter();
+    names
+        .filter(|(name, _)| name.digest().is_none() || !is_tagged(name.familiar_name()))
+        .map(|(name, digest)| row(split(&name.to_string()), digest.to_string()))
         .collect()
 }
 

@@ -119,7 +119,8 @@ fn minictl_shows_what_docker_shows() {
     }
     for words in commands {
         let (docker, ours) = both(&words);
-        if ours.code != 0 || docker.lines() != ours.lines() {
+        // Only later versions of the docker command put IPv6 addresses in brackets.
+        if ours.code != 0 || docker.text().replace(":::", "[::]:") != ours.text() {
             differences.push(format!("{words}: docker {docker}, minictl {ours}"));
         }
     }
@@ -130,6 +131,10 @@ fn minictl_shows_what_docker_shows() {
 /// Adds each value of `docker` that is different in `ours`.
 fn compare(path: &str, docker: &Value, ours: &Value, differences: &mut Vec<String>) {
     match (docker, ours) {
+        // The API has this former field only for Compose 1.
+        _ if path == "image[].ContainerConfig" => {}
+        // Templates can count and join an empty list.
+        (Value::Null, Value::Array(ours)) if ours.is_empty() => {}
         (Value::Object(fields), _) => {
             for (name, field) in fields {
                 compare(&format!("{path}.{name}"), field, &ours[name], differences);

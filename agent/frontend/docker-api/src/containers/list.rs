@@ -67,28 +67,21 @@ pub(super) async fn inspect(call: Call) -> Result<Response> {
     let (with_size, version) = (call.query.flag("size"), call.version);
     call.blocking(move |engine, name| {
         let container = engine.container(name)?;
-        let mut object = inspect::object(&container, engine.config());
+        let mut object = inspect::with_network_ids(&container, engine);
         if with_size {
             add_size(&mut object, &container, engine)?;
         }
-        // docker-py only reads the logs of drivers that it knows.
-        if !container.record.spec.discard_logs {
-            object["HostConfig"]["LogConfig"]["Type"] = json!("json-file");
-        }
+        // Earlier versions have the short ID among the aliases too.
+        let id = json!(container.short_id());
         let networks = object["NetworkSettings"]["Networks"].as_object_mut();
-        for (name, endpoint) in networks.into_iter().flatten() {
-            // A container that doesn't run knows only the names of its networks.
-            if endpoint["NetworkID"] == ""
-                && let Ok(network) = engine.network(name)
+        for (_, endpoint) in networks.into_iter().flatten() {
+            if version < ApiVersion(45)
+                && endpoint["DNSNames"]
+                    .as_array()
+                    .is_some_and(|names| names.contains(&id))
+                && let Some(aliases) = endpoint["Aliases"].as_array_mut()
             {
-                endpoint["NetworkID"] = json!(network.id);
-            }
-            // From this version on, the short ID is only in `DNSNames`. Tools copy aliases when
-            // they recreate a container.
-            if let Some(aliases) = endpoint["Aliases"].as_array_mut()
-                && version >= ApiVersion(45)
-            {
-                aliases.retain(|alias| alias != container.short_id());
+                aliases.insert(0, id.clone());
             }
         }
         // Docker shows options that were not set as null.

@@ -65,7 +65,8 @@ fn log_config(spec: &RunSpec) -> Value {
     let mut options = BTreeMap::new();
     options.extend(size.map(|size| ("max-size", size.to_string())));
     options.extend(files.map(|files| ("max-file", files.to_string())));
-    json!({ "Type": if spec.discard_logs { "none" } else { "local" }, "Config": options })
+    // docker-py only reads the logs of drivers that it knows.
+    json!({ "Type": if spec.discard_logs { "none" } else { "json-file" }, "Config": options })
 }
 
 fn mount(mount: &MountSpec) -> Value {

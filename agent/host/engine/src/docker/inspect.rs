@@ -1,4 +1,4 @@
-//! A container as `docker inspect` shows it. Pure.
+//! A container as `docker inspect` shows it.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,10 +11,26 @@ use super::status;
 use crate::config::Config;
 use crate::container::health::Health;
 use crate::container::{Container, Mount, MountKind, Status};
+use crate::engine::Engine;
 use crate::state::layout::Layout;
 use crate::volume;
 
-/// Everything about a container.
+/// The [`object`] with the IDs of its networks. A container that doesn't run knows only their
+/// names.
+pub fn with_network_ids(container: &Container, engine: &Engine) -> Value {
+    let mut object = object(container, engine.config());
+    let networks = object["NetworkSettings"]["Networks"].as_object_mut();
+    for (name, endpoint) in networks.into_iter().flatten() {
+        if endpoint["NetworkID"] == ""
+            && let Ok(network) = engine.network(name)
+        {
+            endpoint["NetworkID"] = json!(network.id);
+        }
+    }
+    object
+}
+
+/// Everything about a container. Pure.
 pub fn object(container: &Container, engine: &Config) -> Value {
     let (record, layout) = (&container.record, Layout::new(engine));
     let args = record.process.args();
@@ -246,9 +262,10 @@ pub fn networks(container: &Container) -> Map<String, Value> {
             object["IPPrefixLen"] = json!(endpoint.prefix_len);
             object["Gateway"] = json!(endpoint.gateway);
             object["MacAddress"] = json!(endpoint.mac);
-            // Tools copy aliases to a new container, which may have another host name.
+            // Tools copy aliases to a new container, which has another ID and host name.
             let is_alias = |alias: &&String| {
-                container.record.spec.container.hostname.as_ref() != Some(alias)
+                (container.record.spec.container.hostname.as_ref() != Some(alias)
+                    && *alias != container.short_id())
                     || container.record.spec.network_aliases.contains(alias)
                     || requested(&name).is_some_and(|it| it.aliases.contains(alias))
             };
