@@ -98,6 +98,10 @@ impl Group for Ours {
                 ..JoinRequest::default()
             };
             let mut host = HostClient::new(socket(&home(directory, member)));
+            eventually("the daemon listens", async || {
+                host.clone().get_host(GetHostRequest {}).await.ok()
+            })
+            .await;
             host.join(asked).await.expect("a manager joins");
         }
         Ours {
