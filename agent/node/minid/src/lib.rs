@@ -122,7 +122,10 @@ async fn run(options: Options) -> Result<()> {
     tokio::select! {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
-        served = serving => return served.map_err(|error| Error::Serve(error.into()))?,
+        served = serving => {
+            served.map_err(|error| Error::Serve(error.into()))??;
+            return Err(Error::Serve("it was closed".into()));
+        }
     }
     notify::stopping();
     daemon.shutdown(HAND_OVER).await;
