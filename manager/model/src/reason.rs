@@ -6,7 +6,7 @@ use std::fmt;
 /// One reason. Programs decide by its kind, and show it as a sentence.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Reason {
-    /// What it is about.
+    /// The kind of the reason.
     #[prost(enumeration = "ReasonKind", tag = "1")]
     pub kind: i32,
     /// The particulars, for people.
@@ -17,7 +17,7 @@ pub struct Reason {
     pub tasks: u64,
 }
 
-/// What a [`Reason`] is about.
+/// The kinds of [`Reason`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum ReasonKind {

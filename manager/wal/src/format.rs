@@ -108,7 +108,7 @@ pub fn header(sequence: u64, length: u64) -> [u8; HEADER] {
     bytes
 }
 
-/// What is wrong with the header of a segment.
+/// The header of a segment is invalid.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
     /// The file has only this many bytes.
