@@ -220,6 +220,17 @@ pub fn copy_content(from: &File, mut to: &File, size: u64) -> io::Result<u64> {
     Ok(content.len() as u64)
 }
 
+/// Writes the dirty pages of a file out, and waits for that. It is cheaper than fdatasync(2), and
+/// promises nothing about a power cut (sync_file_range(2)).
+pub fn write_out(file: &File) -> io::Result<()> {
+    let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE
+        | libc::SYNC_FILE_RANGE_WRITE
+        | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+    // SAFETY: the descriptor is open, and no memory is involved.
+    let result = unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, flags) };
+    Ok(nix::errno::Errno::result(result).map(drop)?)
+}
+
 /// The path by which this process reaches `name` in an open directory, whatever becomes of the
 /// directory's own path. It is the directory itself if `name` is empty.
 pub fn beneath(directory: impl AsFd, name: impl AsRef<OsStr>) -> PathBuf {

@@ -7,6 +7,7 @@ pub mod attributes;
 pub mod background;
 pub mod error;
 pub mod files;
+pub mod lease;
 pub mod lock;
 pub mod mount;
 pub mod parallel;

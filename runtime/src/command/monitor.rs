@@ -44,6 +44,7 @@ Options:
                               needs --firewall-lock
       --firewall-lock FILE    Let only one of the monitors with the same file run the firewall command
       --resolver-file FILE    Run the firewall command also when the process whose ID is in this file exits
+      --lease-file FILE       Kill the container at the time in this file, in milliseconds since the boot
       --exit-command ARG      Run this command after the container has exited; one argument at a time
       --watchdog-command ARG  Run this command if the monitor is killed; one argument at a time
       --linger-file FILE      Keep the network after the exit until open connections have delivered their data;
@@ -66,7 +67,7 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
 }
 
 fn parse(runtime: Runtime, parser: &mut lexopt::Parser) -> Result<Options> {
-    let mut paths: [Option<PathBuf>; 9] = Default::default();
+    let mut paths: [Option<PathBuf>; 10] = Default::default();
     let (mut log_max_size, mut log_max_files) = (LOG_SIZE, LOG_FILES);
     let (mut lock_fd, mut attach_fd, mut report_fd, mut stdin) = (None, None, None, false);
     let (mut exit_command, mut firewall_command) = (Vec::<OsString>::new(), Vec::<OsString>::new());
@@ -86,6 +87,7 @@ fn parse(runtime: Runtime, parser: &mut lexopt::Parser) -> Result<Options> {
             Long("firewall-lock") => paths[6] = Some(value(parser)?.into()),
             Long("linger-file") => paths[7] = Some(value(parser)?.into()),
             Long("resolver-file") => paths[8] = Some(value(parser)?.into()),
+            Long("lease-file") => paths[9] = Some(value(parser)?.into()),
             Long("linger-timeout") => linger_timeout = parsed(parser)?,
             Long("linger-command") => linger_command.push(value(parser)?),
             Long("log-max-size") => log_max_size = parsed(parser)?,
@@ -115,6 +117,7 @@ fn parse(runtime: Runtime, parser: &mut lexopt::Parser) -> Result<Options> {
         firewall_lock,
         linger_file,
         resolver_file,
+        lease_file,
     ] = paths;
     if health_check.is_some() && health_file.is_none() {
         return Err(missing("--health-file"));
@@ -144,6 +147,7 @@ fn parse(runtime: Runtime, parser: &mut lexopt::Parser) -> Result<Options> {
         firewall_command,
         firewall_lock,
         resolver_file,
+        lease_file,
         exit_command,
         watchdog_command,
         linger: linger_file.map(|file| Linger {

@@ -21,7 +21,7 @@ pub(super) struct Exit {
     pid: i32,
     started_at: String,
     finished_at: String,
-    error: Option<String>,
+    pub(super) error: Option<String>,
 }
 
 impl Exit {

@@ -3,6 +3,7 @@
 use std::time::SystemTime;
 
 use super::exit::{Exit, exec_command};
+use super::lease::{self, Lease};
 use super::options::Options;
 use super::start::{self, Started};
 use super::watchdog::Watchdog;
@@ -29,7 +30,8 @@ pub fn run(options: Options) -> Result<()> {
 /// Runs in the monitor process.
 fn run_monitor(options: Options) -> ! {
     let report = report::Report::take(options.report_fd);
-    let started = match start::start(&options) {
+    let started = Lease::check(&options).and_then(|lease| Ok((lease, start::start(&options)?)));
+    let (mut lease, started) = match started {
         Ok(started) => started,
         Err(error) => {
             report.failed(&error);
@@ -58,17 +60,21 @@ fn run_monitor(options: Options) -> ! {
         prober.as_mut(),
         firewall.as_mut(),
         proxy.as_mut(),
+        &mut lease,
         pid,
     );
     drop((prober, firewall));
     relay.drain();
-    let exit = Exit::new(
+    let mut exit = Exit::new(
         status,
         pid,
         started_at,
         SystemTime::now(),
         start::oom_killed(&runtime, &id),
     );
+    if lease.has_expired {
+        exit.error = Some(lease::EXPIRED.to_owned());
+    }
     if let Some(proxy) = proxy {
         forward::finish(proxy, &lock, &options.cgroup_parent);
     }

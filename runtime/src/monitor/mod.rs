@@ -14,6 +14,7 @@ mod exit;
 mod files;
 mod firewall;
 mod forward;
+mod lease;
 mod lifecycle;
 mod linger;
 mod memory;

@@ -54,6 +54,8 @@ pub struct Options {
     pub firewall_lock: Option<PathBuf>,
     /// Contains the process ID of the resolver.
     pub resolver_file: Option<PathBuf>,
+    /// The container is killed when this lease expires: see [`sys::lease`].
+    pub lease_file: Option<PathBuf>,
     /// The monitor executes this after the container's end.
     pub exit_command: Vec<OsString>,
     /// Runs if the monitor is killed.
