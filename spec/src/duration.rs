@@ -73,6 +73,16 @@ pub fn milliseconds(text: &str) -> Result<u64, ParseError> {
     Ok(u64::try_from(milliseconds).unwrap_or(u64::MAX))
 }
 
+/// Milliseconds in one unit, rounded up so that an age is never understated: `45s`, `3m`, `26h`.
+pub fn rough(ms: i64) -> String {
+    match ms.max(0).unsigned_abs().div_ceil(1000) {
+        seconds @ ..120 => format!("{seconds}s"),
+        seconds @ ..7200 => format!("{}m", seconds.div_ceil(60)),
+        seconds @ ..259_200 => format!("{}h", seconds.div_ceil(3600)),
+        seconds => format!("{}d", seconds.div_ceil(86_400)),
+    }
+}
+
 /// `number` units of so many nanoseconds.
 fn part(number: &str, unit: u64) -> Option<u64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));

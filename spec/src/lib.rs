@@ -7,6 +7,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod backup;
 pub mod container;
 pub mod detach;
 pub mod device;
@@ -53,6 +54,7 @@ macro_rules! into_message {
 
 into_message!(
     ParseError,
+    backup::BackupError,
     container::ConfigError,
     fields::FieldError,
     filter::FilterError,

@@ -7,6 +7,27 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+/// The label of a container with a shell command that runs in it before a snapshot of its volumes.
+pub const BEFORE_SNAPSHOT_LABEL: &str = "mini.snapshot.before";
+
+/// The same for afterwards.
+pub const AFTER_SNAPSHOT_LABEL: &str = "mini.snapshot.after";
+
+/// The label of a container with the longest time for which a snapshot may freeze it.
+pub const MAX_PAUSE_LABEL: &str = "mini.snapshot.max-pause";
+
+/// The name under which a host lists its replica of a volume among the snapshots.
+pub const REPLICA: &str = "replica";
+
+/// Why a volume is not restored without a word on the `others` that were copied at the same
+/// instant.
+pub fn restored_together(others: &[&str]) -> String {
+    format!(
+        "it was copied together with {}; add --all to restore all of them, or --only for just this one",
+        others.join(", ")
+    )
+}
+
 /// Options that a volume can't have.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OptionsError {

@@ -21,19 +21,36 @@ const LICENCES: &[&str] = &[
 
 /// Crates that are compiled in more than one version, because crates that we use disagree.
 const DOUBLED: &[&str] = &[
+    "aead",
     "base64",
     "block-buffer",
+    "cipher",
     "cpufeatures",
     "crypto-common",
+    "darling",
+    "darling_core",
+    "darling_macro",
     "digest",
     "embedded-io",
+    "foldhash",
     "getrandom",
     "hashbrown",
+    "indexmap",
+    "inout",
+    "jiff",
+    "jiff-core",
+    "poly1305",
     "prettyplease",
     "rand_core",
+    "schemars",
     "sha2",
+    "strum",
+    "strum_macros",
     "syn",
     "unicode-width",
+    "universal-hash",
+    "zstd",
+    "zstd-safe",
 ];
 
 #[test]

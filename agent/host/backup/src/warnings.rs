@@ -1,0 +1,33 @@
+//! `rustic_core` only logs a warning when it can't read a file, and goes on without it.
+
+use std::sync::OnceLock;
+
+use log::{LevelFilter, Log, Metadata, Record};
+
+static FIRST: FirstWarning = FirstWarning(OnceLock::new());
+
+struct FirstWarning(OnceLock<String>);
+
+impl Log for FirstWarning {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        metadata.target().starts_with("rustic_core")
+    }
+
+    fn log(&self, record: &Record<'_>) {
+        if self.enabled(record.metadata()) {
+            self.0.get_or_init(|| record.args().to_string());
+        }
+    }
+
+    fn flush(&self) {}
+}
+
+/// Begins to listen. Fails if this process has a logger already.
+pub(crate) fn listen() -> std::io::Result<()> {
+    log::set_max_level(LevelFilter::Warn);
+    log::set_logger(&FIRST).map_err(|error| std::io::Error::other(error.to_string()))
+}
+
+pub(crate) fn first() -> Option<&'static String> {
+    FIRST.0.get()
+}
