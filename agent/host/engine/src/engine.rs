@@ -142,6 +142,11 @@ impl Engine {
         internal(&self.config, &["cleanup", id])
     }
 
+    /// `minictl internal` with this verb.
+    pub(crate) fn internal_command(&self, verb: &str) -> Vec<OsString> {
+        internal(&self.config, &[verb])
+    }
+
     /// The command that runs if a monitor is killed.
     pub(crate) fn watchdog_command(&self) -> Vec<OsString> {
         internal(&self.config, &["heal"])

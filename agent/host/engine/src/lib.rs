@@ -55,6 +55,7 @@
 //!   names/<name>                      -> id
 //!   networks/<name>.json              networks that people created
 //!   volumes/<name>/_data              empty for a volume with options: it is mounted in containers only
+//!   volumes/_*                        snapshots and replicas: see `copies`
 //!   projects/<name>/                  secrets and configs of `minictl up`
 //!   ui-token-key                      signs the tokens of `minid --ui`
 //!   cluster/                          what `minid` keeps of its cluster: see docs/operations/cluster.md
@@ -164,7 +165,7 @@ pub use runtime::detach::reset_inherited;
 pub use runtime::monitor::attach as attach_packet;
 pub use state::private::private_directory;
 pub use volume::operations::named_volumes;
-pub use volume::{Volume, size as size_of_tree};
+pub use volume::{Volume, copies, size as size_of_tree};
 
 /// The label of this host's part of a network of the cluster. Its value is the cluster's ID of the
 /// network.

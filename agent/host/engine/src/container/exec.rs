@@ -29,6 +29,7 @@ use crate::lifecycle::stop::not_running;
 use crate::networking::attachment::hostname_of;
 use crate::oci::run;
 use crate::oci::{self, capabilities};
+use crate::state::lock::Lock;
 
 /// A command that starts a process in a container, and always waits for its exit. With `detach`,
 /// the process has no streams.
@@ -73,6 +74,10 @@ fn without_container(engine: &Engine, record: &Record, requested: &ExecSpec) -> 
             "no command given; add one after the container {}",
             record.name
         )));
+    }
+    if engine.layout.pause_mark(&record.id).exists() {
+        // It is only paused for a moment, by the holder of this lock.
+        Lock::wait(&engine.layout.container(&record.id))?;
     }
     let status = run::status(&engine.runtime, &record.id)
         .ok_or_else(|| not_running("execute in", record))?;

@@ -31,6 +31,9 @@ pub struct RunSpec {
     /// root.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_env: Option<PathBuf>,
+    /// The container only runs while this lease is renewed: see [`sys::lease`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lease_file: Option<PathBuf>,
     /// Files with labels; those of `container` take precedence.
     pub label_files: Vec<PathBuf>,
     /// Removed when it ends.

@@ -17,12 +17,13 @@ const SETTLED_SECONDS: i64 = 10;
 const LISTEN_SECONDS: i64 = 60;
 
 impl Engine {
-    /// The alerts of the host itself, each with what to do: its disk, its networks, damaged
-    /// records.
+    /// The alerts of the host itself, each with what to do: its disk, its networks, its backups,
+    /// damaged records.
     pub fn alerts(&self) -> Result<Vec<String>> {
         let mut alerts = Vec::from_iter(self.disk_problem());
         alerts.extend(self.network_problems());
         alerts.extend(crate::apparmor_problem());
+        alerts.extend(self.backup_problems()?);
         let damaged = [
             self.damaged_containers()?,
             self.damaged_volumes()?,

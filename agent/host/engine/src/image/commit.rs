@@ -112,14 +112,15 @@ fn pause_for_commit(engine: &Engine, record: &Record) -> Result<()> {
     if status.is_none_or(|status| status.status != Status::Running) {
         return Ok(());
     }
-    let mark = engine.layout.paused_for_commit(&record.id);
+    let mark = engine.layout.pause_mark(&record.id);
     File::create(&mark).map_err(Error::io("write", &mark))?;
     run::pause(engine, record)
 }
 
-/// Resumes a container if a commit has paused it. The caller holds the container's lock.
+/// Resumes a container if a commit or a snapshot has paused it. The caller holds the container's
+/// lock.
 pub(crate) fn resume(engine: &Engine, id: &str) -> Result<()> {
-    let mark = engine.layout.paused_for_commit(id);
+    let mark = engine.layout.pause_mark(id);
     if mark.exists()
         && run::status(&engine.runtime, id).is_some_and(|status| status.status == Status::Paused)
         && let Some(record) = records::read(&engine.layout, id)?

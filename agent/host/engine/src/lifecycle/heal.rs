@@ -137,7 +137,7 @@ fn dead(engine: &Engine, report: &mut HealReport) -> Result<()> {
                 } else if layout.change(&id).exists() {
                     let result = change::resume(engine, &id);
                     note(report, id, result);
-                } else if layout.paused_for_commit(&id).exists() {
+                } else if layout.pause_mark(&id).exists() {
                     let result = commit::resume(engine, &id);
                     note(report, id, result);
                 }

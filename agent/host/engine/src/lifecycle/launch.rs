@@ -153,6 +153,9 @@ fn arguments(command: &mut Command, launch: &Launch<'_>) {
     if let Some(runtime) = &spec.runtime {
         command.arg("--runtime").arg(runtime);
     }
+    if let Some(lease) = &spec.lease_file {
+        command.arg("--lease-file").arg(lease);
+    }
     for socket in &launch.inherited {
         if let Some(target) = network::forward_target(socket) {
             command.arg(format!("--forward={}={target}", socket.as_raw_fd()));

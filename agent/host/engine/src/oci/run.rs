@@ -100,7 +100,7 @@ pub(crate) fn update(engine: &Engine, record: &Record, limits: &LinuxResources) 
         .map_err(failed("update", &record.name))
 }
 
-fn container_id(id: &str) -> Result<ContainerId> {
+pub(crate) fn container_id(id: &str) -> Result<ContainerId> {
     id.parse().map_err(failed("name", id))
 }
 

@@ -188,8 +188,8 @@ impl Layout {
         self.run_container(id).join("change.json")
     }
 
-    /// Exists while a commit keeps the container paused.
-    pub(crate) fn paused_for_commit(&self, id: &str) -> PathBuf {
+    /// Exists while a commit or a snapshot keeps the container paused.
+    pub(crate) fn pause_mark(&self, id: &str) -> PathBuf {
         self.run_container(id).join("paused-for-commit")
     }
 
@@ -206,6 +206,11 @@ impl Layout {
     /// Shared by all monitors: the one that holds it watches the firewall.
     pub(crate) fn firewall_lock(&self) -> PathBuf {
         self.run.join("firewall.lock")
+    }
+
+    /// Held while volumes are backed up.
+    pub(crate) fn backup_lock(&self) -> PathBuf {
+        self.run.join("backup.lock")
     }
 
     /// The AppArmor profile as it was loaded last.

@@ -42,13 +42,20 @@ impl Lock {
 
 fn take(
     path: &Path,
-    how: impl FnOnce(File) -> io::Result<Option<sys::lock::Lock>>,
+    how: impl Fn(File) -> io::Result<Option<sys::lock::Lock>>,
 ) -> Result<Option<Lock>> {
-    let Some(file) = if_there(File::open(path)).map_err(Error::io("open", path))? else {
-        return Ok(None);
-    };
-    let taken = how(file).map_err(Error::io("lock", path))?;
-    Ok(taken.map(Lock).filter(Lock::is_linked))
+    let identity = |status: std::fs::Metadata| (status.dev(), status.ino());
+    while let Some(file) = if_there(File::open(path)).map_err(Error::io("open", path))? {
+        let taken = how(file).map_err(Error::io("lock", path))?;
+        let Some(lock) = taken.map(Lock).filter(Lock::is_linked) else {
+            break;
+        };
+        // It may have been renamed meanwhile, and another one may have taken its place.
+        if lock.file().metadata().map(identity).ok() == path.metadata().map(identity).ok() {
+            return Ok(Some(lock));
+        }
+    }
+    Ok(None)
 }
 
 /// Whether another process holds the lock on `path`. Takes the lock for a moment.

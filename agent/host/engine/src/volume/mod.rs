@@ -1,5 +1,6 @@
 //! Volumes: directories that outlive containers.
 
+pub mod copies;
 pub(crate) mod copy_up;
 pub(crate) mod mounted;
 pub(crate) mod operations;
@@ -45,6 +46,24 @@ pub struct Volume {
 impl Volume {
     /// Docker's label for a volume that was created without a name.
     pub const ANONYMOUS_LABEL: &str = "com.docker.volume.anonymous";
+
+    /// A volume without options that is not on this host yet.
+    pub fn new(name: String, created: Timestamp, labels: BTreeMap<String, String>) -> Volume {
+        Volume {
+            name,
+            created,
+            labels,
+            options: VolumeOptions::default(),
+            anonymous_of: None,
+            path: PathBuf::new(),
+        }
+    }
+
+    /// 32 hexadecimal digits that all its copies share, and no other volume with its name has.
+    pub fn id(&self) -> String {
+        let identity = format!("{} {}", self.name, self.created.as_nanosecond());
+        blake3::hash(identity.as_bytes()).to_hex()[..32].to_owned()
+    }
 
     /// Whether it was created without a name, for a container or by itself.
     pub fn is_anonymous(&self) -> bool {

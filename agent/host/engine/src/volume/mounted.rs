@@ -46,7 +46,7 @@ pub(crate) struct PreparedVolumes {
 pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolumes> {
     let volumes = engine.layout.volumes();
     // Sorted by name: everybody locks them in the same order, which prevents deadlocks.
-    let mut volumes_with_options = BTreeMap::new();
+    let mut by_name = BTreeMap::new();
     for mount in &record.mounts {
         let MountKind::Volume { name, anonymous } = &mount.kind else {
             continue;
@@ -61,11 +61,9 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
         let owner = anonymous.then_some(record.id.as_str());
         let volume = engine.ensure_volume(Some(name), &made, owner)?;
         volume.check_options(&made.options)?;
-        if !volume.options.is_empty() {
-            volumes_with_options.insert(name, volume);
-        }
+        by_name.insert(name, volume);
     }
-    if let Some(name) = volumes_with_options.keys().next() {
+    if let Some((name, _)) = by_name.iter().find(|(_, it)| !it.options.is_empty()) {
         check_shareable(record, name)?;
     }
     let mut mounted = PreparedVolumes {
@@ -73,7 +71,12 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
         descriptors: Vec::new(),
         locks: Vec::new(),
     };
-    for (name, volume) in volumes_with_options {
+    for (name, volume) in by_name {
+        if volume.options.is_empty() {
+            // It must not get a new writer while it is copied or replaced.
+            mounted.locks.extend(Lock::share(&volumes.join(name))?);
+            continue;
+        }
         mounted.locks.extend(Lock::wait(&volumes.join(name))?);
         let Some(mount) = mount(engine, &volume)? else {
             continue;

@@ -119,7 +119,7 @@ impl Engine {
     }
 
     /// Removes the rest of interrupted removals. The next command tries again if that fails.
-    fn sweep_volumes(&self) {
+    pub fn sweep_volumes(&self) {
         let _ = volume::sweep(&self.layout.volumes());
     }
 }

@@ -1,0 +1,273 @@
+//! Backups of this host's volumes. Another process works on the repository: see the crate `backup`.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::process::{Command, Stdio};
+
+use serde::{Deserialize, Serialize};
+use spec::backup::{Action, Backup, Destination, History, Job, LATEST};
+use spec::schedule::Schedule;
+use sys::error::chain;
+use sys::files::Durable;
+
+use super::capture::{Capture, Taken};
+use super::store::{Draft, Place, now_ms, refusal};
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::state::json;
+use crate::state::lock::Lock;
+use crate::volume::Volume;
+
+/// The file of a volume with its [`ScheduledBackups`].
+pub(super) const SCHEDULE: &str = "backup.json";
+
+/// Where and when a volume is backed up without a cluster.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupSchedule {
+    /// Where.
+    pub destination: Destination,
+    /// The five fields of cron, in UTC.
+    pub cron: String,
+}
+
+/// A schedule, and how it has gone.
+#[derive(Serialize, Deserialize)]
+pub struct ScheduledBackups {
+    /// The schedule.
+    pub schedule: BackupSchedule,
+    /// The results.
+    pub history: History,
+}
+
+impl ScheduledBackups {
+    /// Whether a backup should begin now.
+    pub fn is_due(&self) -> Result<bool> {
+        Ok(self
+            .history
+            .due_ms(&self.cron()?)
+            .is_some_and(|due_ms| due_ms <= now_ms()))
+    }
+
+    fn cron(&self) -> Result<Schedule> {
+        Schedule::parse(&self.schedule.cron).map_err(|error| Error::Invalid(error.to_string()))
+    }
+}
+
+impl Engine {
+    /// The schedule that this host has for a volume.
+    pub fn scheduled_backups(&self, volume: &Volume) -> Result<Option<ScheduledBackups>> {
+        json::read(&self.directory_of(volume, &Place::Live)?.join(SCHEDULE))
+    }
+
+    /// Sets or removes the schedule of a volume.
+    pub fn schedule_backups(
+        &self,
+        volume: &Volume,
+        schedule: Option<BackupSchedule>,
+    ) -> Result<()> {
+        let path = self.directory_of(volume, &Place::Live)?.join(SCHEDULE);
+        let _turn = Lock::wait(&self.layout.volumes())?;
+        let Some(schedule) = schedule else {
+            return json::remove(&path);
+        };
+        let history = match self.scheduled_backups(volume) {
+            Ok(Some(known)) if known.schedule == schedule => return Ok(()),
+            Ok(Some(known)) if known.schedule.destination.to == schedule.destination.to => {
+                known.history
+            }
+            Ok(_) | Err(Error::Damaged { .. }) => History {
+                since_ms: now_ms(),
+                ..History::default()
+            },
+            Err(error) => return Err(error),
+        };
+        json::write(&path, &ScheduledBackups { schedule, history }, Durable::Yes)
+    }
+
+    /// A sentence for each volume whose scheduled backup has failed or is late.
+    pub fn backup_problems(&self) -> Result<Vec<String>> {
+        let problem = |volume: &Volume| -> Result<Option<String>> {
+            let Some(known) = self.scheduled_backups(volume)? else {
+                return Ok(None);
+            };
+            let advice = if known.history.error.is_empty() {
+                "; check that mini-backup.timer is active"
+            } else {
+                ""
+            };
+            Ok(known
+                .history
+                .problem(&known.cron()?, now_ms())
+                .map(|problem| problem + advice))
+        };
+        let volumes = crate::volume::readable(&self.layout.volumes())?.0;
+        let sentence = |it: &Volume| {
+            Some(format!(
+                "volume {}: {}",
+                it.name,
+                problem(it).unwrap_or_else(|error| Some(chain(&error)))?
+            ))
+        };
+        Ok(volumes.iter().filter_map(sentence).collect())
+    }
+
+    /// Backs up volumes as they are at one instant, and notes the result in their schedules.
+    ///
+    /// # Errors
+    /// As [`Capture::take`], and those of a repository. One that fails doesn't stop the others.
+    pub fn back_up(&self, volumes: &[(Volume, Destination)]) -> Result<(Taken, Vec<Backup>)> {
+        // One at a time: a repository has one writer, and the disk holds one set of copies.
+        let path = self.layout.backup_lock();
+        let _turn = File::options()
+            .append(true)
+            .create(true)
+            .mode(0o600)
+            .open(&path)
+            .and_then(sys::lock::Lock::wait)
+            .map_err(Error::io("lock", &path))?;
+        let done = self.upload(volumes);
+        let _turn = Lock::wait(&self.layout.volumes())?;
+        for (volume, destination) in volumes {
+            let known = self.scheduled_backups(volume)?;
+            if let Some(mut known) = known.filter(|it| it.schedule.destination == *destination) {
+                let history = &mut known.history;
+                history.tried_ms = now_ms();
+                history.good_ms = done
+                    .as_ref()
+                    .map_or(history.good_ms, |(taken, _)| taken.at_ms);
+                history.error = done
+                    .as_ref()
+                    .err()
+                    .map(|error| chain(error))
+                    .unwrap_or_default();
+                json::write(
+                    &self.directory_of(volume, &Place::Live)?.join(SCHEDULE),
+                    &known,
+                    Durable::Yes,
+                )?;
+            }
+        }
+        done
+    }
+
+    fn upload(&self, volumes: &[(Volume, Destination)]) -> Result<(Taken, Vec<Backup>)> {
+        let mut capture = Capture::new(
+            self,
+            volumes.iter().map(|(volume, _)| volume.clone()).collect(),
+        )?;
+        let taken = capture.take(self, None)?;
+        let saved =
+            volumes
+                .iter()
+                .zip(&capture.copies)
+                .map(|((volume, destination), (draft, _))| {
+                    let action = Action::Save {
+                        source: draft.directory.clone(),
+                        volume_id: volume.id(),
+                        taken_ms: taken.at_ms,
+                    };
+                    self.run_job(&volume.name, destination, action)
+                });
+        let saved: Result<Vec<_>> = Vec::from_iter(saved).into_iter().collect();
+        Ok((taken, saved?.concat()))
+    }
+
+    /// The backups of the volumes that have had this name, oldest first.
+    pub fn backups(&self, name: &str, destination: &Destination) -> Result<Vec<Backup>> {
+        self.run_job(name, destination, Action::List)
+    }
+
+    /// Fills a draft with the last backup until `at_ms`, and returns its instant.
+    pub(super) fn download(
+        &self,
+        volume: &Volume,
+        destination: &Destination,
+        at_ms: i64,
+        to: &Draft,
+    ) -> Result<i64> {
+        let (name, backups) = (&volume.name, self.backups(&volume.name, destination)?);
+        let Some(backup) = backups.iter().rfind(|it| it.taken_ms <= at_ms) else {
+            return Err(refusal(
+                "restore",
+                volume,
+                match backups.len() {
+                    0 => format!("{} has no backup of it", destination.to),
+                    _ => {
+                        format!("all of its backups are newer; see `minictl volume backups {name}`")
+                    }
+                },
+            ));
+        };
+        if at_ms == LATEST && backups.iter().any(|it| it.volume_id != backup.volume_id) {
+            // The latest one may show the empty database of a new cluster.
+            let why = format!(
+                "several volumes with this name have backups; choose a time from `minictl volume backups {name}`"
+            );
+            return Err(refusal("restore", volume, why));
+        }
+        match self
+            .run_job(
+                name,
+                destination,
+                Action::Restore {
+                    id: backup.id.clone(),
+                    target: to.data(),
+                },
+            )?
+            .pop()
+        {
+            Some(restored) => Ok(restored.taken_ms),
+            None => Err(refusal(
+                "restore",
+                volume,
+                "its backups have just been removed",
+            )),
+        }
+    }
+
+    fn run_job(
+        &self,
+        name: &str,
+        destination: &Destination,
+        action: Action,
+    ) -> Result<Vec<Backup>> {
+        let volume =
+            spec::mount::volume_name(name).map_err(|error| Error::Invalid(error.to_string()))?;
+        let job = Job {
+            destination: destination.clone(),
+            volume,
+            action,
+        };
+        let words = self.internal_command("backup");
+        let run = || {
+            let mut command = Command::new(&words[0]);
+            let mut child = command
+                .args(&words[1..])
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .stderr(Stdio::piped())
+                .spawn()?;
+            // The process ends when this is closed, so it doesn't outlive us.
+            let mut input = child.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
+            writeln!(input, "{}", serde_json::to_string(&job)?)?;
+            let output = child.wait_with_output()?;
+            let said = String::from_utf8_lossy(&output.stderr);
+            match said.trim() {
+                _ if output.status.success() => Ok(serde_json::from_slice(&output.stdout)?),
+                "" => Err(io::Error::other(format!(
+                    "the process has ended ({})",
+                    output.status
+                ))),
+                said => Err(io::Error::other(format!(
+                    "{:.500}",
+                    said.rsplit("minictl: ")
+                        .next()
+                        .unwrap_or(said)
+                        .replace('\n', " ")
+                ))),
+            }
+        };
+        run().map_err(Error::io("repository", job.repository()))
+    }
+}

@@ -1,0 +1,82 @@
+//! Copies volumes as they are at one instant, while their containers run.
+
+use std::time::{Duration, Instant};
+
+use mirror::{Mirror, Pass};
+
+use super::freeze::Writers;
+use super::store::{Draft, now_ms, refusal};
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::volume::{self, Volume};
+
+/// After a longer pass, so much has changed that another one before the pause is worth its time.
+const SHORT_PASS: Duration = Duration::from_millis(500);
+
+/// Temporary copies of some volumes. Taking them again only copies what has changed.
+#[derive(Debug)]
+pub struct Capture {
+    pub(super) volumes: Vec<Volume>,
+    pub(super) copies: Vec<(Draft, Mirror)>,
+}
+
+/// The instant that copies show.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Taken {
+    /// Milliseconds since 1970 (UTC).
+    pub at_ms: i64,
+    /// How long containers were frozen.
+    pub paused: Duration,
+}
+
+impl Capture {
+    /// Begins with empty copies.
+    pub fn new(engine: &Engine, volumes: Vec<Volume>) -> Result<Capture> {
+        let copies = volumes.iter().map(|volume| {
+            let draft = Draft::new(engine, volume)?;
+            let mirror = Mirror::new(draft.data());
+            Ok((draft, mirror))
+        });
+        Ok(Capture {
+            copies: copies.collect::<Result<_>>()?,
+            volumes,
+        })
+    }
+
+    /// Makes the copies equal to the volumes. Without `max_pause`, the labels of the containers
+    /// limit their pause.
+    ///
+    /// # Errors
+    /// A hook fails, the pause is too long, or the disk too full. The containers run on.
+    pub fn take(&mut self, engine: &Engine, max_pause: Option<Duration>) -> Result<Taken> {
+        let volumes = self.volumes.clone();
+        // A volume that is being deleted would look like one that has lost files.
+        let reserved = volumes
+            .iter()
+            .map(|it| volume::reserve(&engine.layout.volumes(), &it.name));
+        let _reserved = reserved.collect::<Result<Vec<_>>>()?;
+        let began = Instant::now();
+        self.pass(engine, Pass::Early)?;
+        Writers::with(engine, &volumes, |writers| {
+            if !writers.is_empty() && began.elapsed() > SHORT_PASS {
+                self.pass(engine, Pass::Early)?;
+            }
+            // The time is read first, so that the copies have all that was written until then.
+            let at_ms = now_ms();
+            let paused = writers.frozen(max_pause, || self.pass(engine, Pass::Last))?;
+            Ok(Taken { at_ms, paused })
+        })
+    }
+
+    fn pass(&mut self, engine: &Engine, pass: Pass) -> Result<()> {
+        for (volume, (_, mirror)) in self.volumes.iter().zip(&mut self.copies) {
+            let live = engine
+                .live(volume)?
+                .ok_or_else(|| refusal("copy", volume, "it is no longer on this host"))?;
+            mirror
+                .update(&live.path, pass)
+                .map_err(Error::io("copy volume", &volume.name))?;
+        }
+        Ok(())
+    }
+}

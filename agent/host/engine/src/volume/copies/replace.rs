@@ -1,0 +1,265 @@
+//! Makes a copy the volume, and the volume a copy.
+
+use std::path::Path;
+
+use mirror::{Mirror, Pass};
+use rustix::fs::RenameFlags;
+use spec::backup::Destination;
+use spec::volume::REPLICA;
+
+use super::backup::SCHEDULE;
+use super::snapshot::snapshot_name;
+use super::store::{
+    CopyInfo, DATA, Draft, Origin, Place, now_ms, read_info, refusal, scan, sync_file_system,
+    write_info,
+};
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::events::Event;
+use crate::state::lock::Lock;
+use crate::volume::{self, Volume};
+
+/// Where the files of a volume are restored from.
+pub enum RestoreSource {
+    /// The snapshot of this volume with this name, or its replica under the name [`REPLICA`].
+    Snapshot(Volume, String),
+    /// The last backup until this time, in milliseconds since 1970 (UTC).
+    Backup(Destination, i64),
+}
+
+impl Engine {
+    /// Replaces the files of volumes, or creates the volumes. What they had is kept as a snapshot.
+    /// Returns the instant that they show now.
+    ///
+    /// # Errors
+    /// A container runs with one of them, or a source is missing or damaged. Nothing has changed.
+    pub fn restore_volumes(&self, sources: &[(Volume, RestoreSource)]) -> Result<i64> {
+        let volumes = Vec::from_iter(sources.iter().map(|(volume, _)| volume.clone()));
+        drop(self.require_stopped("restore", &volumes)?);
+        let (drafts, taken_ms) = self.fetch(sources)?;
+        let _locks = self.require_stopped("restore", &volumes)?;
+        let replaced = replaced(&volumes);
+        for (volume, draft) in volumes.iter().zip(&drafts) {
+            self.install(volume, &draft.directory, &replaced)?;
+        }
+        Ok(taken_ms)
+    }
+
+    /// The first half of a restore, for [`Engine::activate_volumes`]. Containers may run.
+    pub fn stage_volumes(&self, sources: &[(Volume, RestoreSource)], place: &Place) -> Result<i64> {
+        let (drafts, taken_ms) = self.fetch(sources)?;
+        for ((volume, _), draft) in sources.iter().zip(drafts) {
+            self.remove_volume_copy(volume, place)?;
+            self.rename_copy(
+                &draft.directory,
+                &self.directory_of(volume, place)?,
+                RenameFlags::NOREPLACE,
+            )?;
+        }
+        Ok(taken_ms)
+    }
+
+    fn fetch(&self, sources: &[(Volume, RestoreSource)]) -> Result<(Vec<Draft>, i64)> {
+        let (mut drafts, mut instant) = (Vec::new(), None);
+        for (volume, source) in sources {
+            let draft = Draft::new(self, volume)?;
+            let taken_ms = match source {
+                RestoreSource::Snapshot(of, name) => self.copy_snapshot(of, name, &draft)?,
+                RestoreSource::Backup(destination, at_ms) => {
+                    self.download(volume, destination, instant.unwrap_or(*at_ms), &draft)?
+                }
+            };
+            if *instant.get_or_insert(taken_ms) != taken_ms {
+                return Err(refusal(
+                    "restore",
+                    volume,
+                    "it has no copy from the same instant as the other volumes of its service; choose another time, or restore each with --only",
+                ));
+            }
+            write_info(
+                &draft.directory,
+                &CopyInfo {
+                    taken_ms,
+                    ..CopyInfo::default()
+                },
+            )?;
+            drafts.push(draft);
+        }
+        Ok((drafts, instant.unwrap_or_default()))
+    }
+
+    fn copy_snapshot(&self, volume: &Volume, name: &str, to: &Draft) -> Result<i64> {
+        let place = if name == REPLICA {
+            Place::Replica
+        } else {
+            Place::Snapshot(name.to_owned())
+        };
+        let mut snapshot = self
+            .open_copies(std::slice::from_ref(volume), &place)?
+            .remove(0);
+        snapshot.require_intact(volume)?;
+        let copied = Mirror::new(to.data()).update(&snapshot.directory.join(DATA), Pass::Last);
+        copied.map_err(Error::io("restore volume", &volume.name))?;
+        sync_file_system(&to.directory)?;
+        Ok(snapshot.info.taken_ms)
+    }
+
+    /// Makes copies that show the instant `taken_ms` the volumes. What these had is kept as a
+    /// snapshot. Calling it again for the same operation completes it, or does nothing.
+    pub fn activate_volumes(
+        &self,
+        volumes: &[Volume],
+        from: &Place,
+        taken_ms: i64,
+        operation: &str,
+    ) -> Result<()> {
+        let stored = self.volume_copies()?;
+        let mut pending = Vec::new();
+        for volume in volumes {
+            let copy = self.directory_of(volume, from)?;
+            let mut own = stored
+                .iter()
+                .filter(|it| it.volume.id() == volume.id() && it.info.operation == operation);
+            if let Some(found) = own.find(|it| matches!(it.place, Place::Snapshot(_))) {
+                // `install` was interrupted between its renames.
+                self.rename_copy(
+                    &self.directory_of(volume, &found.place)?,
+                    &copy,
+                    RenameFlags::NOREPLACE,
+                )?;
+            }
+            let is_done =
+                read_info(&self.directory_of(volume, &Place::Live)?)?.operation == operation;
+            pending.extend((!is_done).then(|| volume.clone()));
+        }
+        let _locks = self.require_stopped("replace", &pending)?;
+        let copies = self.open_copies(&pending, from)?;
+        for (volume, copy) in pending.iter().zip(&copies) {
+            if copy.info.taken_ms != taken_ms || taken_ms == 0 {
+                return Err(refusal(
+                    "replace",
+                    volume,
+                    "its copy has changed since it was checked",
+                ));
+            }
+            self.is_replacement(volume)?;
+            write_info(
+                &copy.directory,
+                &CopyInfo {
+                    operation: operation.to_owned(),
+                    ..copy.info.clone()
+                },
+            )?;
+        }
+        let replaced = replaced(volumes);
+        pending
+            .iter()
+            .zip(&copies)
+            .try_for_each(|(volume, copy)| self.install(volume, &copy.directory, &replaced))
+    }
+
+    /// Whether this host has the volume. Fails if another one has its name.
+    fn is_replacement(&self, volume: &Volume) -> Result<bool> {
+        match volume::get(&self.layout.volumes(), &volume.name)? {
+            Some(other) if other.id() != volume.id() => Err(refusal(
+                "replace",
+                volume,
+                "this host has another volume with that name",
+            )),
+            found => Ok(found.is_some()),
+        }
+    }
+
+    fn install(&self, volume: &Volume, copy: &Path, replaced: &CopyInfo) -> Result<()> {
+        let live = self.directory_of(volume, &Place::Live)?;
+        if !self.is_replacement(volume)? {
+            self.rename_copy(copy, &live, RenameFlags::NOREPLACE)?;
+            self.record_event(Event::volume("create", &volume.name));
+            return Ok(());
+        }
+        refuse_mounts(volume, &live)?;
+        crate::state::json::remove(&copy.join(SCHEDULE))?;
+        sys::files::if_there(std::fs::hard_link(live.join(SCHEDULE), copy.join(SCHEDULE)))
+            .map_err(Error::io("copy", live.join(SCHEDULE)))?;
+        // The old files go straight from the name of the volume to that of a snapshot.
+        let kept = self.directory_of(
+            volume,
+            &Place::Snapshot(snapshot_name("before-restore-", replaced.taken_ms)),
+        )?;
+        write_info(&live, replaced)?;
+        self.rename_copy(copy, &kept, RenameFlags::NOREPLACE)?;
+        self.rename_copy(&kept, &live, RenameFlags::EXCHANGE)
+    }
+
+    /// Gives up a volume that another host has taken over at `since_ms`, together with a `group`.
+    /// It becomes a replica if it is known to have nothing from after `copied_ms`, the instant that
+    /// the other host has got. Otherwise it becomes a snapshot.
+    ///
+    /// # Errors
+    /// A container runs with it, or the disk fails.
+    pub fn retire_volume(
+        &self,
+        volume: &Volume,
+        since_ms: i64,
+        group: Vec<String>,
+        copied_ms: i64,
+    ) -> Result<()> {
+        let _locks = self.require_stopped("give up", std::slice::from_ref(volume))?;
+        if self.live(volume)?.is_none() {
+            return Ok(());
+        }
+        let live = self.directory_of(volume, &Place::Live)?;
+        refuse_mounts(volume, &live)?;
+        let known = read_info(&live)?;
+        let (place, info) = match known.checksum.is_some()
+            && known.taken_ms <= copied_ms
+            && known.checksum.as_deref() == scan(&live)?.checksum()
+        {
+            true => (
+                Place::Replica,
+                CopyInfo {
+                    verified_ms: now_ms(),
+                    operation: String::new(),
+                    ..known
+                },
+            ),
+            false => (
+                Place::Snapshot(snapshot_name("diverged-", since_ms)),
+                CopyInfo::of(since_ms, Origin::Diverged, group),
+            ),
+        };
+        let target = self.directory_of(volume, &place)?;
+        if place == Place::Replica
+            && let Some(_older) = Lock::wait(&target)?
+        {
+            self.discard(&target)?;
+        }
+        write_info(&live, &info)?;
+        self.rename_copy(&live, &target, RenameFlags::NOREPLACE)?;
+        self.record_event(Event::volume("destroy", &volume.name));
+        Ok(())
+    }
+}
+
+fn replaced(volumes: &[Volume]) -> CopyInfo {
+    CopyInfo::of(
+        now_ms(),
+        Origin::Replaced,
+        volumes.iter().map(Volume::id).collect(),
+    )
+}
+
+/// A disk that is mounted in a volume would go with the old files, and return after a reboot.
+fn refuse_mounts(volume: &Volume, directory: &Path) -> Result<()> {
+    match runtime::mount_below(directory).map_err(Error::io("look for mounts in", directory))? {
+        Some(target) => Err(refusal(
+            "replace",
+            volume,
+            format!(
+                "a file system is mounted at {}; unmount it first",
+                target.display()
+            ),
+        )),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,86 @@
+//! Snapshots that people take, and that stay until people remove them.
+
+use std::time::Duration;
+
+use super::capture::{Capture, Taken};
+use super::freeze::written;
+use super::store::{CopyInfo, Origin, Place, refusal, sync_file_system};
+use crate::container::records;
+use crate::engine::Engine;
+use crate::error::Result;
+use crate::volume::{self, Volume};
+
+/// A name for a snapshot, such as `before-restore-20260102-030405.678`. The time is in UTC.
+pub fn snapshot_name(prefix: &str, at_ms: i64) -> String {
+    let time = jiff::Timestamp::from_millisecond(at_ms).unwrap_or_default();
+    format!("{prefix}{}", time.strftime("%Y%m%d-%H%M%S.%3f"))
+}
+
+impl Engine {
+    /// A volume, and after it the others that its containers write to. They only make sense if
+    /// they show the same instant, like the tables and the log of a database.
+    pub fn volume_group(&self, name: &str) -> Result<Vec<Volume>> {
+        let mut group = vec![self.volume(name)?];
+        let mut records = records::all(&self.layout)?;
+        let has = |group: &[Volume], name: &String| group.iter().any(|it| it.name == *name);
+        while let Some(at) = records
+            .iter()
+            .position(|it| written(it).any(|name| has(&group, name)))
+        {
+            for name in written(&records.swap_remove(at)) {
+                let other = volume::get(&self.layout.volumes(), name)?;
+                group.extend(other.filter(|it| it.options.is_empty() && !has(&group, name)));
+            }
+        }
+        Ok(group)
+    }
+
+    /// Takes a snapshot of each volume, all at one instant.
+    ///
+    /// # Errors
+    /// The name is invalid or taken, and as [`Capture::take`].
+    pub fn snapshot_volumes(
+        &self,
+        volumes: Vec<Volume>,
+        name: &str,
+        max_pause: Option<Duration>,
+    ) -> Result<Taken> {
+        let (stored, place) = (self.volume_copies()?, Place::Snapshot(name.to_owned()));
+        let mut targets = Vec::new();
+        for volume in &volumes {
+            let target = self.directory_of(volume, &place)?;
+            if stored
+                .iter()
+                .any(|it| it.volume.name == volume.name && it.place == place)
+                || name == spec::volume::REPLICA
+            {
+                return Err(refusal(
+                    "take a snapshot of",
+                    volume,
+                    format!("the name {name} is taken; choose another one"),
+                ));
+            }
+            targets.push(target);
+        }
+        let mut capture = Capture::new(self, volumes)?;
+        let taken = capture.take(self, max_pause)?;
+        sync_file_system(&self.layout.volumes())?;
+        let info = CopyInfo::of(
+            taken.at_ms,
+            Origin::Requested,
+            capture.volumes.iter().map(Volume::id).collect(),
+        );
+        for ((draft, mirror), target) in capture.copies.into_iter().zip(targets) {
+            let checksum = mirror.checksum().map(str::to_owned);
+            draft.publish(
+                self,
+                &CopyInfo {
+                    checksum,
+                    ..info.clone()
+                },
+                &target,
+            )?;
+        }
+        Ok(taken)
+    }
+}

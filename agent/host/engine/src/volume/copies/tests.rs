@@ -1,0 +1,175 @@
+use std::fs;
+use std::io::{self, BufReader, Read};
+
+use spec::volume::VolumeSpec;
+use tempfile::TempDir;
+
+use super::*;
+use crate::{Config, Engine, Volume};
+
+/// Two hosts. The first has two volumes.
+struct Hosts {
+    from: Engine,
+    to: Engine,
+    volumes: Vec<Volume>,
+    _directory: TempDir,
+}
+
+impl Hosts {
+    fn new() -> Option<Hosts> {
+        let directory = testkit::is_root().then(|| TempDir::new().unwrap())?;
+        let [from, to] = ["from", "to"].map(|name| {
+            let root = directory.path().join(name);
+            Engine::open(Config {
+                data_root: root.join("data"),
+                run_root: root.join("run"),
+                ..Config::defaults().unwrap()
+            })
+            .unwrap()
+        });
+        let volumes = ["a", "b"]
+            .map(|name| {
+                from.create_volume(Some(name), &VolumeSpec::default())
+                    .unwrap()
+            })
+            .into();
+        Some(Hosts {
+            from,
+            to,
+            volumes,
+            _directory: directory,
+        })
+    }
+
+    fn write(&self, text: &str) {
+        self.volumes
+            .iter()
+            .for_each(|it| fs::write(it.path.join("file"), text).unwrap());
+    }
+
+    /// The connection breaks after `limit` bytes.
+    fn transfer<T>(&self, place: &Place, limit: u64, send: impl FnOnce(Wire<'_>) -> T) -> T {
+        let ((from_sender, mut to_receiver), (from_receiver, mut to_sender)) =
+            (io::pipe().unwrap(), io::pipe().unwrap());
+        std::thread::scope(move |scope| {
+            scope.spawn(move || {
+                let wire = Wire {
+                    input: &mut BufReader::new(from_sender.take(limit)),
+                    output: &mut to_sender,
+                };
+                self.to.receive_volumes(&self.volumes, place, wire)
+            });
+            send(Wire {
+                input: &mut BufReader::new(from_receiver),
+                output: &mut to_receiver,
+            })
+        })
+    }
+}
+
+fn contents(engine: &Engine) -> Vec<(Place, String)> {
+    let copies = engine.volume_copies().unwrap().into_iter();
+    copies
+        .map(|it| {
+            (
+                it.place,
+                fs::read_to_string(it.volume.path.join("file")).unwrap(),
+            )
+        })
+        .collect()
+}
+
+#[test]
+fn replicas_show_one_instant_wherever_a_transfer_breaks() {
+    let Some(hosts) = Hosts::new() else { return };
+    let (mut sender, mut capture) = (
+        Sender::default(),
+        Capture::new(&hosts.from, hosts.volumes.clone()).unwrap(),
+    );
+    let mut replicate = |text: &str, limit| {
+        hosts.write(text);
+        let taken = capture.take(&hosts.from, None).unwrap();
+        let sent = hosts.transfer(&Place::Replica, limit, |wire| {
+            sender.replicate(&hosts.from, &capture, taken, wire)
+        });
+        sent.map(|()| taken.at_ms)
+    };
+    let first = replicate("old", u64::MAX).unwrap();
+    let mut limit = 0;
+    while replicate("new", limit).is_err() {
+        assert_eq!(
+            hosts.to.verify_replicas(&hosts.volumes).unwrap(),
+            first,
+            "{limit}"
+        );
+        assert_eq!(
+            contents(&hosts.to),
+            vec![(Place::Replica, "old".to_owned()); 2]
+        );
+        limit += 13;
+    }
+    assert!(limit > 300);
+    assert_eq!(
+        contents(&hosts.to),
+        vec![(Place::Replica, "new".to_owned()); 2]
+    );
+
+    fs::write(
+        hosts.to.volume_copies().unwrap()[0]
+            .volume
+            .path
+            .join("file"),
+        "bad",
+    )
+    .unwrap();
+    assert!(
+        hosts
+            .to
+            .verify_replicas(&hosts.volumes)
+            .unwrap_err()
+            .to_string()
+            .contains("damaged")
+    );
+    assert_eq!(
+        replicate("new", u64::MAX).unwrap(),
+        hosts.to.verify_replicas(&hosts.volumes).unwrap()
+    );
+}
+
+#[test]
+fn what_is_written_after_a_handover_is_kept_on_both_hosts() {
+    let Some(hosts) = Hosts::new() else { return };
+    let (staged, volumes) = (Place::Staged("move".to_owned()), &hosts.volumes);
+    hosts.write("sent");
+    let taken_ms = hosts
+        .transfer(&staged, u64::MAX, |wire| {
+            Sender::default().hand_over(&hosts.from, volumes, wire)
+        })
+        .unwrap();
+    let activate = |taken_ms| {
+        hosts
+            .to
+            .activate_volumes(volumes, &staged, taken_ms, "move")
+    };
+    assert!(activate(taken_ms - 1).is_err());
+    activate(taken_ms).unwrap();
+    fs::write(hosts.to.volume("a").unwrap().path.join("file"), "new").unwrap();
+    activate(taken_ms).unwrap();
+    assert_eq!(
+        contents(&hosts.to),
+        [(Place::Live, "new".into()), (Place::Live, "sent".into())]
+    );
+
+    fs::write(volumes[1].path.join("file"), "late").unwrap();
+    volumes.iter().for_each(|it| {
+        hosts
+            .from
+            .retire_volume(it, 0, Vec::new(), taken_ms)
+            .unwrap()
+    });
+    let diverged = Place::Snapshot("diverged-19700101-000000.000".into());
+    assert_eq!(
+        contents(&hosts.from),
+        [(Place::Replica, "sent".into()), (diverged, "late".into())]
+    );
+}
