@@ -3,7 +3,7 @@
 use std::path::Path;
 
 /// The messages that the dashboard sends to its page.
-const AS_JSON: [&str; 12] = [
+const AS_JSON: [&str; 14] = [
     "Overview",
     "NodeSummary",
     "NodeUsage",
@@ -11,6 +11,8 @@ const AS_JSON: [&str; 12] = [
     "UpdateSummary",
     "RequestCount",
     "TaskSummary",
+    "VolumeSummary",
+    "CopySummary",
     "SubjectRef",
     "Fact",
     "Link",
@@ -19,7 +21,13 @@ const AS_JSON: [&str; 12] = [
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let names = ["control.proto", "nodes.proto", "images.proto", "host.proto"];
+    let names = [
+        "control.proto",
+        "nodes.proto",
+        "images.proto",
+        "volumes.proto",
+        "host.proto",
+    ];
     let files = names.map(|name| Path::new("proto").join(name));
     println!("cargo:rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;
@@ -28,8 +36,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         builder =
             builder.message_attribute(format!("mini.v1.{name}"), "#[derive(serde::Serialize)]");
     }
-    builder
-        .message_attribute("mini.v1.SubjectRef", "#[serde(transparent)]")
+    builder.message_attribute("mini.v1.VolumeSummary", "#[derive(Hash)]").message_attribute("mini.v1.SubjectRef", "#[serde(transparent)]")
         .enum_attribute(
             "mini.v1.SubjectRef.subject",
             r#"#[derive(serde::Serialize, serde::Deserialize)] #[serde(rename_all = "snake_case")]"#,

@@ -85,6 +85,9 @@ fn proto_files_and_model_say_the_same() {
     check::<model::Network>(&pool, "Network");
     check::<model::ClusterImage>(&pool, "ClusterImage");
     check::<model::DataClaim>(&pool, "DataClaim");
+    check::<model::Volume>(&pool, "Volume");
+    check::<model::VolumeOperation>(&pool, "VolumeOperation");
+    check::<model::VolumeOrders>(&pool, "VolumeOrders");
     let known = |kind: &str, number: i32| match kind {
         "NodeRole" => model::NodeRole::is_valid(number),
         "Availability" => model::Availability::is_valid(number),
@@ -105,6 +108,8 @@ fn proto_files_and_model_say_the_same() {
         "RolloutState" => model::RolloutState::is_valid(number),
         "MountKind" => model::MountKind::is_valid(number),
         "DataAccess" => model::DataAccess::is_valid(number),
+        "OperationKind" => model::OperationKind::is_valid(number),
+        "OperationPhase" => model::OperationPhase::is_valid(number),
         "ClaimState" => model::ClaimState::is_valid(number),
         other => panic!("the enum {other} is not in this table"),
     };

@@ -27,6 +27,7 @@ pub mod stack;
 pub mod storage;
 pub mod task;
 pub mod template;
+pub mod volume;
 
 pub use claim::{ClaimState, DataAccess, DataClaim, anonymous_volume};
 pub use cluster::{Cluster, ClusterSpec, JoinTokens, Revocation, RootCa, RootRotation};
@@ -61,6 +62,10 @@ pub use service::{
 pub use stack::{Deployment, STACK_LABEL, Stack, StackSpec};
 pub use storage::NodeStorage;
 pub use task::{Cause, Health, Task, TaskAddress, TaskState, TaskStatus};
+pub use volume::{
+    OperationKind, OperationPhase, StepReport, Volume, VolumeOperation, VolumeOrders, VolumePolicy,
+    VolumeRequest,
+};
 
 spec::into_message!(
     ContainerError,
@@ -74,6 +79,5 @@ spec::into_message!(
 /// The feature level of this program. The cluster's level is raised when every manager supports it,
 /// and a manager refuses to start if the cluster's level is higher than its own.
 ///
-/// Nothing depends on a level yet. The numbers up to this one are in the files of development
-/// builds, and must not be used again.
-pub const FEATURE_LEVEL: u32 = 8;
+/// Level 9 has added [volumes](volume::VOLUMES_LEVEL). Nothing depends on the lower ones.
+pub const FEATURE_LEVEL: u32 = 9;

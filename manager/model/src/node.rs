@@ -148,6 +148,9 @@ pub struct NodeStatus {
     /// its tasks, but gets no new tasks and no traffic.
     #[prost(bool, tag = "4")]
     pub unreachable: bool,
+    /// Whether it has been down for so long that the leases of its tasks have expired.
+    #[prost(bool, tag = "5")]
+    pub fenced: bool,
 }
 
 impl NodeStatus {

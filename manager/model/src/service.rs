@@ -104,6 +104,9 @@ pub struct ServiceSpec {
     /// How many tasks of a new revision are updated first; `None` for no canaries.
     #[prost(message, optional, tag = "15")]
     pub canary: Option<Canary>,
+    /// How its volumes are replicated and backed up.
+    #[prost(message, repeated, tag = "16")]
+    pub volumes: Vec<crate::VolumePolicy>,
 }
 
 /// The first tasks of a new revision, watched before the others follow.
@@ -281,6 +284,9 @@ pub struct Placement {
     /// Whether tasks may start on any node, whatever they have left in volumes and bind mounts.
     #[prost(bool, tag = "6")]
     pub stateless: bool,
+    /// Whether tasks need a lease, so that a slot never has two of them running.
+    #[prost(bool, tag = "7")]
+    pub at_most_one: bool,
 }
 
 /// Tasks are spread evenly over the values of a label.

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use model::{
     Cluster, ClusterImage, Config, DataClaim, Deployment, Network, Node, Revision, Secret, Service,
-    Stack, Task,
+    Stack, Task, Volume, VolumeOperation,
 };
 
 /// An object of any kind.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Object {
     /// Which.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
     pub kind: Option<Kind>,
 }
 
@@ -54,6 +54,12 @@ pub enum Kind {
     /// The node that has the data of a slot.
     #[prost(message, tag = "12")]
     DataClaim(DataClaim),
+    /// A volume.
+    #[prost(message, boxed, tag = "13")]
+    Volume(Box<Volume>),
+    /// An operation on volumes.
+    #[prost(message, boxed, tag = "14")]
+    VolumeOperation(Box<VolumeOperation>),
 }
 
 /// A change of an object.
@@ -153,4 +159,4 @@ macro_rules! kinds {
 }
 
 // Large objects are boxed, because every change is as large as the largest variant.
-kinds!(Cluster, Task, Config, Stack, Secret, Network, ClusterImage, DataClaim; boxed Node, Service, Revision, Deployment);
+kinds!(Cluster, Task, Config, Stack, Secret, Network, ClusterImage, DataClaim; boxed Node, Service, Revision, Deployment, Volume, VolumeOperation);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use model::{
     Cluster, ClusterImage, Config, DataClaim, Deployment, Network, Node, Revision, Secret, Service,
-    Stack, Task,
+    Stack, Task, Volume, VolumeOperation,
 };
 
 /// The kind of an event.
@@ -58,6 +58,10 @@ pub enum EventObject {
     ClusterImage(Arc<ClusterImage>),
     /// The node that has the data of a slot.
     DataClaim(Arc<DataClaim>),
+    /// A volume.
+    Volume(Arc<Volume>),
+    /// An operation on volumes.
+    VolumeOperation(Arc<VolumeOperation>),
 }
 
 macro_rules! event_objects {
@@ -84,7 +88,9 @@ event_objects!(
     Secret,
     Network,
     ClusterImage,
-    DataClaim
+    DataClaim,
+    Volume,
+    VolumeOperation
 );
 
 /// The requested events are not kept any more. List the objects, and watch from the version of the

@@ -2,7 +2,7 @@
 
 use model::{
     Cluster, ClusterImage, Config, DataClaim, Deployment, Meta, Network, Node, Revision, Secret,
-    Service, Stack, Task,
+    Service, Stack, Task, Volume, VolumeOperation,
 };
 
 /// The index by owner: the service of tasks, revisions and claims, the stack of services and other
@@ -12,6 +12,9 @@ pub(crate) const BY_OWNER: usize = 0;
 pub(crate) const BY_NODE: usize = 1;
 /// The index of claims by volume or path.
 pub(crate) const BY_SOURCE: usize = 2;
+
+/// The index of volumes by name.
+pub(crate) const BY_NAME: usize = 0;
 
 /// An object that is stored in a table.
 pub trait Stored: Clone + Send + Sync + 'static {
@@ -156,3 +159,13 @@ stored!(
         })
     }
 );
+stored!(
+    Volume,
+    13,
+    "volume",
+    const GROUPS: usize = 1;,
+    fn group(&self, _: usize) -> Option<&str> {
+        Some(&self.name)
+    }
+);
+stored!(VolumeOperation, 14, "operation");

@@ -93,7 +93,9 @@ impl State {
             .chain(objects(&self.secrets))
             .chain(objects(&self.networks))
             .chain(objects(&self.images))
-            .chain(objects(&self.claims));
+            .chain(objects(&self.claims))
+            .chain(objects(&self.volumes))
+            .chain(objects(&self.operations));
         let answers = self.requests.clone();
         let requests = self.request_order.into_iter().filter_map(move |id| {
             let reply = answers.get(&id)?.clone();
@@ -162,6 +164,8 @@ impl State {
             Kind::Network(network) => drop(self.networks.put(network)),
             Kind::ClusterImage(image) => drop(self.images.put(image)),
             Kind::DataClaim(claim) => drop(self.claims.put(claim)),
+            Kind::Volume(volume) => drop(self.volumes.put(*volume)),
+            Kind::VolumeOperation(operation) => drop(self.operations.put(*operation)),
         }
     }
 }

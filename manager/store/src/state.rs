@@ -5,13 +5,13 @@ use std::sync::Arc;
 use imbl::{OrdMap, Vector};
 use model::{
     Cluster, ClusterImage, Config, DataClaim, Deployment, FEATURE_LEVEL, Network, Node, Revision,
-    Secret, Service, Stack, Task,
+    Secret, Service, Stack, Task, Volume, VolumeOperation,
 };
 
 use crate::change::{Action, Change, Kind, Object, Removal};
 use crate::events::{Event, EventKind, EventObject};
 use crate::key::Key;
-use crate::object::{BY_NODE, BY_OWNER, BY_SOURCE, Stored};
+use crate::object::{BY_NAME, BY_NODE, BY_OWNER, BY_SOURCE, Stored};
 use crate::table::Table;
 use crate::transaction::{Refusal, Transaction, TransactionReply};
 
@@ -35,6 +35,8 @@ pub struct State {
     pub(crate) networks: Table<Network>,
     pub(crate) images: Table<ClusterImage>,
     pub(crate) claims: Table<DataClaim>,
+    pub(crate) volumes: Table<Volume>,
+    pub(crate) operations: Table<VolumeOperation>,
     pub(crate) requests: OrdMap<Arc<str>, TransactionReply>,
     pub(crate) request_order: Vector<Arc<str>>,
 }
@@ -160,6 +162,21 @@ impl State {
     /// The claims on a volume or a path, on all nodes.
     pub fn claims_to(&self, source: &str) -> impl Iterator<Item = &Arc<DataClaim>> {
         self.claims.in_group(BY_SOURCE, source)
+    }
+
+    /// The volumes.
+    pub fn volumes(&self) -> &Table<Volume> {
+        &self.volumes
+    }
+
+    /// The volumes with a name, on all nodes.
+    pub fn volumes_named(&self, name: &str) -> impl Iterator<Item = &Arc<Volume>> {
+        self.volumes.in_group(BY_NAME, name)
+    }
+
+    /// The operations on volumes.
+    pub fn operations(&self) -> &Table<VolumeOperation> {
+        &self.operations
     }
 
     /// The networks.
@@ -292,6 +309,10 @@ impl State {
             Kind::Secret(secret) => create(&mut self.secrets, secret, version, at_ms),
             Kind::ClusterImage(image) => create(&mut self.images, image, version, at_ms),
             Kind::DataClaim(claim) => create(&mut self.claims, claim, version, at_ms),
+            Kind::Volume(volume) => create(&mut self.volumes, *volume, version, at_ms),
+            Kind::VolumeOperation(operation) => {
+                create(&mut self.operations, *operation, version, at_ms)
+            }
             Kind::Network(network) => create(&mut self.networks, network, version, at_ms),
         }
     }
@@ -311,6 +332,10 @@ impl State {
             Kind::Secret(secret) => update(&mut self.secrets, secret, version, at_ms),
             Kind::ClusterImage(image) => update(&mut self.images, image, version, at_ms),
             Kind::DataClaim(claim) => update(&mut self.claims, claim, version, at_ms),
+            Kind::Volume(volume) => update(&mut self.volumes, *volume, version, at_ms),
+            Kind::VolumeOperation(operation) => {
+                update(&mut self.operations, *operation, version, at_ms)
+            }
             Kind::Network(network) => update(&mut self.networks, network, version, at_ms),
         }
     }
@@ -329,6 +354,8 @@ impl State {
             Secret::TABLE => Some(remove(&mut self.secrets, removal)),
             ClusterImage::TABLE => Some(remove(&mut self.images, removal)),
             DataClaim::TABLE => Some(remove(&mut self.claims, removal)),
+            Volume::TABLE => Some(remove(&mut self.volumes, removal)),
+            VolumeOperation::TABLE => Some(remove(&mut self.operations, removal)),
             Network::TABLE => Some(remove(&mut self.networks, removal)),
             _ => None,
         }

@@ -1,0 +1,165 @@
+//! A volume, and what each node has of it.
+
+use std::collections::BTreeMap;
+
+use super::policy::BackupHistory;
+use crate::Meta;
+
+/// A named volume with its copies. It exists for as long as a node reports anything of it.
+/// Different nodes can have different volumes with the same name.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Volume {
+    /// Follows from its name and the time of its creation.
+    #[prost(string, tag = "1")]
+    pub id: String,
+    /// Version and times.
+    #[prost(message, required, tag = "2")]
+    pub meta: Meta,
+    /// Its name.
+    #[prost(string, tag = "3")]
+    pub name: String,
+    /// When it was created: nanoseconds since 1970 (UTC).
+    #[prost(int64, tag = "4")]
+    pub created_ns: i64,
+    /// Its labels.
+    #[prost(btree_map = "string, string", tag = "5")]
+    pub labels: BTreeMap<String, String>,
+    /// Whether it mounts something else, and so can't be copied.
+    #[prost(bool, tag = "6")]
+    pub has_options: bool,
+    /// The node whose files count.
+    #[prost(string, tag = "7")]
+    pub node_id: String,
+    /// Its name, which is still needed after the node was removed.
+    #[prost(string, tag = "8")]
+    pub node_name: String,
+    /// What nodes have reported, sorted by node.
+    #[prost(message, repeated, tag = "9")]
+    pub holdings: Vec<Holding>,
+    /// The nodes that have to give it up, if they have it.
+    #[prost(message, repeated, tag = "10")]
+    pub former_nodes: Vec<FormerNode>,
+    /// How its backups have gone.
+    #[prost(message, required, tag = "11")]
+    pub backups: BackupHistory,
+    /// Why it stays on a node that is drained. Its tasks then keep running there.
+    #[prost(string, tag = "12")]
+    pub stay_reason: String,
+    /// When it was last moved, promoted or restored; 0 for never.
+    #[prost(int64, tag = "13")]
+    pub moved_ms: i64,
+    /// If that has discarded later changes: the instant that it went back to. Otherwise 0.
+    #[prost(int64, tag = "14")]
+    pub rewound_to_ms: i64,
+}
+
+/// What one node has of a volume.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct Holding {
+    /// The node.
+    #[prost(string, tag = "1")]
+    pub node_id: String,
+    /// Whether containers can mount it there.
+    #[prost(bool, tag = "2")]
+    pub live: bool,
+    /// The size of the live volume on the disk; 0 until it is measured.
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+    /// A copy that can take over.
+    #[prost(message, optional, tag = "4")]
+    pub replica: Option<Replica>,
+    /// Its snapshots there.
+    #[prost(message, repeated, tag = "5")]
+    pub snapshots: Vec<VolumeSnapshot>,
+    /// Why the node can't replicate it, or can't give it up.
+    #[prost(string, tag = "6")]
+    pub error: String,
+}
+
+/// A copy of a volume on another node.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
+pub struct Replica {
+    /// The instant that it shows; 0 if it is incomplete or damaged.
+    #[prost(int64, tag = "1")]
+    pub taken_ms: i64,
+    /// Whether it has failed its checksum.
+    #[prost(bool, tag = "2")]
+    pub damaged: bool,
+    /// Whether replication has made it. Otherwise a move has left it behind.
+    #[prost(bool, tag = "3")]
+    pub replicated: bool,
+}
+
+/// A snapshot of a volume.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct VolumeSnapshot {
+    /// Its name.
+    #[prost(string, tag = "1")]
+    pub name: String,
+    /// The instant that it shows; 0 if it is damaged.
+    #[prost(int64, tag = "2")]
+    pub taken_ms: i64,
+    /// The IDs of all volumes that have a snapshot of that instant.
+    #[prost(string, repeated, tag = "3")]
+    pub group: Vec<String>,
+    /// Whether it has changes that were lost when another node took over.
+    #[prost(bool, tag = "4")]
+    pub diverged: bool,
+}
+
+/// A node whose files of a volume no longer count.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct FormerNode {
+    /// Its name, which stays the same if its host joins again.
+    #[prost(string, tag = "1")]
+    pub name: String,
+    /// Since when.
+    #[prost(int64, tag = "2")]
+    pub since_ms: i64,
+    /// The IDs of all volumes that have left it then.
+    #[prost(string, repeated, tag = "3")]
+    pub group: Vec<String>,
+    /// The instant of the copy that has taken over. Anything later is only on this node.
+    #[prost(int64, tag = "4")]
+    pub copied_ms: i64,
+}
+
+impl Volume {
+    /// What a node has of it.
+    pub fn on(&self, node_id: &str) -> Option<&Holding> {
+        self.holdings.iter().find(|it| it.node_id == node_id)
+    }
+
+    /// Whether a node has reported it as a volume that containers can mount.
+    pub fn is_live_on(&self, node_id: &str) -> bool {
+        self.on(node_id).is_some_and(|it| it.live)
+    }
+
+    /// The instant that the replica of a node shows, if that is complete.
+    pub fn replica_ms(&self, node_id: &str) -> Option<i64> {
+        Some(self.on(node_id)?.replica?.taken_ms).filter(|ms| *ms > 0)
+    }
+
+    /// Its snapshot with this name, and the node that has it.
+    pub fn snapshot(&self, name: &str) -> Option<(&VolumeSnapshot, &str)> {
+        self.holdings.iter().find_map(|on| {
+            Some((
+                on.snapshots.iter().find(|it| it.name == name)?,
+                &*on.node_id,
+            ))
+        })
+    }
+
+    /// Only what never changes, which is all that a node needs to know.
+    #[must_use]
+    pub fn identity(&self) -> Volume {
+        Volume {
+            id: self.id.clone(),
+            name: self.name.clone(),
+            created_ns: self.created_ns,
+            labels: self.labels.clone(),
+            has_options: self.has_options,
+            ..Volume::default()
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! What the managers want of a node's volumes. Orders follow from the state, and are not stored.
+
+use super::object::{FormerNode, Volume};
+use super::operation::{OperationPhase, VolumeRequest};
+use super::policy::{BackupPolicy, ReplicationPolicy};
+use crate::{ContainerSpec, SecretSpec};
+
+/// All orders of one node. They replace earlier ones. Volumes have only their identity.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct VolumeOrders {
+    /// Its parts in operations.
+    #[prost(message, repeated, tag = "1")]
+    pub steps: Vec<StepOrder>,
+    /// Volumes to replicate.
+    #[prost(message, repeated, tag = "2")]
+    pub replications: Vec<ReplicationOrder>,
+    /// Volumes to accept from other nodes.
+    #[prost(message, repeated, tag = "3")]
+    pub incoming: Vec<IncomingVolumes>,
+    /// Volumes to give up.
+    #[prost(message, repeated, tag = "4")]
+    pub retirements: Vec<Retirement>,
+    /// Volumes whose replicas it should delete.
+    #[prost(message, repeated, tag = "5")]
+    pub surplus: Vec<Volume>,
+    /// The IDs of the operations that it takes part in. What it has staged for others can be
+    /// deleted.
+    #[prost(string, repeated, tag = "6")]
+    pub operations: Vec<String>,
+}
+
+/// A node's part in one phase of an operation.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct StepOrder {
+    /// The ID of the operation.
+    #[prost(string, tag = "1")]
+    pub operation: String,
+    /// The phase.
+    #[prost(enumeration = "OperationPhase", tag = "2")]
+    pub phase: i32,
+    /// What was asked for.
+    #[prost(message, required, tag = "3")]
+    pub request: VolumeRequest,
+    /// The volumes.
+    #[prost(message, repeated, tag = "4")]
+    pub volumes: Vec<Volume>,
+    /// The instant that the copies to activate must show.
+    #[prost(int64, tag = "5")]
+    pub taken_ms: i64,
+    /// Where to send the volumes.
+    #[prost(message, required, tag = "6")]
+    pub target: VolumePeer,
+    /// The images to pull, with their credentials.
+    #[prost(message, repeated, tag = "7")]
+    pub containers: Vec<ContainerSpec>,
+    /// For each volume, if the step needs its backups.
+    #[prost(message, repeated, tag = "8")]
+    pub backups: Vec<BackupAccess>,
+}
+
+/// All that is needed to reach the backups of a volume.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct BackupAccess {
+    /// Where they are.
+    #[prost(message, required, tag = "1")]
+    pub policy: BackupPolicy,
+    /// The password and the keys.
+    #[prost(message, required, tag = "2")]
+    pub secret: SecretSpec,
+}
+
+/// A node that receives volumes.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct VolumePeer {
+    /// Its ID.
+    #[prost(string, tag = "1")]
+    pub node_id: String,
+    /// Its name.
+    #[prost(string, tag = "2")]
+    pub name: String,
+    /// Its address, without port.
+    #[prost(string, tag = "3")]
+    pub address: String,
+}
+
+/// Volumes that are copied together.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct ReplicationOrder {
+    /// The volumes.
+    #[prost(message, repeated, tag = "1")]
+    pub volumes: Vec<Volume>,
+    /// How often, and how fast.
+    #[prost(message, required, tag = "2")]
+    pub policy: ReplicationPolicy,
+    /// Where to.
+    #[prost(message, repeated, tag = "3")]
+    pub peers: Vec<VolumePeer>,
+}
+
+/// The permission for one node to send some volumes.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct IncomingVolumes {
+    /// The ID of that node.
+    #[prost(string, tag = "1")]
+    pub from: String,
+    /// The ID of the move; empty for replication.
+    #[prost(string, tag = "2")]
+    pub operation: String,
+    /// The volumes, in the order in which they are sent.
+    #[prost(message, repeated, tag = "3")]
+    pub volumes: Vec<Volume>,
+}
+
+/// A volume that another node has taken over.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Retirement {
+    /// The volume.
+    #[prost(message, required, tag = "1")]
+    pub volume: Volume,
+    /// When that was, and with which others.
+    #[prost(message, required, tag = "2")]
+    pub former: FormerNode,
+}

@@ -1,0 +1,133 @@
+//! How a service wants its volumes protected.
+
+use spec::backup::{Destination, History, Keep};
+
+use crate::SecretSpec;
+
+/// The replication and the backups of one volume. Changing them replaces no task.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct VolumePolicy {
+    /// The name of the volume, as in its mount.
+    #[prost(string, tag = "1")]
+    pub source: String,
+    /// `None` for no copies.
+    #[prost(message, optional, tag = "2")]
+    pub replication: Option<ReplicationPolicy>,
+    /// `None` for no backups.
+    #[prost(message, optional, tag = "3")]
+    pub backup: Option<BackupPolicy>,
+}
+
+/// Copies of a volume on other nodes.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
+pub struct ReplicationPolicy {
+    /// How many other nodes have one.
+    #[prost(uint32, tag = "1")]
+    pub copies: u32,
+    /// The time from one snapshot to the next.
+    #[prost(uint64, tag = "2")]
+    pub every_ms: u64,
+    /// If the node is lost, the managers promote a copy that is at most this old; 0 for never.
+    #[prost(uint64, tag = "3")]
+    pub failover_age_ms: u64,
+    /// The most bytes per second for each copy.
+    #[prost(uint64, tag = "4")]
+    pub bandwidth: u64,
+}
+
+/// Scheduled backups of a volume.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct BackupPolicy {
+    /// A [`spec::backup::Location`].
+    #[prost(string, tag = "1")]
+    pub to: String,
+    /// The five fields of cron, in UTC.
+    #[prost(string, tag = "2")]
+    pub schedule: String,
+    /// The name of the secret with the [`spec::backup::Keys`].
+    #[prost(string, tag = "3")]
+    pub secret: String,
+    /// Which backups are kept.
+    #[prost(message, required, tag = "4")]
+    pub keep: Retention,
+}
+
+/// The stored form of [`Keep`].
+#[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
+pub struct Retention {
+    /// The newest ones.
+    #[prost(uint32, tag = "1")]
+    pub last: u32,
+    /// The last one of each hour.
+    #[prost(uint32, tag = "2")]
+    pub hourly: u32,
+    /// The last one of each day.
+    #[prost(uint32, tag = "3")]
+    pub daily: u32,
+    /// The last one of each week.
+    #[prost(uint32, tag = "4")]
+    pub weekly: u32,
+    /// The last one of each month.
+    #[prost(uint32, tag = "5")]
+    pub monthly: u32,
+    /// The last one of each year.
+    #[prost(uint32, tag = "6")]
+    pub yearly: u32,
+}
+
+/// The stored form of [`History`].
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct BackupHistory {
+    /// The destination that this is about.
+    #[prost(string, tag = "1")]
+    pub to: String,
+    /// Since when backups go there.
+    #[prost(int64, tag = "2")]
+    pub since_ms: i64,
+    /// The instant that the last good backup shows.
+    #[prost(int64, tag = "3")]
+    pub good_ms: i64,
+    /// When the last attempt has ended.
+    #[prost(int64, tag = "4")]
+    pub tried_ms: i64,
+    /// Why that has failed.
+    #[prost(string, tag = "5")]
+    pub error: String,
+}
+
+impl BackupPolicy {
+    /// Its destination, given its secret.
+    pub fn destination(&self, secret: &SecretSpec) -> Destination {
+        let Retention {
+            last,
+            hourly,
+            daily,
+            weekly,
+            monthly,
+            yearly,
+        } = self.keep;
+        Destination {
+            to: self.to.clone(),
+            secret: String::from_utf8_lossy(&secret.data).into_owned(),
+            keep: Keep {
+                last,
+                hourly,
+                daily,
+                weekly,
+                monthly,
+                yearly,
+            },
+        }
+    }
+}
+
+impl From<&BackupHistory> for History {
+    fn from(stored: &BackupHistory) -> History {
+        History {
+            since_ms: stored.since_ms,
+            good_ms: stored.good_ms,
+            tried_ms: stored.tried_ms,
+            error: stored.error.clone(),
+        }
+    }
+}
