@@ -9,7 +9,8 @@
 //! - [`planner`]: what is planned when, and how plans become transactions.
 //! - [`status`]: the progress of a service, for people. [`stability`]: whether its tasks work.
 //! - [`scheduler`]: which node runs a task, or why none can. [`constraint`]: placement constraints.
-//!   [`data`]: which nodes have the volumes and directories that a task needs.
+//!   [`data`]: which nodes have the volumes and directories that a task needs. [`volumes`]: their
+//!   moves, replicas and backups.
 //! - [`allocator`]: ranges of networks, virtual addresses, published ports, node numbers.
 //!   [`endpoints`]: where the tasks of services are reached.
 //! - [`stack`]: deployments and removals of stacks. [`autoscale`]: changes of the number of
@@ -110,6 +111,7 @@ pub mod service;
 pub mod stability;
 pub mod stack;
 pub mod status;
+pub mod volumes;
 
 pub use acks::Acks;
 pub use plan::{Ids, Plan};

@@ -18,7 +18,7 @@ use spec::schedule::Schedule;
 use store::View;
 
 use crate::constraint::{Constraint, Key};
-use crate::{allocator, data};
+use crate::{allocator, data, volumes};
 
 /// A service that is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -67,6 +67,7 @@ fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Res
     container::files_of(view, &spec.task.container)?;
     placement(view, spec, warnings)?;
     data::check(view, spec, warnings)?;
+    volumes::check(view, spec, warnings)?;
     networks(view, spec, warnings)?;
     addresses(spec)?;
     ports(view, spec)?;

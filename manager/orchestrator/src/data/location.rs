@@ -5,10 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use model::{DataAccess, DataClaim, Node, Revision, Service, Task, TaskSpec, TaskState};
+use model::{
+    DataAccess, DataClaim, Node, OperationPhase, Revision, Service, Task, TaskSpec, TaskState,
+};
 use store::View;
 
 use super::storage::holders;
+use super::users::{leaving, stays};
 use super::{
     DataMount, Source, is_active, is_path, is_stranded, may_have_data, mounts, node_of, own_claim,
     slot_count, spec_of,
@@ -25,6 +28,8 @@ pub(crate) struct Location {
     needs: Vec<Need>,
     /// Another service has to be placed first, because it writes what this slot only reads.
     awaited: Option<String>,
+    /// The phase of a relocation that is about to replace its volumes.
+    relocation: Option<OperationPhase>,
     /// The strongest access of the slot's mounts, which decides whether a person can move it.
     access: Option<DataAccess>,
 }
@@ -111,6 +116,10 @@ impl Locator {
                 location.needs.push(need);
             }
         }
+        location.relocation = location
+            .places()
+            .filter_map(|(source, node)| Some(leaving(view, source, node)?.phase()))
+            .max();
         location
     }
 
@@ -353,6 +362,22 @@ pub(super) fn suits(task: &TaskSpec, node: &Node) -> bool {
 }
 
 impl Location {
+    /// Each source with each node that has it.
+    fn places(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.needs
+            .iter()
+            .flat_map(|need| need.nodes.keys().map(|node| (&*need.source, &**node)))
+    }
+
+    /// The drained node that may still run the slot, because its volumes could not leave.
+    pub(crate) fn last_resort(&self, view: &View) -> Option<&str> {
+        let is_drained = |node| condition_and_node(view, node).0 == NodeCondition::Draining;
+        let found = self.places().find(|(source, node)| {
+            stays(view, source, node) && is_drained(*node) && self.allows(node)
+        });
+        found.map(|(_, node)| node)
+    }
+
     /// Whether the slot may run on any node.
     pub(crate) fn is_anywhere(&self) -> bool {
         self.needs.is_empty() && self.awaited.is_none()
@@ -361,6 +386,7 @@ impl Location {
     /// Whether the slot may run on this node.
     pub(crate) fn allows(&self, node_id: &str) -> bool {
         self.awaited.is_none()
+            && self.relocation < Some(OperationPhase::Stop)
             && self
                 .needs
                 .iter()
@@ -372,6 +398,9 @@ impl Location {
     pub(crate) fn explain(&self, refusal: impl Fn(&str) -> Option<String>) -> String {
         match &self.awaited {
             Some(writer) => format!("it reads what service {writer} writes, which has no node yet"),
+            None if self.relocation.is_some() => {
+                "its volumes are being moved or restored; see `minictl volume ls`".to_owned()
+            }
             None => self.describe(|id| Some(format!("can't run it now ({})", refusal(id)?))),
         }
     }
@@ -398,7 +427,10 @@ impl Location {
         let is_usable = |id: &String| {
             self.needs.iter().all(|need| need.nodes.contains_key(id)) && obstacle(id).is_none()
         };
-        if self.needs.first()?.nodes.keys().any(is_usable) {
+        if self.relocation.is_some()
+            || self.last_resort(view).is_some()
+            || self.needs.first()?.nodes.keys().any(is_usable)
+        {
             return None;
         }
         let command = |slot: &str| format!("`minictl service move --without-data {slot} NODE`");
@@ -406,6 +438,12 @@ impl Location {
             .needs
             .iter()
             .find(|need| need.nodes.keys().all(|id| obstacle(id).is_some()));
+        if let Some(advice) = blocked.and_then(|need| with_data(view, need)) {
+            return Some(DataWait {
+                reason: self.describe(obstacle),
+                advice,
+            });
+        }
         let advice = match (self.access, blocked.and_then(|need| need.followed.as_ref())) {
             (Some(DataAccess::Owner), _) | (Some(DataAccess::Job), None) => {
                 format!(
@@ -446,6 +484,35 @@ impl Location {
     }
 }
 
+/// How to get a slot running elsewhere with its data, if there is a way.
+fn with_data(view: &View, need: &Need) -> Option<String> {
+    let name = &need.source;
+    let volume = view
+        .volumes_named(name)
+        .find(|it| need.nodes.contains_key(&it.node_id) && !it.has_options)?;
+    let is_lost = matches!(
+        condition_and_node(view, &volume.node_id).0,
+        NodeCondition::Down | NodeCondition::Gone
+    );
+    Some(if !is_lost {
+        format!(
+            "let that node run it again, or take it elsewhere with `minictl volume move {name} NODE`"
+        )
+    } else if volume
+        .holdings
+        .iter()
+        .any(|it| volume.replica_ms(&it.node_id).is_some())
+    {
+        format!("bring that node back, or start it on a copy with `minictl volume promote {name}`")
+    } else if volume.backups.good_ms > 0 {
+        format!(
+            "bring that node back, or start it on a backup with `minictl volume restore {name} --at latest`"
+        )
+    } else {
+        return None;
+    })
+}
+
 /// Why a task waits for the node that has its data; `None` if it doesn't.
 pub fn wait_of(view: &View, task: &Task) -> Option<DataWait> {
     let service = view.services().get(&task.service_id)?;
@@ -456,6 +523,20 @@ pub fn wait_of(view: &View, task: &Task) -> Option<DataWait> {
     let spec = spec_of(view, service, task);
     let location = Locator::new(view).locate(view, service, spec, task.slot);
     location.wait(view, spec, &task.name(&service.spec.name))
+}
+
+/// Whether the volumes of a task are being moved or restored.
+pub(crate) fn is_relocated(view: &View, task: &Task) -> bool {
+    let service = view
+        .services()
+        .get(&task.service_id)
+        .filter(|_| !view.operations().is_empty());
+    service.is_some_and(|it| {
+        Locator::new(view)
+            .locate(view, it, spec_of(view, it, task), task.slot)
+            .relocation
+            .is_some()
+    })
 }
 
 /// The tasks that still run on a drained node because their data is there, one line for each.

@@ -3,11 +3,13 @@
 //! Volumes and bind mounts are on one node. When the scheduler places a task that mounts one, it
 //! stores a [`DataClaim`] in the same transaction. From then on, the slot runs only on that node,
 //! and other services that mount the same data run there too. If the node can't run them, they
-//! wait. Only [`move_slot`] gives a slot another node.
+//! wait. A slot gets another node together with its [volumes](crate::volumes), or without them by
+//! [`move_slot`].
 //!
 //! - `location` decides on which nodes a slot may run, and explains why it waits.
 //! - `claims` creates, confirms and removes claims.
 //! - `storage` handles the nodes' reports, which find data that has no claim yet.
+//! - `users` finds the slots that a relocation of volumes concerns.
 //! - `moves` has what a person can do, and `check` what a person is told before a deployment.
 //!
 //! A claim doesn't say that a task has written anything, only that it could have. The tests are in
@@ -18,6 +20,7 @@ mod claims;
 mod location;
 mod moves;
 mod storage;
+mod users;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -35,9 +38,10 @@ use store::View;
 pub(crate) use check::check;
 pub(crate) use claims::{claim_for, put, record};
 pub use location::{DataWait, kept_by_drain, wait_of};
-pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait};
+pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait, is_relocated};
 pub use moves::{MoveError, Moved, move_slot};
 pub use storage::{mounted_paths, new_sources, report};
+pub(crate) use users::{User, ignores_drain, must_stop, users_on};
 
 use crate::service::slots::{NodeCondition, node_condition};
 
@@ -107,7 +111,7 @@ pub(crate) fn spec_of<'a>(view: &'a View, service: &'a Service, task: &Task) -> 
 
 /// Fills in the placeholders that are the same for all tasks of a slot, and keeps those of the
 /// node. Returns `None` if each task has a source of its own.
-fn expand(source: &str, service: &Service, slot: u64) -> Option<String> {
+pub(crate) fn expand(source: &str, service: &Service, slot: u64) -> Option<String> {
     const OF_TASK: &str = "\0";
     let values = TemplateValues {
         service: (&service.id, &service.spec.name),
@@ -170,11 +174,11 @@ fn is_mounted(view: &View, service: &Service, claim: &DataClaim) -> bool {
 }
 
 /// Whether the slot of a claim should run, with that data.
-fn is_active(view: &View, claim: &DataClaim) -> bool {
+pub(crate) fn is_active(view: &View, claim: &DataClaim) -> bool {
     user_of(view, claim).is_some_and(|service| claim.slot <= slot_count(service))
 }
 
-fn slot_count(service: &Service) -> u64 {
+pub(crate) fn slot_count(service: &Service) -> u64 {
     match service.spec.mode {
         Some(ServiceMode::Replicated(mode)) => mode.replicas,
         Some(ServiceMode::ReplicatedJob(job)) => job.completions,
@@ -184,7 +188,7 @@ fn slot_count(service: &Service) -> u64 {
 
 /// The ID of the node that has the data of a claim. A host that has joined the cluster again has a
 /// new ID; it is recognised by its name and by the data.
-fn node_of<'a>(view: &'a View, claim: &'a DataClaim) -> &'a str {
+pub(crate) fn node_of<'a>(view: &'a View, claim: &'a DataClaim) -> &'a str {
     let is_present = |node: &Node| !node.status.state().is_away() && !node.pending;
     let node = view.nodes().get(&claim.node_id);
     if node.is_some_and(|node| is_present(node)) {
@@ -231,7 +235,7 @@ fn with_spec(view: &View, spec: &ServiceSpec) -> Service {
 }
 
 /// Whether a source depends on the node, so that reports of nodes say nothing about it.
-fn has_placeholder(source: &str) -> bool {
+pub(crate) fn has_placeholder(source: &str) -> bool {
     source.contains("{{")
 }
 

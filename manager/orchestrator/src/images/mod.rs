@@ -250,6 +250,7 @@ fn task_images<'v>(view: &'v View, node: &'v Node) -> impl Iterator<Item = &'v s
     view.tasks_on(&node.id)
         .filter_map(|task| view.revision(&task.service_id, task.revision))
         .map(|revision| revision.task.container.image.as_str())
+        .chain(crate::volumes::upcoming_images(view, &node.id))
 }
 
 /// The images that rollouts are about to run on a node.

@@ -13,7 +13,7 @@ use store::change::Action;
 use store::{Change, Event, Kind, Object, Transaction, View};
 
 use crate::scheduler::Scheduler;
-use crate::{Acks, Plan, allocator, autoscale, service, stack};
+use crate::{Acks, Plan, allocator, autoscale, service, stack, volumes};
 use dirty::Dirty;
 pub use pack::Pack;
 use pack::{altered_tasks, pack, service_of, squash};
@@ -110,7 +110,7 @@ impl Planner {
         self.waiting = true;
         match key {
             Key::Allocation => self.dirty.allocation = true,
-            Key::Waiting => {}
+            Key::Waiting | Key::Volumes => {}
             Key::Stack(id) => drop(self.dirty.stacks.insert(id)),
             Key::Service(id) => drop(self.dirty.services.insert(id)),
         }
@@ -131,6 +131,7 @@ impl Planner {
         for key in self.timers.take(now_ms) {
             self.mark_dirty(key);
         }
+        let of_volumes = self.plan_volumes(leader, view, now_ms);
         let shared = self.shared(view, now_ms);
         let mut work = speculate(view, &shared.changes, now_ms).unwrap_or_else(|| view.clone());
         let mut of_services = BTreeMap::<String, Vec<Change>>::new();
@@ -158,8 +159,10 @@ impl Planner {
             }
         }
         self.dirty.services.extend(later);
+        let mut packs = gather(view, shared, of_services);
+        packs.extend(of_volumes);
         Round {
-            packs: gather(view, shared, of_services),
+            packs,
             more: !self.dirty.services.is_empty(),
         }
     }
@@ -194,6 +197,21 @@ impl Planner {
             }
             waits
         });
+    }
+
+    /// Services are only planned on these changes after they are committed, so that no task can
+    /// follow a volume that has not moved.
+    fn plan_volumes(&mut self, leader: &mut impl Leader, view: &View, now_ms: i64) -> Option<Pack> {
+        // Whatever may let a task be placed may also concern volumes.
+        if !self.waiting {
+            return None;
+        }
+        let plan = volumes::reconcile(view, now_ms, &mut || leader.new_id());
+        self.timers.set(Key::Volumes, again(&plan, now_ms));
+        (!plan.is_empty()).then(|| Pack {
+            keys: vec![Key::Volumes],
+            steps: vec![plan.changes],
+        })
     }
 
     /// Plans that concern several services: allocations, and changes of stacks.

@@ -9,6 +9,8 @@ pub enum Key {
     Allocation,
     /// Tasks that wait for a node.
     Waiting,
+    /// Volumes, and the operations on them.
+    Volumes,
     /// A stack, by id.
     Stack(String),
     /// A service, by id.

@@ -96,7 +96,11 @@ impl Scheduler {
                     self.node_set.set_node(&node.id, known);
                     self.settled = false;
                 }
-                EventObject::Service(_) | EventObject::Network(_) | EventObject::DataClaim(_) => {
+                EventObject::Service(_)
+                | EventObject::Network(_)
+                | EventObject::DataClaim(_)
+                | EventObject::Volume(_)
+                | EventObject::VolumeOperation(_) => {
                     self.settled = false;
                 }
                 EventObject::Revision(revision) if view.revisions().get(&revision.id).is_none() => {

@@ -56,6 +56,12 @@ impl<'a> DataPlacement<'a> {
         let replaced = scheduler.replaced(view, group, &pending);
         let nodes = &scheduler.node_set;
         let place = Chooser::new(nodes, group, &location, &replaced, now_ms).next(nodes, group);
+        let place = place.or_else(|| {
+            let place = nodes.find(location.last_resort(view)?)?;
+            refusal(CAPACITY_FILTERS, group, nodes.at(place))
+                .is_none()
+                .then_some(place)
+        });
         let chosen = place.and_then(|place| Some((place, nodes.at(place).node.clone()?)));
         let Some((place, node)) = chosen else {
             let why_not = |id: &str| {

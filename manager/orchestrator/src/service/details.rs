@@ -35,6 +35,7 @@ pub fn of_change(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
         autoscale,
         schedule,
         canary,
+        volumes,
     } = new;
     let mut lines = Lines(Vec::new());
     lines.value("name", &old.name, name);
@@ -54,6 +55,7 @@ pub fn of_change(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
     lines.differs("gate", old.gate != *gate);
     lines.differs("autoscale", old.autoscale != *autoscale);
     lines.value("schedule", &old.schedule, schedule);
+    lines.differs("replication or backups", old.volumes != *volumes);
     lines.0
 }
 
@@ -243,6 +245,7 @@ impl Lines {
             platforms,
             rebalance,
             stateless,
+            at_most_one,
         } = new;
         self.list("constraints", &old.constraints, constraints);
         self.items("spread", &old.preferences, preferences, spread);
@@ -254,6 +257,12 @@ impl Lines {
         );
         self.described("rebalance", &old.rebalance, rebalance, bool::to_string);
         self.described("stateless", &old.stateless, stateless, bool::to_string);
+        self.described(
+            "at most one",
+            &old.at_most_one,
+            at_most_one,
+            bool::to_string,
+        );
         self.differs("platforms", old.platforms != *platforms);
     }
 

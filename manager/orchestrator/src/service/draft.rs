@@ -8,7 +8,8 @@ use store::{Change, View};
 
 use super::revision;
 use super::slots::{
-    NodeCondition, condition_and_node, has_ended, is_runnable, node_condition, node_name,
+    NodeCondition, condition_and_node, has_ended, has_lease, is_runnable, may_live, node_condition,
+    node_name,
 };
 use crate::Acks;
 use crate::drain::{self, Step, Wait};
@@ -163,7 +164,7 @@ impl<'a, 'i> Draft<'a, 'i> {
         let gone = node_condition(self.view, &task.node_id) == NodeCondition::Gone;
         let is_running = is_runnable(task) && task.is_live();
         let reason = self.loss_reason(task);
-        if is_running && !gone {
+        if is_running && !gone && !has_lease(self.view, task) {
             let now_ms = self.now_ms.max(1);
             let lost = self.change(task);
             lost.status.error = may_still_run(&reason);
@@ -196,6 +197,7 @@ impl<'a, 'i> Draft<'a, 'i> {
         }
         match node_condition(self.view, &task.node_id) {
             NodeCondition::Gone => self.orphan(task),
+            NodeCondition::Down if may_live(self.view, task) => {}
             NodeCondition::Down => {
                 let nodes = self.view.nodes();
                 let down_ms = nodes
@@ -216,7 +218,8 @@ impl<'a, 'i> Draft<'a, 'i> {
 
     fn orphan(&mut self, task: &'a Task) {
         let now_ms = self.now_ms;
-        let may_run = node_condition(self.view, &task.node_id) == NodeCondition::Down;
+        let may_run = node_condition(self.view, &task.node_id) == NodeCondition::Down
+            && !has_lease(self.view, task);
         let error = match may_run {
             true => may_still_run(&self.loss_reason(task)),
             false => self.loss_reason(task),

@@ -166,7 +166,12 @@ impl<'a> Rules<'a> {
 
     /// Whether old and new task may run at the same time, without a conflict over ports or data.
     pub(super) fn may_overlap(&self, old: u64, new: u64) -> bool {
-        if self.is_job {
+        if self.is_job
+            || [old, new]
+                .into_iter()
+                .filter_map(|it| self.revision(it))
+                .any(|it| it.task.placement.at_most_one)
+        {
             return false;
         }
         let mut revisions = [old, new]

@@ -8,7 +8,7 @@
 //! stopped first, and its successor starts afterwards. If its node is down and has its data, the
 //! task is left alone until the node returns.
 
-use model::{Task, TaskState};
+use model::{Node, Task, TaskState};
 
 use super::draft::Draft;
 use super::rules::Rules;
@@ -46,7 +46,7 @@ pub(super) fn reconcile_slot<'a>(
     for task in &current.surplus {
         draft.take_out(task, None, TaskState::Shutdown, "replaced by a newer task");
     }
-    if clear_leaving_nodes(draft, &current) {
+    if stop_at_once(draft, &current) {
         return true;
     }
     let changed = match (current.older, current.newest) {
@@ -76,18 +76,34 @@ fn retry<'a>(draft: &mut Draft<'a, '_>, rules: &Rules<'a>, slot: &[&'a Task], ta
     draft.end(task, TaskState::Shutdown, "");
 }
 
-/// Stops tasks on nodes that are leaving the cluster. Returns whether there were any.
-fn clear_leaving_nodes<'a>(draft: &mut Draft<'a, '_>, current: &SlotTasks<'a>) -> bool {
+/// Stops tasks whose node leaves the cluster, or whose volumes are being replaced. Returns whether
+/// there were any.
+fn stop_at_once<'a>(draft: &mut Draft<'a, '_>, current: &SlotTasks<'a>) -> bool {
     let mut found = false;
     for task in current.tasks() {
-        if has_ended(task) || node_condition(draft.view, &task.node_id) != NodeCondition::Leaving {
+        let (reason, drains) = if !has_ended(task)
+            && node_condition(draft.view, &task.node_id) == NodeCondition::Leaving
+        {
+            (
+                format!(
+                    "node {} {NODE_LEAVES}",
+                    node_name(draft.view, &task.node_id)
+                ),
+                true,
+            )
+        } else if data::must_stop(draft.view, &draft.service, task) {
+            // If no other task can take the requests, draining only adds to the downtime.
+            (
+                "its volumes are moved or restored".to_owned(),
+                data::slot_count(&draft.service) > 1,
+            )
+        } else {
             continue;
+        };
+        match drains {
+            true => draft.take_out(task, None, TaskState::Shutdown, &reason),
+            false => draft.end(task, TaskState::Shutdown, &reason),
         }
-        let reason = format!(
-            "node {} {NODE_LEAVES}",
-            node_name(draft.view, &task.node_id)
-        );
-        draft.take_out(task, None, TaskState::Shutdown, &reason);
         found = true;
     }
     found
@@ -342,7 +358,7 @@ fn stops_first(rules: &Rules<'_>, older: &Task, newest: &Task) -> bool {
 
 /// Whether a new task must run on another node than this one, so that they can't conflict.
 fn must_change_node(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task, revision: u64) -> bool {
-    let (node_condition, node) = condition_and_node(draft.view, &task.node_id);
+    let (node_condition, node) = node_for(draft, task);
     match node_condition {
         NodeCondition::Paused | NodeCondition::Draining | NodeCondition::Leaving => true,
         NodeCondition::Active => {
@@ -416,9 +432,11 @@ fn task_condition(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task) -> Task
         return TaskCondition::Ended;
     }
     debug_assert!(is_runnable(task), "only those are asked about");
-    let (node_condition, node) = condition_and_node(view, &task.node_id);
+    let (node_condition, node) = node_for(draft, task);
     match node_condition {
-        NodeCondition::Down if data::is_stranded(view, &draft.service, task) => {
+        NodeCondition::Down
+            if may_live(view, task) || data::is_stranded(view, &draft.service, task) =>
+        {
             TaskCondition::Active
         }
         NodeCondition::Down | NodeCondition::Gone => TaskCondition::Lost,
@@ -436,5 +454,17 @@ fn task_condition(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task) -> Task
             }
             _ => TaskCondition::Active,
         },
+    }
+}
+
+/// The node of a task, and what it is to that task.
+fn node_for<'a>(draft: &Draft<'a, '_>, task: &Task) -> (NodeCondition, Option<&'a Node>) {
+    match condition_and_node(draft.view, &task.node_id) {
+        (NodeCondition::Draining, node)
+            if data::ignores_drain(draft.view, &draft.service, task) =>
+        {
+            (NodeCondition::Active, node)
+        }
+        other => other,
     }
 }

@@ -155,14 +155,21 @@ pub(crate) fn node_name(view: &View, node_id: &str) -> String {
     }
 }
 
-/// Whether a task may have a process now or soon.
+/// Whether a task may have a process now or soon. On a lost node, only one with a lease is waited
+/// for.
 pub(crate) fn may_live(view: &View, task: &Task) -> bool {
     !has_ended(task)
         && task.status.state() >= TaskState::Assigned
-        && !matches!(
-            node_condition(view, &task.node_id),
-            NodeCondition::Down | NodeCondition::Gone
-        )
+        && match condition_and_node(view, &task.node_id) {
+            (NodeCondition::Down, Some(node)) => !node.status.fenced && has_lease(view, task),
+            (condition, _) => condition != NodeCondition::Gone,
+        }
+}
+
+/// Whether a task is killed when its node loses the managers.
+pub(crate) fn has_lease(view: &View, task: &Task) -> bool {
+    view.revision(&task.service_id, task.revision)
+        .is_some_and(|it| it.task.placement.at_most_one)
 }
 
 /// Whether a task is running and receives requests.

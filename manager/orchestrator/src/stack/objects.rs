@@ -236,6 +236,12 @@ pub(super) struct UsedObjects {
 impl UsedObjects {
     fn add_service(&mut self, service: &ServiceSpec) {
         self.add(&service.task);
+        self.secrets.extend(
+            service
+                .volumes
+                .iter()
+                .filter_map(|it| Some(it.backup.as_ref()?.secret.clone())),
+        );
         let tls = model::http::rules(&service.labels).ok();
         let tls = tls.and_then(|rules| rules.tls).into_iter();
         self.secrets

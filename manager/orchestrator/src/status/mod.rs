@@ -208,6 +208,8 @@ pub fn waiting(view: &View, task: &Task, now_ms: i64) -> Option<Reason> {
         return None;
     } else if task.not_before_ms > now_ms {
         format!("starts in {}", clock(task.not_before_ms - now_ms + 999))
+    } else if task.status.state() <= TaskState::Pending && data::is_relocated(view, task) {
+        return Some(ReasonKind::Progress.with(&task.status.message));
     } else if task.status.state() <= TaskState::Pending {
         task.status.message.clone()
     } else if let Some(pull) = slow_pull(view, task, now_ms) {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use orchestrator::autoscale::Usage;
 use orchestrator::planner::{self, Outcome, Planner};
 use orchestrator::scheduler::Scheduler;
-use orchestrator::{Acks, Plan, allocator, service, stack};
+use orchestrator::{Acks, Plan, allocator, service, stack, volumes};
 use store::{Change, Event, State, View};
 
 use crate::rng::Rng;
@@ -80,6 +80,7 @@ impl Leader {
             let ids = &mut || new_id(rng);
             plan.extend(service::reconcile(view, &service.id, acks, now_ms, ids));
         }
+        plan.extend(volumes::reconcile(view, now_ms, &mut || new_id(rng)));
         let waiting: Plan = Scheduler::new(view).place_pending(view, now_ms);
         plan.extend(waiting);
         plan.changes

@@ -16,7 +16,9 @@ mod machine;
 mod rng;
 mod rules;
 pub mod specs;
+mod volumes;
 mod world;
 
 pub use machine::Behaviour;
 pub use world::World;
+pub use world::volumes::VolumeWorld;

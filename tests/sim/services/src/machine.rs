@@ -1,9 +1,11 @@
 //! A simulated node. It takes tasks through the same states as a real worker.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use model::volume::LEASE_MS;
 use model::{Health, Revision, Task, TaskState, TaskStatus};
+use orchestrator::volumes::may_lease;
 use store::View;
 
 use crate::disk::Disk;
@@ -100,6 +102,8 @@ struct Container {
     luck: u64,
     /// Its process was lost with the power.
     lost: bool,
+    /// Until when it may run, once it has got a lease.
+    lease_ms: Option<i64>,
 }
 
 impl Machine {
@@ -134,6 +138,31 @@ impl Machine {
             .count()
     }
 
+    /// Renews leases if it has a leader's view, and kills processes without one. Returns the
+    /// volumes that the others write to.
+    pub(crate) fn writing(&mut self, view: Option<&View>, now_ms: i64) -> BTreeSet<String> {
+        let mut written = BTreeSet::new();
+        for (id, it) in self
+            .containers
+            .iter_mut()
+            .filter(|(_, it)| is_live(&it.status))
+        {
+            if view.is_some_and(|view| may_lease(view, &self.id, id, it.lease_ms.is_none())) {
+                it.lease_ms = Some(now_ms + LEASE_MS.cast_signed());
+            }
+            it.lost |= it.revision.task.placement.at_most_one && it.lease_ms < Some(now_ms);
+            let mounts = it
+                .revision
+                .task
+                .container
+                .mounts
+                .iter()
+                .filter(|mount| !mount.read_only && !it.lost);
+            written.extend(mounts.map(|mount| mount.source.clone()));
+        }
+        written
+    }
+
     /// Takes over what the managers want of it.
     pub(crate) fn listen(&mut self, view: &View, now_ms: i64, rng: &mut Rng) {
         self.fabric.listen(view, now_ms, rng);
@@ -166,6 +195,7 @@ impl Machine {
                     told_ms: None,
                     luck: rng.roll(),
                     lost: false,
+                    lease_ms: None,
                 });
             container.desired = task.desired_state();
             container.not_before_ms = task.not_before_ms;

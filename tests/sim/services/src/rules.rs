@@ -257,7 +257,13 @@ fn fits(view: &View, task: &Task) -> Result<(), String> {
     let Some(node) = view.nodes().get(&task.node_id) else {
         return told("there is none".to_owned());
     };
-    if node.spec.availability() != Availability::Active || node.status.state() != NodeState::Ready {
+    let keeps_volume = view
+        .volumes()
+        .iter()
+        .any(|it| it.node_id == node.id && !it.stay_reason.is_empty());
+    if (node.spec.availability() != Availability::Active && !keeps_volume)
+        || node.status.state() != NodeState::Ready
+    {
         return told("it takes no tasks".to_owned());
     }
     let (mut memory_bytes, mut nano_cpus, mut of_service) = (0, 0, 0);

@@ -95,11 +95,18 @@ impl Dirty {
                 // Global jobs run where the data is.
                 self.services.extend(self.global.iter().cloned());
             }
+            EventObject::Volume(volume) => self.note_tasks_on(view, &volume.node_id),
+            EventObject::VolumeOperation(operation) => self.note_tasks_on(view, &operation.from),
             EventObject::Config(_)
             | EventObject::Revision(_)
             | EventObject::Deployment(_)
             | EventObject::Secret(_) => {}
         }
+    }
+
+    fn note_tasks_on(&mut self, view: &View, node_id: &str) {
+        self.services
+            .extend(view.tasks_on(node_id).map(|task| task.service_id.clone()));
     }
 
     fn note_network(&mut self, view: &View, network: &Network, removed: bool) {
@@ -182,8 +189,7 @@ impl Dirty {
         if changed {
             // Networks may have parts for it, or get them back.
             self.allocation |= !view.networks().is_empty();
-            let there = view.tasks_on(&node.id).map(|task| task.service_id.clone());
-            self.services.extend(there);
+            self.note_tasks_on(view, &node.id);
             // A host that has joined again has the data of its old entry.
             let claims = view.claims().iter();
             let of_host = claims.filter(|claim| claim.node_name == node.description.hostname);
@@ -258,7 +264,7 @@ fn digest_node(node: &Node) -> u64 {
     (node.status.state, &node.status.address, node.leaving_ms).hash(&mut hasher);
     let storage = node.storage.as_ref();
     storage.map(Message::encode_to_vec).hash(&mut hasher);
-    (node.pending, node.status.unreachable).hash(&mut hasher);
+    (node.pending, node.status.unreachable, node.status.fenced).hash(&mut hasher);
     hasher.finish()
 }
 

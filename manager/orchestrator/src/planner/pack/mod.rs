@@ -123,6 +123,8 @@ fn based(mut change: Change, view: &View) -> Change {
             Kind::Network(network) => base(view.networks(), network),
             Kind::ClusterImage(image) => base(view.images(), image),
             Kind::DataClaim(claim) => base(view.claims(), claim),
+            Kind::Volume(volume) => base(view.volumes(), volume),
+            Kind::VolumeOperation(operation) => base(view.operations(), operation),
         },
         Some(Action::Remove(removal)) => {
             removal.version = known_version(view, removal).unwrap_or(removal.version);
@@ -139,7 +141,9 @@ fn base<T: Stored>(table: &Table<T>, object: &mut T) {
 }
 
 fn known_version(view: &View, removal: &Removal) -> Option<u64> {
-    use model::{DataClaim, Deployment, Network, Revision, Service, Stack};
+    use model::{
+        DataClaim, Deployment, Network, Revision, Service, Stack, Volume, VolumeOperation,
+    };
     let id = removal.id.as_str();
     match removal.table {
         Task::TABLE => Some(view.tasks().get(id)?.meta.version),
@@ -148,6 +152,8 @@ fn known_version(view: &View, removal: &Removal) -> Option<u64> {
         Stack::TABLE => Some(view.stacks().get(id)?.meta.version),
         Deployment::TABLE => Some(view.deployments().get(id)?.meta.version),
         DataClaim::TABLE => Some(view.claims().get(id)?.meta.version),
+        Volume::TABLE => Some(view.volumes().get(id)?.meta.version),
+        VolumeOperation::TABLE => Some(view.operations().get(id)?.meta.version),
         Network::TABLE => Some(view.networks().get(id)?.meta.version),
         _ => None,
     }
@@ -175,6 +181,8 @@ fn name(change: &Change) -> Option<(u32, String)> {
         Kind::Network(network) => of(network),
         Kind::ClusterImage(image) => of(image),
         Kind::DataClaim(claim) => of(claim),
+        Kind::Volume(volume) => of(&**volume),
+        Kind::VolumeOperation(operation) => of(&**operation),
     })
 }
 

@@ -2,6 +2,7 @@
 
 mod data;
 mod failures;
+pub(crate) mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -369,6 +370,7 @@ impl World {
             if node.status.state() != seen {
                 let mut node = Node::clone(node);
                 node.status.state = seen.into();
+                node.status.fenced = false;
                 changes.push(Change::update(node));
             }
         }

@@ -1,6 +1,7 @@
 //! A task never starts on an empty copy of its data.
 
 mod first_placement;
+mod moving;
 mod random;
 mod staying;
 

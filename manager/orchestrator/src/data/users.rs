@@ -1,0 +1,125 @@
+//! Which slots use the data of a node, and what a relocation of their volumes means to their tasks.
+
+use std::collections::BTreeMap;
+
+use model::{DataAccess, OperationPhase, Service, Task, TaskState, Volume, VolumeOperation};
+use store::View;
+
+use super::{expand, mounts, mounts_of, node_of, slot_count, spec_of, user_of};
+
+/// A slot with data on a node.
+#[derive(Clone)]
+pub(crate) struct User<'a> {
+    pub(crate) service: &'a Service,
+    pub(crate) slot: u64,
+    /// Its volumes and paths, each with whether it writes to them.
+    pub(crate) sources: Vec<(String, bool)>,
+}
+
+impl User<'_> {
+    pub(crate) fn name(&self) -> String {
+        match self.slot {
+            0 => self.service.spec.name.clone(),
+            slot => format!("{}.{slot}", self.service.spec.name),
+        }
+    }
+
+    /// Whether it should have a task running all the time.
+    pub(crate) fn should_run(&self) -> bool {
+        !self.service.spec.is_job()
+            && !self.service.removing
+            && self.slot <= slot_count(self.service)
+    }
+
+    /// Whether its tasks run where its data is.
+    pub(crate) fn follows_data(&self) -> bool {
+        let spec = &self.service.spec;
+        spec.is_job() || !(spec.is_global() || spec.task.placement.stateless)
+    }
+}
+
+/// The slots that have a claim on a node, or a task there that has not ended.
+pub(crate) fn users_on<'a>(view: &'a View, node_id: &str) -> Vec<User<'a>> {
+    let claims = view
+        .claims()
+        .iter()
+        .filter(|claim| node_of(view, claim) == node_id);
+    let claimants =
+        claims.filter_map(|claim| user_of(view, claim).map(|it| (it, claim.slot, &it.spec.task)));
+    let tasks = view
+        .tasks_on(node_id)
+        .filter(|task| !task.status.state().is_final());
+    let running = tasks.filter_map(|task| {
+        let service = &**view.services().get(&task.service_id)?;
+        Some((service, task.slot, spec_of(view, service, task)))
+    });
+    let mut users = BTreeMap::new();
+    for (service, slot, task) in claimants.chain(running) {
+        let user = users.entry((&service.spec.name, slot)).or_insert(User {
+            service,
+            slot,
+            sources: Vec::new(),
+        });
+        let kept = mounts(view, service, task, slot).into_iter();
+        user.sources
+            .extend(kept.map(|it| (it.source, it.access != DataAccess::Reader)));
+        // A stateless service keeps nothing, but uses what it finds.
+        let all = task.container.mounts.iter();
+        user.sources.extend(
+            all.filter_map(|it| Some((expand(&it.local_source()?, service, slot)?, !it.read_only))),
+        );
+    }
+    users.into_values().collect()
+}
+
+/// The volumes with this name that belong to a node.
+fn named_on<'a>(
+    view: &'a View,
+    name: &'a str,
+    node_id: &'a str,
+) -> impl Iterator<Item = &'a Volume> {
+    view.volumes_named(name)
+        .map(AsRef::as_ref)
+        .filter(move |it| it.node_id == node_id)
+}
+
+/// The relocation that is about to replace a volume of a node.
+pub(super) fn leaving<'a>(
+    view: &'a View,
+    name: &str,
+    node_id: &str,
+) -> Option<&'a VolumeOperation> {
+    let mut operations = view.operations().iter().map(AsRef::as_ref);
+    operations.find(|it| {
+        it.kind().relocates()
+            && it.phase() < OperationPhase::Start
+            && named_on(view, name, node_id).any(|volume| it.volume_ids.contains(&volume.id))
+    })
+}
+
+/// Whether a task has to stop, because one of its volumes is being replaced.
+pub(crate) fn must_stop(view: &View, service: &Service, task: &Task) -> bool {
+    let stops = |name: &str| {
+        leaving(view, name, &task.node_id).is_some_and(|it| it.phase() >= OperationPhase::Stop)
+    };
+    // Work that is done, or that a job is doing, is not begun again.
+    let is_spared = task.status.state() == TaskState::Complete
+        || (service.spec.is_job() && task.desired_state() == TaskState::Running);
+    !is_spared
+        && !view.operations().is_empty()
+        && mounts_of(view, service, task)
+            .iter()
+            .any(|it| stops(&it.source))
+}
+
+/// Whether a volume could not leave its drained node.
+pub(super) fn stays(view: &View, name: &str, node_id: &str) -> bool {
+    named_on(view, name, node_id).any(|it| !it.stay_reason.is_empty())
+}
+
+/// Whether a task runs on its node in spite of a drain, because its volumes could not leave.
+pub(crate) fn ignores_drain(view: &View, service: &Service, task: &Task) -> bool {
+    mounts_of(view, service, task)
+        .iter()
+        .any(|it| stays(view, &it.source, &task.node_id))
+}

@@ -1,0 +1,91 @@
+//! Refuses policies and leases that could not be kept.
+
+use model::volume::{BackupPolicy, LEASE_MS, ReplicationPolicy, VOLUMES_LEVEL};
+use model::{ServiceSpec, UpdateOrder};
+use spec::backup::{Keys, Location};
+use spec::duration::rough;
+use spec::schedule::Schedule;
+use store::View;
+
+const MIN_INTERVAL_MS: u64 = 1000;
+
+/// About the time from the loss of a node until its volumes can fail over.
+const FAILOVER_MS: u64 = LEASE_MS + 20_000;
+
+pub(crate) fn check(
+    view: &View,
+    spec: &ServiceSpec,
+    warnings: &mut Vec<String>,
+) -> Result<(), String> {
+    let has_lease = spec.task.placement.at_most_one;
+    let mut nodes = view
+        .nodes()
+        .iter()
+        .filter(|_| has_lease || !spec.volumes.is_empty());
+    if let Some(old) = nodes.find(|it| it.description.feature_level < VOLUMES_LEVEL) {
+        return Err(format!(
+            "node {} runs a version without leases, replication and backups; upgrade or remove it",
+            old.description.hostname
+        ));
+    }
+    if has_lease
+        && [spec.update, spec.rollback]
+            .iter()
+            .flatten()
+            .any(|it| it.order() == UpdateOrder::StartFirst)
+    {
+        return Err(
+            "its slots may only have one task at a time, so its order can't be start-first"
+                .to_owned(),
+        );
+    }
+    if has_lease && view.nodes().iter().filter(|it| it.member.is_some()).count() < 3 {
+        warnings.push(format!(
+            "its tasks are killed if the cluster has no leader for {}s; use three managers",
+            LEASE_MS / 1000
+        ));
+    }
+    for policy in &spec.volumes {
+        let named = |why| format!("volume `{}`: {why}", policy.source);
+        policy
+            .replication
+            .iter()
+            .try_for_each(replication)
+            .map_err(named)?;
+        policy
+            .backup
+            .iter()
+            .try_for_each(|it| backup(view, it))
+            .map_err(named)?;
+    }
+    Ok(())
+}
+
+fn replication(policy: &ReplicationPolicy) -> Result<(), String> {
+    let least_ms = policy.every_ms.saturating_add(FAILOVER_MS);
+    if policy.copies == 0 || policy.every_ms < MIN_INTERVAL_MS || policy.bandwidth == 0 {
+        Err(
+            "replication needs at least one copy, an interval of at least 1s, and some bandwidth"
+                .to_owned(),
+        )
+    } else if (1..least_ms).contains(&policy.failover_age_ms) {
+        Err(format!(
+            "`max-age` must be at least {}, because a copy can be that old when the leases of a lost node have expired",
+            rough(least_ms.cast_signed())
+        ))
+    } else {
+        Ok(())
+    }
+}
+
+fn backup(view: &View, policy: &BackupPolicy) -> Result<(), String> {
+    Schedule::parse(&policy.schedule)?;
+    let secret = view.secrets().named(&policy.secret);
+    let secret =
+        secret.ok_or_else(|| format!("there is no secret `{}`; create it", policy.secret))?;
+    Keys::parse(
+        &String::from_utf8_lossy(&secret.spec.data),
+        &Location::parse(&policy.to)?,
+    )?;
+    Ok(())
+}

@@ -1,0 +1,202 @@
+//! The volumes that have to stay together, because the same tasks use them.
+
+use std::collections::BTreeSet;
+
+use model::{Task, TaskState, Volume, VolumeOperation};
+use store::View;
+
+use crate::data::{self, User};
+use crate::service::slots::{NodeCondition, may_live, node_condition};
+
+pub(super) struct Group<'a> {
+    pub(super) node_id: &'a str,
+    /// Beginning with the one that it was formed around.
+    pub(super) volumes: Vec<&'a Volume>,
+    pub(super) users: Vec<User<'a>>,
+}
+
+impl<'a> Group<'a> {
+    pub(super) fn around(view: &'a View, volume: &'a Volume) -> Group<'a> {
+        let mut group = Group {
+            node_id: &volume.node_id,
+            volumes: vec![volume],
+            users: Vec::new(),
+        };
+        let mut others = data::users_on(view, group.node_id);
+        while let Some(at) = others
+            .iter()
+            .position(|it| it.sources.iter().any(|(name, _)| group.has(name)))
+        {
+            let user = others.remove(at);
+            for (name, writes) in &user.sources {
+                // Of a volume that is only read and that other nodes have too, any copy will do.
+                let is_needed = *writes || view.volumes_named(name).count() == 1;
+                let found = on_node(view, name, group.node_id).filter(|it| !it.has_options);
+                group
+                    .volumes
+                    .extend(found.filter(|_| is_needed && !group.has(name)));
+            }
+            group.users.push(user);
+        }
+        group
+    }
+
+    /// Exactly the volumes of an operation, with their users on one of its nodes.
+    pub(super) fn of(view: &'a View, operation: &VolumeOperation, node_id: &'a str) -> Group<'a> {
+        let volumes = operation
+            .volume_ids
+            .iter()
+            .filter_map(|id| view.volumes().get(id));
+        let group = Group {
+            node_id,
+            volumes: volumes.map(AsRef::as_ref).collect(),
+            users: Vec::new(),
+        };
+        let mut users = data::users_on(view, node_id);
+        users.retain(|user| user.sources.iter().any(|(name, _)| group.has(name)));
+        Group { users, ..group }
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.volumes.iter().any(|volume| volume.name == name)
+    }
+
+    /// Whether its node answers, and has all of its volumes.
+    pub(super) fn is_available(&self, view: &View) -> bool {
+        is_up(view, self.node_id) && self.volumes.iter().all(|it| it.is_live_on(self.node_id))
+    }
+
+    pub(super) fn relocation(&self, view: &'a View) -> Option<&'a VolumeOperation> {
+        self.volumes
+            .iter()
+            .find_map(|volume| relocation_of(view, volume))
+    }
+
+    /// The tasks of its users on its node that have not ended.
+    pub(super) fn tasks(&self, view: &'a View) -> impl Iterator<Item = (&User<'a>, &'a Task)> {
+        self.users.iter().flat_map(move |user| {
+            let tasks = view.tasks_of(&user.service.id).map(AsRef::as_ref);
+            let own = tasks.filter(move |it| it.slot == user.slot && it.node_id == self.node_id);
+            own.filter(|it| !it.status.state().is_final())
+                .map(move |task| (user, task))
+        })
+    }
+
+    /// A job is not interrupted for a relocation.
+    pub(super) fn running_job(&self, view: &'a View) -> Option<String> {
+        let found = self.tasks(view).find(|(user, task)| {
+            user.service.spec.is_job()
+                && task.desired_state() == TaskState::Running
+                && may_live(view, task)
+        });
+        found.map(|(user, _)| user.name())
+    }
+
+    /// The instant that a node's replicas show, if it has all and they agree.
+    pub(super) fn replica_ms(&self, node_id: &str) -> Option<i64> {
+        let instants: BTreeSet<_> = self
+            .volumes
+            .iter()
+            .map(|it| it.replica_ms(node_id))
+            .collect();
+        instants
+            .first()
+            .copied()
+            .flatten()
+            .filter(|_| instants.len() == 1)
+    }
+
+    /// Fails unless all users can be stopped, and then start again where the volumes are.
+    pub(super) fn require_followers(&self) -> Result<(), String> {
+        match self.users.iter().find(|user| !user.follows_data()) {
+            Some(user) => Err(format!(
+                "{} uses it, and as a global or stateless service would not follow it",
+                user.name()
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Fails if the users would leave data behind on this node.
+    pub(super) fn require_portable(&self, view: &View) -> Result<(), String> {
+        self.require_followers()?;
+        let is_remote = |name: &str| {
+            view.nodes()
+                .get(self.node_id)
+                .is_some_and(|it| it.has_remote_volume(name))
+        };
+        for user in &self.users {
+            let mut sources = user.sources.iter();
+            if let Some((source, _)) =
+                sources.find(|(it, writes)| *writes && !self.has(it) && !is_remote(it))
+            {
+                let advice = if data::is_path(source) {
+                    "; mount it read-only, or use a volume"
+                } else {
+                    ""
+                };
+                return Err(format!(
+                    "{} also writes to {source}, which can't go with it{advice}",
+                    user.name()
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn is_up(view: &View, node_id: &str) -> bool {
+    !node_id.is_empty()
+        && !matches!(
+            node_condition(view, node_id),
+            NodeCondition::Down | NodeCondition::Gone
+        )
+}
+
+/// Whether a slot expects a volume with this name on a node.
+pub(super) fn is_claimed(view: &View, name: &str, node_id: &str) -> bool {
+    view.claims_to(name)
+        .any(|claim| data::node_of(view, claim) == node_id)
+}
+
+/// The volume that a name stands for on a node. Others with that name were removed before.
+pub(super) fn on_node<'a>(view: &'a View, name: &str, node_id: &str) -> Option<&'a Volume> {
+    let here = view.volumes_named(name).filter(|it| it.node_id == node_id);
+    here.max_by_key(|it| (it.is_live_on(node_id), it.created_ns))
+        .map(AsRef::as_ref)
+}
+
+/// The volumes that a name can stand for: those that slots use, or else those that still exist.
+pub(super) fn named<'a>(view: &'a View, name: &str) -> Vec<&'a Volume> {
+    let nodes: BTreeSet<_> = view.volumes_named(name).map(|it| &it.node_id).collect();
+    let mut found: Vec<_> = nodes
+        .into_iter()
+        .filter_map(|id| on_node(view, name, id))
+        .collect();
+    let rank = |it: &&Volume| {
+        let claims = view
+            .claims_to(name)
+            .filter(|claim| data::node_of(view, claim) == it.node_id);
+        let is_active = claims.map(|claim| data::is_active(view, claim)).max();
+        (is_active, is_active.is_some() || it.is_live_on(&it.node_id))
+    };
+    let best = found.iter().map(rank).max();
+    found.retain(|it| Some(rank(it)) == best);
+    found
+}
+
+/// The operations on a volume, also those that have ended.
+pub(super) fn operations_on<'a>(
+    view: &'a View,
+    volume: &Volume,
+) -> impl Iterator<Item = &'a VolumeOperation> {
+    view.operations()
+        .iter()
+        .map(AsRef::as_ref)
+        .filter(|it| it.volume_ids.contains(&volume.id))
+}
+
+/// The move, promotion or restore of a volume that is under way.
+pub fn relocation_of<'a>(view: &'a View, volume: &Volume) -> Option<&'a VolumeOperation> {
+    operations_on(view, volume).find(|it| it.kind().relocates() && !it.has_ended())
+}

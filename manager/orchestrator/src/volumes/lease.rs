@@ -1,0 +1,59 @@
+//! Leases, which make sure that a task on a lost node has ended before its successor starts.
+//!
+//! A lease counts from before its node has asked for it, and is only granted on a current view in
+//! which that node is not down. So all leases of a node have expired once a leader has seen it down
+//! for longer than one lasts. Both sides measure durations, so their clocks need not agree.
+
+use std::collections::BTreeMap;
+
+use model::volume::LEASE_MS;
+use model::{Node, NodeState, TaskState};
+use store::{Change, View};
+
+use super::group::is_up;
+use crate::service::slots::may_live;
+
+/// Covers the time that it takes to kill a container, and clocks that run at different speeds.
+const MARGIN_MS: u64 = 3000;
+
+/// Whether a task gets a lease. One that was told to stop keeps it, so that it can end in order.
+pub fn may_lease(view: &View, node_id: &str, task_id: &str, is_starting: bool) -> bool {
+    let task = view
+        .tasks()
+        .get(task_id)
+        .filter(|it| it.node_id == node_id && is_up(view, node_id));
+    task.is_some_and(|it| {
+        !it.status.state().is_final() && (!is_starting || it.desired_state() == TaskState::Running)
+    })
+}
+
+/// Since when one leader has seen nodes with leases as down.
+#[derive(Debug, Default)]
+pub struct Fences {
+    /// By the ID and the version of the node, so that it can't have been up in between.
+    down_since_ms: BTreeMap<(String, u64), u64>,
+}
+
+impl Fences {
+    /// Marks the nodes whose leases have expired. `clock_ms` is a monotonic clock, which must be
+    /// read after the view was taken.
+    pub fn check(&mut self, view: &View, clock_ms: u64) -> Vec<Change> {
+        let before = std::mem::take(&mut self.down_since_ms);
+        let down = view
+            .nodes()
+            .iter()
+            .filter(|it| it.status.state() == NodeState::Down);
+        let mut changes = Vec::new();
+        for known in down.filter(|it| view.tasks_on(&it.id).any(|task| may_live(view, task))) {
+            let key = (known.id.clone(), known.meta.version);
+            let since_ms = before.get(&key).copied().unwrap_or(clock_ms);
+            self.down_since_ms.insert(key, since_ms);
+            if clock_ms - since_ms >= LEASE_MS + MARGIN_MS {
+                let mut node = Node::clone(known);
+                node.status.fenced = true;
+                changes.push(Change::update(node));
+            }
+        }
+        changes
+    }
+}

@@ -1,0 +1,44 @@
+//! Moves, replicates, backs up and restores volumes.
+//!
+//! Nodes [`report`] what they have, and carry out the [`orders`] that follow from the state. Work
+//! that takes time is a [`VolumeOperation`](model::VolumeOperation): a person [`begin`]s it, or
+//! [`reconcile`] does for a drain, a lost node or a schedule. A move, a promotion and a restore are
+//! *relocations*, and differ only in where the target's copy comes from:
+//!
+//! ```text
+//! Prepare ─▶ Copy ─▶ Stop ─▶ Finish ─▶ Activate ─▶ Start ─▶ Ended
+//! target     source          source    target    ▲
+//!            (move)          (move)              └ one transaction gives volumes and claims to the target
+//! ```
+//!
+//! - Before that transaction, no task has run on the target, so a failure leaves the tasks with the
+//!   source. After it, a move whose tasks don't start is undone by moving back.
+//! - A node only gives a volume up when its new node has it, and deletes nothing that a container
+//!   has written since. A replica is only deleted while the volume is in good order.
+//! - A task on a lost node counts as running until its lease has expired ([`Fences`]).
+//!
+//! The tests are in `tests/sim/services/tests/data`.
+
+mod automatic;
+mod check;
+mod group;
+mod lease;
+mod orders;
+mod policy;
+mod progress;
+mod report;
+mod request;
+mod status;
+mod target;
+
+pub use automatic::reconcile;
+pub(crate) use check::check;
+pub use group::relocation_of;
+pub use lease::{Fences, may_lease};
+pub use orders::orders;
+pub(crate) use orders::upcoming_images;
+pub use policy::Policies;
+pub use progress::cancel;
+pub use report::report;
+pub use request::{Refused, begin, create};
+pub use status::{VolumeStatus, describe, node_problems, service_problems, status};

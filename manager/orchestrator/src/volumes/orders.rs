@@ -1,0 +1,251 @@
+//! What each node has to do about volumes.
+
+use std::collections::BTreeMap;
+
+use model::OperationKind::{Backup, ListBackups, Move, Restore};
+use model::OperationPhase::{Activate, Copy, Finish, Prepare, Start, Stop};
+use model::volume::{
+    BackupAccess, Holding, IncomingVolumes, ReplicationOrder, ReplicationPolicy, Retirement,
+    StepOrder, VolumePeer,
+};
+use model::{ContainerSpec, Volume, VolumeOperation, VolumeOrders};
+use store::View;
+
+use super::group::{Group, is_claimed, is_up, relocation_of};
+use super::policy::Policies;
+use super::target::{former, holders};
+use crate::service::slots::node_name;
+
+/// The orders of all nodes that have any, by node ID.
+pub fn orders(view: &View) -> BTreeMap<String, VolumeOrders> {
+    let mut orders = Orders {
+        view,
+        by_node: BTreeMap::new(),
+    };
+    if view.volumes().is_empty() {
+        return orders.by_node;
+    }
+    let policies = Policies::of(view);
+    for operation in view.operations().iter().filter(|it| !it.has_ended()) {
+        orders.operation(&policies, operation);
+    }
+    for (group, policy) in &policies.replicated {
+        orders.replication(group, *policy);
+    }
+    for volume in view.volumes().iter() {
+        for holding in &volume.holdings {
+            if let Some(retirement) = retirement(view, volume, holding) {
+                orders.of(&holding.node_id).retirements.push(retirement);
+            } else if is_surplus(view, &policies, volume, holding) {
+                orders.of(&holding.node_id).surplus.push(volume.identity());
+            }
+        }
+    }
+    orders.by_node
+}
+
+/// The images that a node needs for the tasks that come with volumes.
+pub(crate) fn upcoming_images<'a>(
+    view: &'a View,
+    node_id: &'a str,
+) -> impl Iterator<Item = &'a str> {
+    let coming = view
+        .operations()
+        .iter()
+        .filter(move |it| it.to == node_id && it.kind().relocates() && !it.has_ended());
+    let users = coming.flat_map(move |it| {
+        Group::of(view, it, if it.phase() < Start { &it.from } else { &it.to }).users
+    });
+    users.map(|user| user.service.spec.task.container.image.as_str())
+}
+
+struct Orders<'a> {
+    view: &'a View,
+    by_node: BTreeMap<String, VolumeOrders>,
+}
+
+impl Orders<'_> {
+    fn of(&mut self, node_id: &str) -> &mut VolumeOrders {
+        self.by_node.entry(node_id.to_owned()).or_default()
+    }
+
+    fn peer(&self, node_id: &str) -> VolumePeer {
+        let address = self
+            .view
+            .nodes()
+            .get(node_id)
+            .map(|it| it.status.address.clone());
+        VolumePeer {
+            node_id: node_id.to_owned(),
+            name: node_name(self.view, node_id),
+            address: address.unwrap_or_default(),
+        }
+    }
+
+    fn operation(&mut self, policies: &Policies<'_>, operation: &VolumeOperation) {
+        let VolumeOperation {
+            id,
+            from,
+            to,
+            request,
+            ..
+        } = operation;
+        let (view, kind, phase) = (self.view, operation.kind(), operation.phase());
+        let group = Group::of(view, operation, from);
+        let volumes = Vec::from_iter(group.volumes.iter().map(|it| it.identity()));
+        for node in [from, to] {
+            self.of(node).operations.push(id.clone());
+        }
+        if kind == Move && matches!(phase, Copy | Stop | Finish) {
+            self.of(to).incoming.push(IncomingVolumes {
+                from: from.clone(),
+                operation: id.clone(),
+                volumes: volumes.clone(),
+            });
+        }
+        let is_arriving = phase == Prepare && kind.relocates() && from != to;
+        // What the target has from earlier is put aside first.
+        let is_retiring = |it: &&Volume| {
+            it.on(to)
+                .is_some_and(|on| on.error.is_empty() && retirement(view, it, on).is_some())
+        };
+        let Some(actor) = operation
+            .actor()
+            .filter(|_| !(is_arriving && group.volumes.iter().any(is_retiring)))
+        else {
+            return;
+        };
+        let users = group
+            .users
+            .iter()
+            .filter(|user| is_arriving && user.should_run());
+        let containers = users.map(|user| {
+            let ContainerSpec {
+                image,
+                pull,
+                registry_auth,
+                ..
+            } = user.service.spec.task.container.clone();
+            ContainerSpec {
+                image,
+                pull,
+                registry_auth,
+                ..ContainerSpec::default()
+            }
+        });
+        let uses_backups = matches!(kind, Backup | ListBackups | Restore)
+            && phase == Prepare
+            && request.snapshot.is_empty();
+        let backups = group
+            .volumes
+            .iter()
+            .filter(|_| uses_backups)
+            .filter_map(|volume| {
+                let policy = policies.backup(volume)?.clone();
+                Some(BackupAccess {
+                    secret: view.secrets().named(&policy.secret)?.spec.clone(),
+                    policy,
+                })
+            });
+        let step = StepOrder {
+            operation: id.clone(),
+            phase: phase.into(),
+            request: request.clone(),
+
+            volumes,
+            taken_ms: operation.taken_ms,
+            target: self.peer(to),
+            containers: containers.collect(),
+            backups: backups.collect(),
+        };
+        self.of(actor).steps.push(step);
+    }
+
+    fn replication(&mut self, group: &Group<'_>, policy: ReplicationPolicy) {
+        let view = self.view;
+        // After a restore or a promotion, the replicas stay as they are until the tasks work.
+        if !group.is_available(view) || group.relocation(view).is_some_and(|it| it.phase() >= Stop)
+        {
+            return;
+        }
+        let mut volumes = Vec::from_iter(group.volumes.iter().map(|it| it.identity()));
+        volumes.sort_by(|one, other| one.name.cmp(&other.name));
+        let mut peers = Vec::new();
+        for node in holders(view, group, policy.copies) {
+            if !group.volumes.iter().any(|it| it.is_live_on(&node.id)) {
+                peers.push(self.peer(&node.id));
+                let from = group.node_id.to_owned();
+                self.of(&node.id).incoming.push(IncomingVolumes {
+                    from,
+                    operation: String::new(),
+                    volumes: volumes.clone(),
+                });
+            }
+        }
+        peers.sort_by(|one, other| one.name.cmp(&other.name));
+        self.of(group.node_id).replications.push(ReplicationOrder {
+            volumes,
+            policy,
+            peers,
+        });
+    }
+}
+
+fn retirement(view: &View, volume: &Volume, holding: &Holding) -> Option<Retirement> {
+    let node = view
+        .nodes()
+        .get(&holding.node_id)
+        .filter(|_| holding.live)?;
+    let former = former(volume, node)?.clone();
+    let is_taking_over = relocation_of(view, volume)
+        .is_some_and(|it| it.to == node.id && (Copy..=Activate).contains(&it.phase()));
+    let is_needed = is_taking_over
+        || is_claimed(view, &volume.name, &node.id)
+        || !volume.is_live_on(&volume.node_id);
+    (!is_needed).then(|| Retirement {
+        volume: volume.identity(),
+        former,
+    })
+}
+
+fn is_surplus(view: &View, policies: &Policies<'_>, volume: &Volume, holding: &Holding) -> bool {
+    let Some(replica) = holding.replica else {
+        return false;
+    };
+    let answers = view
+        .nodes()
+        .get(&volume.node_id)
+        .is_some_and(|it| !it.status.unreachable);
+    if !answers
+        || !is_up(view, &volume.node_id)
+        || !volume.is_live_on(&volume.node_id)
+        || relocation_of(view, volume).is_some()
+    {
+        return false;
+    }
+    match policies.replication(volume) {
+        _ if holding.node_id == volume.node_id => true,
+        Some((group, policy)) => {
+            let mut others = holders(view, group, policy.copies);
+            others.retain(|it| {
+                it.id != holding.node_id && group.replica_ms(&it.id) >= Some(replica.taken_ms)
+            });
+            others.len() >= policy.copies as usize
+        }
+        None if !replica.replicated => true,
+        // The copies of a stack that was removed stay, like its volumes.
+        None => {
+            let users = Group::around(view, volume).users;
+            let wants_none = |user: &crate::data::User<'_>| {
+                !user.service.removing
+                    && user
+                        .service
+                        .spec
+                        .volumes
+                        .iter()
+                        .all(|it| it.replication.is_none())
+            };
+            !users.is_empty() && users.iter().all(wants_none)
+        }
+    }
+}

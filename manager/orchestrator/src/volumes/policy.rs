@@ -1,0 +1,81 @@
+//! Finds the volumes that the policies of services are about.
+
+use std::collections::BTreeMap;
+
+use model::volume::{BackupPolicy, ReplicationPolicy};
+use model::{Service, Volume, VolumePolicy};
+use store::View;
+
+use super::group::{Group, named};
+use crate::data;
+
+/// The policies in force, by the ID of the volume.
+pub struct Policies<'a> {
+    pub(super) backups: BTreeMap<&'a str, (&'a Volume, &'a BackupPolicy)>,
+    /// A policy of one volume holds for its whole group, because the tasks need all of it.
+    pub(super) replicated: Vec<(Group<'a>, ReplicationPolicy)>,
+}
+
+impl<'a> Policies<'a> {
+    /// Those of all services. A name that stands for several volumes gets none, and is a problem.
+    pub fn of(view: &'a View) -> Policies<'a> {
+        let mut policies = Policies {
+            backups: BTreeMap::new(),
+            replicated: Vec::new(),
+        };
+        for (name, policy) in view.services().iter().flat_map(|it| of_service(it)) {
+            if let [volume] = named(view, &name)[..]
+                && !volume.has_options
+            {
+                policies
+                    .backups
+                    .extend(policy.backup.as_ref().map(|it| (&*volume.id, (volume, it))));
+                if let Some(replication) = policy.replication {
+                    policies.replicate(view, volume, replication);
+                }
+            }
+        }
+        policies
+    }
+
+    fn replicate(&mut self, view: &'a View, volume: &'a Volume, wanted: ReplicationPolicy) {
+        let mut groups = self.replicated.iter_mut();
+        match groups.find(|(group, _)| group.volumes.iter().any(|it| it.id == volume.id)) {
+            None => self.replicated.push((Group::around(view, volume), wanted)),
+            // The stricter one wins, and a volume without failover allows none.
+            Some((_, known)) => {
+                *known = ReplicationPolicy {
+                    copies: known.copies.max(wanted.copies),
+                    every_ms: known.every_ms.min(wanted.every_ms),
+                    failover_age_ms: known.failover_age_ms.min(wanted.failover_age_ms),
+                    bandwidth: known.bandwidth.min(wanted.bandwidth),
+                };
+            }
+        }
+    }
+
+    pub(super) fn backup(&self, volume: &Volume) -> Option<&'a BackupPolicy> {
+        self.backups.get(&*volume.id).map(|(_, policy)| *policy)
+    }
+
+    pub(super) fn replication(&self, volume: &Volume) -> Option<&(Group<'a>, ReplicationPolicy)> {
+        self.replicated
+            .iter()
+            .find(|(group, _)| group.volumes.iter().any(|it| it.id == volume.id))
+    }
+}
+
+/// The policies of a service, by the name of the volume. Each slot may have a volume of its own.
+pub(super) fn of_service(service: &Service) -> BTreeMap<String, &VolumePolicy> {
+    let policies = service.spec.volumes.iter().filter(|_| !service.removing);
+    let of_slots = policies.flat_map(|policy| {
+        let slots = if data::has_placeholder(&policy.source) {
+            data::slot_count(service)
+        } else {
+            1
+        };
+        (1..=slots.max(1))
+            .filter_map(move |slot| Some((data::expand(&policy.source, service, slot)?, policy)))
+    });
+    of_slots.collect()
+}

@@ -1,0 +1,375 @@
+//! Takes an operation from one phase to the next.
+
+use model::OperationKind::{Backup, Move, Promote};
+use model::OperationPhase::{self, Activate, Copy, Ended, Finish, Prepare, Start, Stop};
+use model::volume::FormerNode;
+use model::{DataClaim, StepReport, Task, TaskState, Volume, VolumeOperation};
+use store::{Change, View};
+
+use super::group::{Group, is_up};
+use super::request::Refused;
+use crate::data;
+use crate::service::slots::{
+    NodeCondition, failure, is_runnable, may_live, node_condition, node_name,
+};
+
+/// How long tasks may take to stop, and to become healthy.
+const TASK_TIMEOUT_MS: i64 = 15 * 60_000;
+
+/// How long a slot may be without a task on the target.
+const PLACEMENT_TIMEOUT_MS: i64 = 60_000;
+
+/// A slot that has failed this often on the target does not work there.
+const MAX_ATTEMPTS: usize = 3;
+
+/// The next step of an operation that has not ended; none if it has to wait.
+pub(super) fn advance(view: &View, operation: &VolumeOperation, now_ms: i64) -> Vec<Change> {
+    let mut step = Step::new(view, operation, now_ms);
+    if let Err(why) = step.advance() {
+        step.fail(&why);
+    }
+    step.changes()
+}
+
+/// Gives up a relocation, unless the target may have taken over.
+pub fn cancel(
+    view: &View,
+    operation: &VolumeOperation,
+    now_ms: i64,
+) -> Result<Vec<Change>, Refused> {
+    if operation.phase() >= Activate {
+        let why = "it is too late to cancel: its files have been replaced".to_owned();
+        return Err(Refused::Because(operation.request.volume.clone(), why));
+    }
+    let mut step = Step::new(view, operation, now_ms);
+    step.fail("it was cancelled");
+    Ok(step.changes())
+}
+
+struct Step<'a> {
+    view: &'a View,
+    now_ms: i64,
+    known: &'a VolumeOperation,
+    /// The volumes with their users on the source.
+    group: Group<'a>,
+    operation: VolumeOperation,
+    volumes: Vec<Volume>,
+    claims: Vec<Change>,
+}
+
+impl<'a> Step<'a> {
+    fn new(view: &'a View, known: &'a VolumeOperation, now_ms: i64) -> Self {
+        let group = Group::of(view, known, &known.from);
+        let volumes = group.volumes.iter().copied().cloned().collect();
+        Step {
+            view,
+            now_ms,
+            known,
+            group,
+            operation: known.clone(),
+            volumes,
+            claims: Vec::new(),
+        }
+    }
+
+    fn advance(&mut self) -> Result<(), String> {
+        let (view, known) = (self.view, self.known);
+        let (kind, phase) = (known.kind(), known.phase());
+        self.check_nodes()?;
+        if let Some(actor) = known.actor() {
+            if !known.report.done {
+                return Ok(());
+            } else if !known.report.error.is_empty() {
+                return Err(format!(
+                    "on {}: {}",
+                    node_name(view, actor),
+                    known.report.error
+                ));
+            } else if known.report.taken_ms != 0 {
+                self.operation.taken_ms = known.report.taken_ms;
+            }
+        }
+        match phase {
+            Prepare if !kind.relocates() => self.end(),
+            Prepare if kind == Move => self.enter(Copy),
+            Prepare | Copy if self.group.running_job(view).is_some() => {}
+            Prepare | Copy => self.stop()?,
+            Stop => match self.running() {
+                None if kind == Move => self.enter(Finish),
+                None => self.activate(),
+                Some(slot) if self.waited_ms() > TASK_TIMEOUT_MS => {
+                    return Err(format!("{slot} does not stop"));
+                }
+                Some(_) => {}
+            },
+            Finish => self.activate(),
+            Activate => self.commit(),
+            Start => self.watch_start()?,
+            Ended => {}
+        }
+        Ok(())
+    }
+
+    fn check_nodes(&self) -> Result<(), String> {
+        let (view, known) = (self.view, self.known);
+        let (from, to) = (node_name(view, &known.from), node_name(view, &known.to));
+        let is_drained = node_condition(view, &known.from) == NodeCondition::Draining;
+        Err(match (known.kind(), known.phase()) {
+            (_, Start) if !is_up(view, &known.to) => {
+                format!("{to} went down after it had taken over")
+            }
+            (_, Activate) if !is_up(view, &known.to) && known.from == known.to => {
+                format!(
+                    "{to} went down, and may have replaced the files; repeat this when it is back"
+                )
+            }
+            _ if !is_up(view, &known.to) => format!("{to} is down"),
+            (Move, Prepare | Copy | Stop | Finish) if !is_up(view, &known.from) => {
+                format!("{from} is down")
+            }
+            (Move, Prepare | Copy) if known.automatic && known.error.is_empty() && !is_drained => {
+                format!("{from} is no longer drained")
+            }
+            (Promote, Prepare | Stop) if self.group.is_available(view) => {
+                format!("{from} is back, with newer data")
+            }
+            _ => return Ok(()),
+        })
+    }
+
+    fn waited_ms(&self) -> i64 {
+        self.now_ms - self.known.phase_ms
+    }
+
+    fn enter(&mut self, phase: OperationPhase) {
+        self.operation.set_phase(phase);
+        self.operation.phase_ms = self.now_ms;
+        if phase != Ended {
+            self.operation.report = StepReport::default();
+        }
+    }
+
+    fn stop(&mut self) -> Result<(), String> {
+        let (view, group) = (self.view, &self.group);
+        // Services may have been changed while the volumes were copied.
+        if self.known.from != self.known.to {
+            group.require_portable(view)?;
+        }
+        // A move is not to blame for a task that didn't work before.
+        let works = |name: &String| {
+            group.tasks(view).any(|(user, task)| {
+                user.name() == *name && task.status.state() == TaskState::Running
+            })
+        };
+        if self.known.error.is_empty() {
+            let slots = group
+                .users
+                .iter()
+                .filter(|it| it.should_run())
+                .map(data::User::name);
+            self.operation.slots = slots
+                .filter(|it| self.known.kind() != Move || works(it))
+                .collect();
+        }
+        self.enter(Stop);
+        Ok(())
+    }
+
+    /// A slot whose task may still use the volumes, or has not been told to stop.
+    fn running(&self) -> Option<String> {
+        let mut tasks = self.group.tasks(self.view);
+        let found = tasks.find(|(user, task)| {
+            may_live(self.view, task) || (is_runnable(task) && !user.service.spec.is_job())
+        });
+        found.map(|(user, _)| user.name())
+    }
+
+    /// Whatever the target does from now on, its files don't count until the commit.
+    fn activate(&mut self) {
+        self.mark_former(node_name(self.view, &self.known.to));
+        self.enter(Activate);
+    }
+
+    fn mark_former(&mut self, name: String) {
+        let former = FormerNode {
+            name,
+            since_ms: self.now_ms,
+            group: self.known.volume_ids.clone(),
+            copied_ms: self.operation.taken_ms,
+        };
+        for volume in self
+            .volumes
+            .iter_mut()
+            .filter(|_| self.known.from != self.known.to)
+        {
+            volume.former_nodes.retain(|it| it.name != former.name);
+            volume.former_nodes.push(former.clone());
+        }
+    }
+
+    fn commit(&mut self) {
+        let (view, known) = (self.view, self.known);
+        let node_name = node_name(view, &known.to);
+        self.mark_former(
+            self.volumes
+                .first()
+                .map(|it| it.node_name.clone())
+                .unwrap_or_default(),
+        );
+        for volume in &mut self.volumes {
+            volume.former_nodes.retain(|it| it.name != node_name);
+            (volume.node_id, volume.node_name) = (known.to.clone(), node_name.clone());
+            volume.moved_ms = self.now_ms;
+            volume.rewound_to_ms = if known.kind() == Move {
+                0
+            } else {
+                known.taken_ms
+            };
+            volume.stay_reason.clear();
+            for former in volume
+                .former_nodes
+                .iter_mut()
+                .filter(|_| known.kind() != Move)
+            {
+                former.copied_ms = former.copied_ms.min(known.taken_ms);
+            }
+            let claims = view
+                .claims_to(&volume.name)
+                .filter(|it| it.node_id == known.from || data::node_of(view, it) == known.from);
+            self.claims.extend(claims.map(|claim| {
+                Change::update(DataClaim {
+                    node_id: known.to.clone(),
+                    node_name: node_name.clone(),
+                    ..DataClaim::clone(claim)
+                })
+            }));
+        }
+        self.enter(Start);
+        self.stay_if_drained();
+    }
+
+    /// Lets the tasks that were stopped for this operation start again, also on a drained node.
+    fn stay_if_drained(&mut self) {
+        let error = Some(&*self.operation.error).filter(|it| !it.is_empty());
+        for volume in &mut self.volumes {
+            if node_condition(self.view, &volume.node_id) == NodeCondition::Draining {
+                error
+                    .unwrap_or("it has just been placed there")
+                    .clone_into(&mut volume.stay_reason);
+            }
+        }
+    }
+
+    fn watch_start(&mut self) -> Result<(), String> {
+        let known = self.known;
+        self.stay_if_drained();
+        let started = known.slots.iter().map(|slot| {
+            self.has_started(slot).map_err(|why| {
+                format!(
+                    "{slot} does not start on {} ({why})",
+                    node_name(self.view, &known.to)
+                )
+            })
+        });
+        match started.collect::<Result<Vec<bool>, String>>() {
+            Ok(started) if started.contains(&false) => {}
+            Ok(_) => self.end(),
+            Err(why)
+                if known.kind() == Move
+                    && known.error.is_empty()
+                    && is_up(self.view, &known.from) =>
+            {
+                // The tasks may have acknowledged writes, so the old copy won't do.
+                (self.operation.from, self.operation.to) = (known.to.clone(), known.from.clone());
+                self.operation.error = why;
+                self.enter(Prepare);
+            }
+            Err(why) => return Err(why),
+        }
+        Ok(())
+    }
+
+    fn has_started(&self, slot: &str) -> Result<bool, String> {
+        let (name, number) = slot.rsplit_once('.').unwrap_or_default();
+        let number = number.parse().unwrap_or(0);
+        let service = self.view.services().named(name);
+        let Some(service) = service.filter(|it| !it.removing && number <= data::slot_count(it))
+        else {
+            return Ok(true);
+        };
+        let mut tasks: Vec<&Task> = self.view.tasks_of(&service.id).map(AsRef::as_ref).collect();
+        tasks.retain(|task| task.slot == number);
+        tasks.sort_by_key(|task| task.meta.created_ms);
+        let newest = tasks.iter().rfind(|task| is_runnable(task));
+        let is_new = |task: &&&Task| {
+            task.node_id == self.known.to && task.meta.updated_ms >= self.known.phase_ms
+        };
+        let failures: Vec<String> = tasks
+            .iter()
+            .filter(is_new)
+            .filter_map(|task| failure(task))
+            .collect();
+        let has_task = newest.is_some_and(|it| it.is_wanted() && !it.node_id.is_empty());
+        if tasks.iter().any(|it| {
+            is_runnable(it) && matches!(it.status.state(), TaskState::Running | TaskState::Complete)
+        }) {
+            Ok(true)
+        } else if failures.len() >= MAX_ATTEMPTS
+            || self.waited_ms()
+                > if has_task {
+                    TASK_TIMEOUT_MS
+                } else {
+                    PLACEMENT_TIMEOUT_MS
+                }
+        {
+            Err(failures
+                .last()
+                .or(newest.map(|it| &it.status.message))
+                .cloned()
+                .unwrap_or_default())
+        } else {
+            Ok(false)
+        }
+    }
+
+    fn fail(&mut self, why: &str) {
+        self.operation.error = match self.known.error.as_str() {
+            "" => why.to_owned(),
+            first => format!("{first}, and moving it back has failed too: {why}"),
+        };
+        if self.known.kind().relocates() {
+            self.stay_if_drained();
+        }
+        self.end();
+    }
+
+    fn end(&mut self) {
+        for volume in self
+            .volumes
+            .iter_mut()
+            .filter(|_| self.known.kind() == Backup)
+        {
+            let history = &mut volume.backups;
+            history.tried_ms = self.now_ms;
+            history.error.clone_from(&self.operation.error);
+            // The destination may have been changed since it began.
+            if history.error.is_empty() && history.since_ms <= self.known.meta.created_ms {
+                history.good_ms = self.operation.taken_ms;
+            }
+        }
+        self.enter(Ended);
+    }
+
+    fn changes(mut self) -> Vec<Change> {
+        let changed = self
+            .volumes
+            .into_iter()
+            .zip(self.group.volumes)
+            .filter(|(new, old)| new != *old);
+        self.claims
+            .extend(changed.map(|(new, _)| Change::update(new)));
+        self.claims
+            .extend((self.operation != *self.known).then(|| Change::update(self.operation)));
+        self.claims
+    }
+}

@@ -1,0 +1,70 @@
+//! Stores what a node says about its volumes.
+
+use std::collections::BTreeMap;
+
+use model::volume::{Holding, VOLUMES_LEVEL};
+use model::{StepReport, Volume, VolumeOperation};
+use store::{Change, View};
+
+use crate::service::slots::node_name;
+
+/// The changes for a complete report of a node, in which each volume has one holding. A node only
+/// speaks for itself: about what it has, and about steps in which it is its turn.
+pub fn report(view: &View, node_id: &str, volumes: &[Volume], steps: &[StepReport]) -> Vec<Change> {
+    if view
+        .cluster()
+        .is_none_or(|it| it.feature_level < VOLUMES_LEVEL)
+    {
+        return Vec::new();
+    }
+    let holding = |it: &Volume| {
+        Some(Holding {
+            node_id: node_id.to_owned(),
+            ..it.holdings.first()?.clone()
+        })
+    };
+    let valid = volumes.iter().filter(|it| {
+        [&it.id, &it.name]
+            .iter()
+            .all(|it| spec::mount::volume_name(it).is_ok())
+    });
+    let mut reported: BTreeMap<&str, &Volume> = valid.map(|it| (&*it.id, it)).collect();
+    let mut changes = Vec::new();
+    for known in view.volumes().iter() {
+        let now = reported.remove(&*known.id).and_then(holding);
+        if known.on(node_id) != now.as_ref() {
+            let mut volume = Volume::clone(known);
+            volume.holdings.retain(|it| it.node_id != node_id);
+            volume.holdings.extend(now);
+            volume
+                .holdings
+                .sort_by(|one, other| one.node_id.cmp(&other.node_id));
+            changes.push(Change::update(volume));
+        }
+    }
+    changes.extend(reported.into_values().filter_map(|new| {
+        Some(Change::create(Volume {
+            node_id: node_id.to_owned(),
+            node_name: node_name(view, node_id),
+            holdings: vec![holding(new)?],
+            ..new.identity()
+        }))
+    }));
+
+    let waiting = view
+        .operations()
+        .iter()
+        .filter(|it| it.actor() == Some(node_id) && !it.report.done);
+    changes.extend(waiting.filter_map(|known| {
+        let report = steps
+            .iter()
+            .find(|it| it.operation == known.id && it.phase == known.phase)?;
+        (*report != known.report).then(|| {
+            Change::update(VolumeOperation {
+                report: report.clone(),
+                ..VolumeOperation::clone(known)
+            })
+        })
+    }));
+    changes
+}

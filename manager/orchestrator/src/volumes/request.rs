@@ -1,0 +1,313 @@
+//! Turns a request into an operation, or refuses it.
+
+use model::OperationKind::{
+    Backup, ListBackups, Move, Promote, Remove, RemoveSnapshot, Restore, Snapshot,
+};
+use model::{Node, Volume, VolumeOperation, VolumeRequest};
+use store::{Change, View};
+
+use super::group::{Group, is_up, named, on_node, operations_on};
+use super::policy::Policies;
+use super::target::{choose, suits};
+use crate::service::slots::{has_lease, node_name};
+
+/// A request that can't be carried out.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Refused {
+    /// No node has reported a volume with this name.
+    #[error("no such volume: {0}; see `minictl volume ls`")]
+    NotFound(String),
+    /// The name of the volume, and the reason with what to do.
+    #[error("volume {0}: {1}")]
+    Because(String, String),
+}
+
+/// The operation for a request, which names nodes by their IDs. The caller gives it an ID.
+pub fn begin(
+    view: &View,
+    request: &VolumeRequest,
+    now_ms: i64,
+) -> Result<VolumeOperation, Refused> {
+    let volume = find(view, request)?;
+    plan(view, &Policies::of(view), volume, request, now_ms)
+        .map_err(|why| Refused::Because(volume.name.clone(), why))
+}
+
+/// Stores a new operation. Its volumes are written too, so that of two operations that were planned
+/// on the same view, only one is committed.
+pub fn create(view: &View, operation: VolumeOperation) -> Vec<Change> {
+    let volumes = operation
+        .volume_ids
+        .iter()
+        .filter_map(|id| view.volumes().get(id).cloned());
+    let mut changes: Vec<Change> = volumes.map(Change::update).collect();
+    changes.push(Change::create(operation));
+    changes
+}
+
+fn find<'a>(view: &'a View, request: &VolumeRequest) -> Result<&'a Volume, Refused> {
+    let (name, on) = (&request.volume, &request.on);
+    let refused = |why| Err(Refused::Because(name.clone(), why));
+    let mut found: Vec<&Volume> = view.volumes_named(name).map(AsRef::as_ref).collect();
+    if found.is_empty() {
+        return Err(Refused::NotFound(name.clone()));
+    }
+    match request.kind() {
+        kind @ (Restore | RemoveSnapshot)
+            if kind == RemoveSnapshot || !request.snapshot.is_empty() =>
+        {
+            found.retain(|it| {
+                it.snapshot(&request.snapshot)
+                    .is_some_and(|(_, node)| on.is_empty() || on == node)
+            });
+            if found.is_empty() {
+                return refused(format!(
+                    "it has no snapshot {:?}; see `minictl volume snapshots {name}`",
+                    request.snapshot
+                ));
+            }
+        }
+        Remove => {
+            // A replica goes before a volume with the same name, which may be the only copy.
+            found.retain(|it| it.on(on).is_some_and(|it| it.live || it.replica.is_some()));
+            found = Vec::from_iter(
+                found
+                    .into_iter()
+                    .min_by_key(|it| (it.is_live_on(on), it.created_ns)),
+            );
+        }
+        _ if on.is_empty() => found = named(view, name),
+        _ => found = Vec::from_iter(on_node(view, name, on)),
+    }
+    match found[..] {
+        [volume] => Ok(volume),
+        [] => refused(format!("{} does not have it", node_name(view, on))),
+        _ => {
+            let nodes = Vec::from_iter(found.iter().map(|it| &*it.node_name)).join(" and ");
+            refused(format!(
+                "{nodes} each have their own; choose one with --node"
+            ))
+        }
+    }
+}
+
+pub(super) fn plan<'a>(
+    view: &'a View,
+    policies: &Policies<'_>,
+    volume: &'a Volume,
+    request: &VolumeRequest,
+    now_ms: i64,
+) -> Result<VolumeOperation, String> {
+    let kind = request.kind();
+    let mut group = Group::around(view, volume);
+    let uses_backups =
+        matches!(kind, Backup | ListBackups) || (kind == Restore && request.snapshot.is_empty());
+    if volume.has_options && kind != Remove {
+        return Err("it has driver options, so its files are stored elsewhere".to_owned());
+    } else if uses_backups && policies.backup(volume).is_none() {
+        return Err("no service has backups of it; add `x-backup` to it in the compose file, and deploy that".to_owned());
+    } else if kind != ListBackups
+        && let Some(other) = group.relocation(view)
+    {
+        return Err(format!(
+            "it is busy ({}); wait, or use `minictl volume cancel {}`",
+            super::describe(view, other),
+            volume.name
+        ));
+    } else if matches!(kind, Backup | Snapshot | Move) && !group.is_available(view) {
+        return Err(unavailable(view, volume));
+    }
+
+    let mut warnings = Vec::new();
+    let to = match kind {
+        ListBackups if is_up(view, group.node_id) => group.node_id,
+        ListBackups => {
+            let mut managers = view.nodes().iter().filter(|it| it.member.is_some());
+            managers
+                .find(|it| it.status.gets_traffic())
+                .map_or(group.node_id, |it| &it.id)
+        }
+        Backup if operations_on(view, volume).any(|it| it.kind() == Backup && !it.has_ended()) => {
+            return Err("a backup of it is running; try again when that has ended".to_owned());
+        }
+        Snapshot
+            if group
+                .volumes
+                .iter()
+                .any(|it| it.snapshot(&request.snapshot).is_some()) =>
+        {
+            return Err(format!(
+                "the name {} is taken; choose another one",
+                request.snapshot
+            ));
+        }
+        Backup | Snapshot => group.node_id,
+        RemoveSnapshot => volume
+            .snapshot(&request.snapshot)
+            .map_or("", |(_, node)| node),
+        Remove => removal(view, volume, &request.on)?,
+        Move => &relocation(view, &group, &request.to, |_| true)?.id,
+        Promote => promotion(view, &group, &request.to)?,
+        Restore => restore(view, policies, &mut group, request)?,
+    };
+    if !is_up(view, to) {
+        return Err(format!(
+            "{} is down; try again when it is back",
+            node_name(view, to)
+        ));
+    }
+    match kind {
+        ListBackups | RemoveSnapshot | Remove => group.volumes.truncate(1),
+        Backup => group.volumes.retain(|it| policies.backup(it).is_some()),
+        Promote | Restore => warnings.extend(unfenced(view, &group).map(|slot| format!(
+            "if {} is only cut off, {slot} still runs there, on the old data; switch that host off", volume.node_name
+        ))),
+        Snapshot | Move => {}
+    }
+    Ok(VolumeOperation {
+        request: request.clone(),
+        volume_ids: group.volumes.iter().map(|it| it.id.clone()).collect(),
+        from: group.node_id.to_owned(),
+        to: to.to_owned(),
+        phase_ms: now_ms,
+        warnings,
+        ..VolumeOperation::default()
+    })
+}
+
+fn unavailable(view: &View, volume: &Volume) -> String {
+    let state = if is_up(view, &volume.node_id) {
+        "no longer has it, or another volume of its service"
+    } else {
+        "is down"
+    };
+    format!(
+        "{} {state}; see `minictl volume promote` and `minictl volume restore`",
+        volume.node_name
+    )
+}
+
+/// A slot that may still write to the volumes on a lost node, because no lease stops it.
+pub(super) fn unfenced<'a>(view: &'a View, group: &Group<'a>) -> Option<String> {
+    let mut tasks = group
+        .tasks(view)
+        .filter(|(_, task)| !is_up(view, group.node_id) && !has_lease(view, task));
+    let writer = tasks.find(|(user, _)| {
+        user.sources
+            .iter()
+            .any(|(name, writes)| *writes && group.has(name))
+    });
+    writer.map(|(user, _)| user.name())
+}
+
+fn removal<'a>(view: &View, volume: &Volume, node_id: &'a str) -> Result<&'a str, String> {
+    let users = crate::data::users_on(view, &volume.node_id);
+    let user = users
+        .iter()
+        .find(|it| it.sources.iter().any(|(name, _)| *name == volume.name));
+    let is_current =
+        on_node(view, &volume.name, &volume.node_id).is_some_and(|it| it.id == volume.id);
+    match user.filter(|_| is_current) {
+        Some(user) => Err(format!(
+            "{} uses it; remove that service first",
+            user.name()
+        )),
+        None => Ok(node_id),
+    }
+}
+
+/// The node that was asked for, or the best one that passes `filter`.
+fn relocation<'a>(
+    view: &'a View,
+    group: &Group<'_>,
+    to: &str,
+    filter: impl Fn(&Node) -> bool,
+) -> Result<&'a Node, String> {
+    group.require_portable(view)?;
+    let Some(node) = view.nodes().get(to) else {
+        return choose(view, group, filter).map_err(|why| format!("no node can take it: {why}"));
+    };
+    let suitable = if to == group.node_id {
+        Err("has it already".to_owned())
+    } else {
+        suits(view, group, node)
+    };
+    suitable
+        .map(|()| &**node)
+        .map_err(|why| format!("{} {why}", node_name(view, to)))
+}
+
+fn promotion<'a>(view: &'a View, group: &Group<'_>, to: &str) -> Result<&'a str, String> {
+    let has_replica =
+        |node: &Node| (to.is_empty() || node.id == to) && group.replica_ms(&node.id).is_some();
+    if group.is_available(view) {
+        Err(format!(
+            "{} has it and is not down; `minictl volume move` takes it elsewhere without losing anything",
+            node_name(view, group.node_id)
+        ))
+    } else if view.nodes().iter().any(|node| has_replica(node)) {
+        Ok(&relocation(view, group, to, has_replica)?.id)
+    } else {
+        let nodes = if to.is_empty() {
+            "no node has a".to_owned()
+        } else {
+            format!("{} has no", node_name(view, to))
+        };
+        Err(format!(
+            "{nodes} complete copy of it; bring its node back, or see `minictl volume restore`"
+        ))
+    }
+}
+
+/// Reduces the group to the volumes that are restored, and returns the node for them.
+fn restore<'a>(
+    view: &'a View,
+    policies: &Policies<'_>,
+    group: &mut Group<'a>,
+    request: &VolumeRequest,
+) -> Result<&'a str, String> {
+    let volume = group.volumes[0];
+    let snapshot = volume.snapshot(&request.snapshot);
+    match snapshot {
+        Some((snapshot, _)) => {
+            let others = snapshot
+                .group
+                .iter()
+                .filter(|id| **id != volume.id)
+                .filter_map(|id| view.volumes().get(id));
+            group.volumes.splice(1.., others.map(AsRef::as_ref));
+        }
+        None => group.volumes.retain(|it| policies.backup(it).is_some()),
+    }
+    let others = Vec::from_iter(group.volumes[1..].iter().map(|it| &*it.name));
+    if request.only {
+        group.volumes.truncate(1);
+    } else if !others.is_empty() && !request.all {
+        return Err(spec::volume::restored_together(&others));
+    } else if group.relocation(view).is_some()
+        || group.volumes.iter().any(|it| it.node_id != group.node_id)
+    {
+        return Err(
+            "the volumes of its snapshot are busy or on different nodes; restore each with --only"
+                .to_owned(),
+        );
+    }
+    let to = match snapshot {
+        Some((_, node)) if request.to.is_empty() || request.to == node => node,
+        Some((_, node)) => {
+            return Err(format!(
+                "its snapshot is on {}; restore it there, and then move it",
+                node_name(view, node)
+            ));
+        }
+        None if request.to.is_empty() && is_up(view, group.node_id) => group.node_id,
+        None => &request.to,
+    };
+    if to == group.node_id {
+        return group.require_followers().map(|()| group.node_id);
+    }
+    group.require_portable(view).map_err(|why| {
+        format!("{why}; to go on without that, use `minictl service move --without-data` first")
+    })?;
+    Ok(&relocation(view, group, to, |_| true)?.id)
+}

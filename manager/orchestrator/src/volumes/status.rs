@@ -1,0 +1,262 @@
+//! What people are told about volumes.
+
+use model::OperationKind::{
+    Backup, ListBackups, Move, Promote, Remove, RemoveSnapshot, Restore, Snapshot,
+};
+use model::OperationPhase::{Activate, Copy, Ended, Finish, Prepare, Start, Stop};
+use model::volume::ReplicationPolicy;
+use model::{Node, Service, Volume, VolumeOperation};
+use spec::backup::History;
+use spec::duration::rough;
+use spec::schedule::Schedule;
+use spec::units::decimal;
+use store::View;
+
+use super::automatic::{evacuation, failover};
+use super::group::{Group, is_up, named, on_node, operations_on, relocation_of};
+use super::policy::{Policies, of_service};
+use super::target::{choose, holders};
+use crate::data;
+use crate::service::slots::node_name;
+
+/// How long a round of replication, and a new volume's first report, may take without an alert.
+const PATIENCE_MS: i64 = 120_000;
+
+/// The state of a volume.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct VolumeStatus {
+    /// The slots that mount it.
+    pub users: Vec<String>,
+    /// A few words, such as `unused`.
+    pub summary: String,
+    /// The ID of the node that it is leaving, or has to leave because of a drain; may be empty.
+    pub leaves: String,
+    /// Whether it has a schedule for backups.
+    pub has_backups: bool,
+    /// What needs a person, as sentences that name the volume.
+    pub problems: Vec<String>,
+}
+
+/// The state of a volume.
+pub fn status(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i64) -> VolumeStatus {
+    let is_current =
+        on_node(view, &volume.name, &volume.node_id).is_some_and(|it| it.id == volume.id);
+    let mut users = data::users_on(view, &volume.node_id);
+    users.retain(|user| is_current && user.sources.iter().any(|(name, _)| *name == volume.name));
+    let mut problems = of_policies(view, policies, volume, now_ms);
+    problems.extend(
+        volume
+            .holdings
+            .iter()
+            .flat_map(|it| of_holding(view, policies, volume, &it.node_id, now_ms)),
+    );
+    let busy = operations_on(view, volume)
+        .filter(|it| !it.has_ended())
+        .max_by_key(|it| it.kind());
+    let summary = match busy {
+        Some(operation) => describe(view, operation),
+        None => match (
+            is_up(view, &volume.node_id),
+            volume.is_live_on(&volume.node_id),
+            users.is_empty(),
+        ) {
+            (false, ..) => "its node is down",
+            (_, false, true) => "removed; copies are left",
+            (_, false, false) => "missing",
+            _ if !problems.is_empty() => "needs attention",
+            (_, _, true) => "no service uses it",
+            (_, _, false) => "in use",
+        }
+        .to_owned(),
+    };
+    let leaves = match relocation_of(view, volume) {
+        Some(it) => Some(if it.error.is_empty() {
+            &it.from
+        } else {
+            &it.to
+        }),
+        None => evacuation(view, policies, volume, now_ms).map(|_| &volume.node_id),
+    };
+    VolumeStatus {
+        leaves: leaves.cloned().unwrap_or_default(),
+        users: users.iter().map(data::User::name).collect(),
+        summary,
+        has_backups: policies.backup(volume).is_some(),
+        problems,
+    }
+}
+
+/// What an operation is doing.
+pub fn describe(view: &View, operation: &VolumeOperation) -> String {
+    let (to, group) = (
+        node_name(view, &operation.to),
+        Group::of(view, operation, &operation.from),
+    );
+    let what = match operation.kind() {
+        ListBackups => return "listing its backups".to_owned(),
+        Backup => return "backing up".to_owned(),
+        Snapshot => return "taking a snapshot".to_owned(),
+        RemoveSnapshot | Remove => return format!("deleting files on {to}"),
+        Move if operation.error.is_empty() => format!("moving to {to}"),
+        Move => format!("moving back to {to}"),
+        Promote => format!("promoting the copy on {to}"),
+        Restore => format!("restoring on {to}"),
+    };
+    let sizes = group.volumes.iter().filter_map(|it| it.on(&operation.from));
+    let size = sizes.fold(0, |sum: u64, it| sum.saturating_add(it.bytes));
+    let how = match (
+        operation.phase(),
+        group.running_job(view).filter(|_| operation.report.done),
+    ) {
+        (Prepare | Copy, Some(job)) => format!("waiting for the job {job} to end"),
+        (Prepare, _) => "preparing".to_owned(),
+        (Copy, _) if operation.report.bytes == 0 => "copying".to_owned(),
+        (Copy, _) => format!(
+            "copying, {} of about {}",
+            decimal(operation.report.bytes),
+            decimal(size.max(operation.report.bytes))
+        ),
+        (Stop, _) if !is_up(view, &operation.from) => {
+            "waiting for the leases of its tasks to expire".to_owned()
+        }
+        (Stop, _) => "stopping its tasks".to_owned(),
+        (Finish, _) => "sending the last changes".to_owned(),
+        (Activate, _) => "switching over".to_owned(),
+        (Start, _) => "starting its tasks".to_owned(),
+        (Ended, _) => "ended".to_owned(),
+    };
+    format!("{what}: {how}")
+}
+
+/// Where the volumes of a service are not protected as it has asked.
+pub fn service_problems(
+    view: &View,
+    policies: &Policies<'_>,
+    service: &Service,
+    now_ms: i64,
+) -> Vec<String> {
+    let is_overdue = || {
+        view.tasks_of(&service.id)
+            .any(|it| it.is_live() && now_ms - it.meta.created_ms > PATIENCE_MS)
+    };
+    let problems = of_service(service).into_keys().flat_map(|name| {
+        let why = match named(view, &name)[..] {
+            [volume] if !volume.has_options => return of_policies(view, policies, volume, now_ms),
+            [_] => "it has driver options",
+            [] if !is_overdue() => return Vec::new(),
+            [] => "no node reports it; see `minictl doctor` on its node",
+            _ => "several nodes have their own; keep its tasks on one node, or put {{.Task.Slot}} in its name",
+        };
+        vec![format!("volume {name} is neither replicated nor backed up: {why}")]
+    });
+    problems.collect()
+}
+
+/// The volumes that can't leave a drained node, and the data that it has kept after a failover.
+pub fn node_problems(
+    view: &View,
+    policies: &Policies<'_>,
+    node: &Node,
+    now_ms: i64,
+) -> Vec<String> {
+    view.volumes()
+        .iter()
+        .flat_map(|it| of_holding(view, policies, it, &node.id, now_ms))
+        .collect()
+}
+
+fn of_holding(
+    view: &View,
+    policies: &Policies<'_>,
+    volume: &Volume,
+    node_id: &str,
+    now_ms: i64,
+) -> Vec<String> {
+    let Some(holding) = volume.on(node_id) else {
+        return Vec::new();
+    };
+    let (name, node) = (&volume.name, node_name(view, node_id));
+    let diverged = holding
+        .snapshots
+        .iter()
+        .filter(|it| it.diverged)
+        .map(|it| &it.name);
+    let mut problems = Vec::from_iter(diverged.map(|snapshot| format!(
+        "volume {name}: {node} has changes that its successor did not get, and keeps them as a snapshot; take what you need from it, then run `minictl volume rm-snapshot {name} {snapshot}`"
+    )));
+    if node_id != volume.node_id && !holding.error.is_empty() {
+        problems.push(format!(
+            "volume {name}: {node} can't put its old copy away: {}",
+            holding.error
+        ));
+    } else if node_id == volume.node_id
+        && let Some(Err(why)) = evacuation(view, policies, volume, now_ms)
+    {
+        problems.push(format!("volume {name} stays on {node}, which is drained: {why}; `minictl node drain {node}` tries again"));
+    }
+    problems
+}
+
+fn of_policies(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i64) -> Vec<String> {
+    let schedule = policies
+        .backup(volume)
+        .filter(|it| it.to == volume.backups.to)
+        .and_then(|it| Schedule::parse(&it.schedule).ok());
+    let mut problems =
+        Vec::from_iter(schedule.and_then(|it| History::from(&volume.backups).problem(&it, now_ms)));
+    if let Some((group, policy)) = policies.replication(volume) {
+        problems.extend(match failover(view, policies, group, policy, now_ms) {
+            Some(Err(why)) => Some(format!("it does not fail over now: {why}")),
+            _ if !group.is_available(view) => None,
+            _ => of_replication(view, volume, group, policy, now_ms),
+        });
+    }
+    problems
+        .iter()
+        .map(|it| format!("volume {}: {it}", volume.name))
+        .collect()
+}
+
+fn of_replication(
+    view: &View,
+    volume: &Volume,
+    group: &Group<'_>,
+    policy: &ReplicationPolicy,
+    now_ms: i64,
+) -> Option<String> {
+    let holders = holders(view, group, policy.copies);
+    if let Some(holding) = volume.on(group.node_id).filter(|it| !it.error.is_empty()) {
+        return Some(format!("its replication fails: {}", holding.error));
+    } else if holders.len() < policy.copies as usize {
+        let why = choose(view, group, |node| {
+            holders.iter().all(|it| it.id != node.id)
+        })
+        .err()?;
+        return Some(format!(
+            "only {} of its {} copies have a node: {why}",
+            holders.len(),
+            policy.copies
+        ));
+    } else if let Err(why) = group.require_portable(view) {
+        return Some(format!("its copies can't take over: {why}"));
+    }
+    let mut limit_ms = policy
+        .every_ms
+        .saturating_mul(2)
+        .saturating_add(PATIENCE_MS.unsigned_abs());
+    if policy.failover_age_ms > 0 {
+        limit_ms = limit_ms.min(policy.failover_age_ms);
+    }
+    let is_new = now_ms - volume.meta.created_ms.max(volume.moved_ms) < PATIENCE_MS;
+    holders.iter().find_map(|node| {
+        let name = node_name(view, &node.id);
+        match group.replica_ms(&node.id).map(|taken_ms| now_ms - taken_ms) {
+            None => (!is_new).then(|| format!("its copy on {name} is not complete yet")),
+            Some(age_ms) if age_ms < -PATIENCE_MS => {
+                Some(format!("the clock of {} is wrong", volume.node_name))
+            }
+            Some(age_ms) => (age_ms.unsigned_abs() > limit_ms)
+                .then(|| format!("its copy on {name} is {} old", rough(age_ms))),
+        }
+    })
+}

@@ -1,0 +1,138 @@
+//! Chooses the nodes that get volumes and their replicas.
+
+use std::cmp::Reverse;
+
+use model::volume::{FormerNode, VOLUMES_LEVEL};
+use model::{Node, Volume};
+use store::View;
+
+use super::group::{Group, is_up};
+use crate::scheduler;
+use crate::service::slots::{NodeCondition, condition_of, node_name};
+
+/// Why a node has to give up a volume, if it has it.
+pub(super) fn former<'a>(volume: &'a Volume, node: &Node) -> Option<&'a FormerNode> {
+    let mut former = volume
+        .former_nodes
+        .iter()
+        .filter(|_| volume.node_id != node.id);
+    former.find(|it| it.name == node.description.hostname)
+}
+
+/// Fails if a node can't take over a group now. The error continues a sentence about the node.
+pub(super) fn suits(view: &View, group: &Group<'_>, node: &Node) -> Result<(), String> {
+    let state = match condition_of(node) {
+        _ if node.description.feature_level < VOLUMES_LEVEL => Some("runs an older version"),
+        _ if !node.status.gets_traffic() => Some("does not answer"),
+        _ if node.disk_fault().is_some() => Some("has no usable disk"),
+        NodeCondition::Active => None,
+        _ => Some("takes no new tasks"),
+    };
+    state.map_or(Ok(()), |state| Err(state.to_owned()))?;
+
+    for volume in &group.volumes {
+        let is_coming =
+            |other: &Volume| super::relocation_of(view, other).is_some_and(|it| it.to == node.id);
+        let is_in_the_way = |other: &Volume| match other.id == volume.id {
+            true => other.is_live_on(&node.id) && former(other, node).is_none(),
+            false => other.is_live_on(&node.id) || is_coming(other),
+        };
+        if view
+            .volumes_named(&volume.name)
+            .any(|other| is_in_the_way(other))
+        {
+            return Err(format!("has another volume named {}", volume.name));
+        }
+    }
+    let has = |node: &Node, source: &str| node.has_data(source) || node.has_empty_directory(source);
+    let source = view.nodes().get(group.node_id);
+    for user in group.users.iter().filter(|user| user.slot > 0) {
+        if let Some(revision) = view.revision(&user.service.id, user.service.revision) {
+            scheduler::fits(view, revision, node)
+                .map_err(|why| format!("can't run {} ({why})", user.name()))?;
+        }
+        let mut others = user
+            .sources
+            .iter()
+            .map(|(name, _)| name)
+            .filter(|name| !group.has(name));
+        if let Some(name) =
+            others.find(|name| source.is_some_and(|it| has(it, name)) && !has(node, name))
+        {
+            return Err(format!("lacks {name}, which {} mounts", user.name()));
+        }
+    }
+    Ok(())
+}
+
+/// The best node for a group among those that pass `filter`: the one with the newest replica, or
+/// else with the least data. The error says why each one is unsuitable.
+pub(super) fn choose<'a>(
+    view: &'a View,
+    group: &Group<'_>,
+    filter: impl Fn(&Node) -> bool,
+) -> Result<&'a Node, String> {
+    const MAX_NAMED: usize = 4;
+    let others = view
+        .nodes()
+        .iter()
+        .map(AsRef::as_ref)
+        .filter(|node| node.id != group.node_id && filter(node));
+    let (mut suitable, mut reasons) = (Vec::new(), Vec::new());
+    for node in others {
+        match suits(view, group, node) {
+            Ok(()) => suitable.push(node),
+            Err(why) => reasons.push(format!("{} {why}", node_name(view, &node.id))),
+        }
+    }
+    let bytes = |node: &Node| {
+        view.volumes()
+            .iter()
+            .filter_map(|it| it.on(&node.id))
+            .fold(0, |sum: u64, it| sum.saturating_add(it.bytes))
+    };
+    let best = suitable
+        .into_iter()
+        .min_by_key(|node| (Reverse(group.replica_ms(&node.id)), bytes(node)));
+    reasons.sort();
+    reasons.truncate(MAX_NAMED);
+    best.ok_or_else(|| match reasons.is_empty() {
+        true => "there is no other node".to_owned(),
+        false => reasons.join(", "),
+    })
+}
+
+/// The nodes that should have replicas of a group. Those that have one keep it while they can.
+pub(super) fn holders<'a>(view: &'a View, group: &Group<'_>, copies: u32) -> Vec<&'a Node> {
+    let has_replica = |node: &Node| {
+        group
+            .volumes
+            .iter()
+            .any(|it| it.replica_ms(&node.id).is_some())
+    };
+    // It is not worth a whole new copy that a node is silent for a moment, or paused.
+    let keeps = |node: &Node| {
+        has_replica(node)
+            && node.disk_fault().is_none()
+            && (node.status.unreachable || condition_of(node) == NodeCondition::Paused)
+    };
+    let others = view.nodes().iter().map(AsRef::as_ref);
+    let mut nodes: Vec<&Node> = others
+        .filter(|it| it.id != group.node_id && is_up(view, &it.id))
+        .collect();
+    // Different groups begin at different nodes.
+    let id = group
+        .volumes
+        .iter()
+        .map(|it| it.id.as_str())
+        .min()
+        .unwrap_or_default();
+    let first = id.bytes().map(usize::from).sum::<usize>() % nodes.len().max(1);
+    nodes.rotate_left(first);
+    let is_leaving = |node: &Node| group.volumes.iter().any(|it| it.is_live_on(&node.id));
+    nodes.sort_by_key(|node| !has_replica(node) && !is_leaving(node));
+    let able = nodes
+        .into_iter()
+        .filter(|node| keeps(node) || suits(view, group, node).is_ok());
+    able.take(copies as usize).collect()
+}

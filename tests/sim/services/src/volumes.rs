@@ -1,0 +1,157 @@
+//! The volumes of simulated nodes. Orders and reports are late at random, and steps fail at random.
+//! The content of a volume is the times of all writes to it, and its ID is its name.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::volume::{Holding, Replica, Retirement, StepOrder, VolumeSnapshot};
+use model::{OperationKind, OperationPhase, StepReport, Volume, VolumeOrders};
+
+pub(crate) type Content = BTreeSet<i64>;
+
+/// What one node has, by the name of the volume.
+#[derive(Default)]
+pub(crate) struct NodeVolumes {
+    pub(crate) live: BTreeMap<String, Content>,
+    /// By operation and name, with their instants. Replicas have no operation.
+    pub(crate) copies: BTreeMap<(String, String), (Content, i64)>,
+    /// What the live volumes were when they last came or left.
+    pub(crate) unchanged: BTreeMap<String, (Content, i64)>,
+    pub(crate) diverged: Vec<(String, Content)>,
+    pub(crate) orders: VolumeOrders,
+    pub(crate) steps: Vec<StepReport>,
+}
+
+fn key(operation: &str, volume: &Volume) -> (String, String) {
+    (operation.to_owned(), volume.name.clone())
+}
+
+impl NodeVolumes {
+    pub(crate) fn report(&self) -> Vec<Volume> {
+        let mut all = BTreeMap::<&String, Holding>::new();
+        for name in self.live.keys() {
+            all.entry(name).or_default().live = true;
+        }
+        for ((_, name), (_, taken_ms)) in self
+            .copies
+            .iter()
+            .filter(|((operation, _), _)| operation.is_empty())
+        {
+            all.entry(name).or_default().replica = Some(Replica {
+                taken_ms: *taken_ms,
+                ..Replica::default()
+            });
+        }
+        for (name, _) in &self.diverged {
+            all.entry(name).or_default().snapshots.push(VolumeSnapshot {
+                diverged: true,
+                ..VolumeSnapshot::default()
+            });
+        }
+        let volume = |(name, holding): (&String, Holding)| Volume {
+            id: name.clone(),
+            name: name.clone(),
+            holdings: vec![holding],
+            ..Volume::default()
+        };
+        all.into_iter().map(volume).collect()
+    }
+
+    /// Gives up volumes that are not `in_use`, and deletes copies.
+    pub(crate) fn tidy(&mut self, in_use: &BTreeSet<String>) {
+        let orders = &self.orders;
+        for Retirement { volume, former } in orders
+            .retirements
+            .iter()
+            .filter(|it| !in_use.contains(&it.volume.name))
+        {
+            match (
+                self.live.remove(&volume.name),
+                self.unchanged.remove(&volume.name),
+            ) {
+                (Some(now), Some(then)) if now == then.0 && then.1 <= former.copied_ms => {
+                    drop(self.copies.insert(key("", volume), then))
+                }
+                (now, _) => self
+                    .diverged
+                    .extend(now.map(|now| (volume.name.clone(), now))),
+            }
+        }
+        self.copies
+            .retain(|(operation, name), _| match operation.as_str() {
+                "" => orders.surplus.iter().all(|it| it.name != *name),
+                _ => orders.operations.contains(operation),
+            });
+        self.steps.retain(|done| {
+            orders
+                .steps
+                .iter()
+                .any(|it| it.operation == done.operation && it.phase == done.phase)
+        });
+    }
+
+    pub(crate) fn accepts(&self, from: &str, operation: &str, volumes: &[Volume]) -> bool {
+        self.orders
+            .incoming
+            .iter()
+            .any(|it| it.from == from && it.operation == operation && it.volumes == volumes)
+    }
+
+    pub(crate) fn send(
+        &self,
+        to: &mut NodeVolumes,
+        operation: &str,
+        volumes: &[Volume],
+        now_ms: i64,
+    ) -> Option<()> {
+        let copies = volumes.iter().map(|it| {
+            Some((
+                key(operation, it),
+                (self.live.get(&it.name)?.clone(), now_ms),
+            ))
+        });
+        to.copies.extend(copies.collect::<Option<Vec<_>>>()?);
+        Some(())
+    }
+
+    /// Returns the instant of its copies, or `None` if it fails. It doesn't look whether the
+    /// volumes are in use, as real nodes do, so that nothing hides a mistake of the managers.
+    pub(crate) fn step(
+        &mut self,
+        order: &StepOrder,
+        target: Option<&mut NodeVolumes>,
+        now_ms: i64,
+    ) -> Option<i64> {
+        let is_promotion = order.request.kind() == OperationKind::Promote;
+        let keys = order
+            .volumes
+            .iter()
+            .map(|it| key(if is_promotion { "" } else { &order.operation }, it));
+        match order.phase() {
+            OperationPhase::Prepare if is_promotion => {
+                keys.map(|it| Some(self.copies.get(&it)?.1)).min()?
+            }
+            OperationPhase::Prepare => Some(now_ms),
+            OperationPhase::Activate => {
+                for key in keys {
+                    if self.live.contains_key(&key.1)
+                        && self.unchanged.get(&key.1)?.1 == order.taken_ms
+                    {
+                        continue;
+                    }
+                    self.copies.get(&key).filter(|it| it.1 == order.taken_ms)?;
+                    let copy = self.copies.remove(&key)?;
+                    self.live.insert(key.1.clone(), copy.0.clone());
+                    self.unchanged.insert(key.1, copy);
+                }
+                Some(0)
+            }
+            _ => {
+                self.send(target?, &order.operation, &order.volumes, now_ms)?;
+                self.unchanged.extend(
+                    keys.map(|(_, name)| (name.clone(), (self.live[&name].clone(), now_ms))),
+                );
+                Some(now_ms)
+            }
+        }
+    }
+}

@@ -1,0 +1,235 @@
+//! Runs a world whose nodes move and replicate volumes, and whose tasks write all the time.
+
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
+
+use model::{OperationKind, StepReport, VolumeOperation, VolumeOrders, VolumeRequest};
+use orchestrator::volumes::{self, Fences, Refused};
+
+use super::World;
+use crate::leader::new_id;
+use crate::volumes::{Content, NodeVolumes};
+
+const TICK_MS: i64 = 500;
+
+/// A world with volumes. It panics if a volume gets two writers, or if a task finds that a write is
+/// missing which is not later than a promoted copy.
+pub struct VolumeWorld {
+    world: World,
+    nodes: BTreeMap<String, NodeVolumes>,
+    /// Those of the leader of this term.
+    fences: (u64, Fences),
+    /// By volume: the writes that must be there, and those that a promotion has left behind.
+    written: BTreeMap<String, (Content, Content)>,
+    /// One in so many steps fails; 0 for none.
+    pub failing: u64,
+}
+
+impl Deref for VolumeWorld {
+    type Target = World;
+
+    fn deref(&self) -> &World {
+        &self.world
+    }
+}
+
+impl DerefMut for VolumeWorld {
+    fn deref_mut(&mut self) -> &mut World {
+        &mut self.world
+    }
+}
+
+impl VolumeWorld {
+    /// Takes over a world.
+    pub fn new(world: World) -> VolumeWorld {
+        VolumeWorld {
+            world,
+            nodes: BTreeMap::new(),
+            fences: Default::default(),
+            written: BTreeMap::new(),
+            failing: 0,
+        }
+    }
+
+    /// Begins an operation; `to` may be empty.
+    pub fn begin(&mut self, kind: OperationKind, volume: &str, to: &str) -> Result<(), Refused> {
+        let world = &mut self.world;
+        let request = VolumeRequest {
+            kind: kind.into(),
+            volume: volume.into(),
+            to: to.into(),
+            ..VolumeRequest::default()
+        };
+        let operation = volumes::begin(&world.state, &request, world.now_ms)?;
+        let id = new_id(&mut world.rng);
+        world.commit(volumes::create(
+            &world.state,
+            VolumeOperation { id, ..operation },
+        ));
+        Ok(())
+    }
+
+    /// Lets so many milliseconds pass.
+    pub fn run_for(&mut self, ms: i64) {
+        for _ in 0..ms / TICK_MS {
+            self.world.run_for(TICK_MS);
+            self.note_promotions();
+            let world = &mut self.world;
+            if self.fences.0 != world.term {
+                self.fences = (world.term, Fences::default());
+            }
+            world.commit(
+                self.fences
+                    .1
+                    .check(&world.state, world.now_ms.unsigned_abs()),
+            );
+            let mut orders = volumes::orders(&world.state);
+            for id in Vec::from_iter(world.machines.keys().cloned()) {
+                let mut node = self.nodes.remove(&id).unwrap_or_default();
+                self.tick(&id, &mut node, orders.remove(&id).unwrap_or_default());
+                self.nodes.insert(id, node);
+            }
+        }
+    }
+
+    fn note_promotions(&mut self) {
+        for volume in self
+            .world
+            .state
+            .volumes()
+            .iter()
+            .filter(|it| it.rewound_to_ms > 0)
+        {
+            let (kept, left) = self.written.entry(volume.name.clone()).or_default();
+            left.extend(kept.extract_if(
+                volume.rewound_to_ms + 1..volume.moved_ms.max(volume.rewound_to_ms + 1),
+                |_| true,
+            ));
+        }
+    }
+
+    fn tick(&mut self, id: &str, node: &mut NodeVolumes, orders: VolumeOrders) {
+        let (now_ms, world) = (self.world.now_ms, &mut self.world);
+        let machine = world.machines.get_mut(id).expect("there is such a node");
+        if machine.crashed {
+            // Without orders, a real node deletes nothing.
+            node.orders = VolumeOrders {
+                operations: node.orders.operations.clone(),
+                ..VolumeOrders::default()
+            };
+            return node.steps.clear();
+        }
+        let is_heard = machine.reaches() && now_ms >= world.leads_from_ms;
+        let in_use = machine.writing(is_heard.then_some(&world.state), now_ms);
+        for name in machine.disk.data.clone() {
+            let content = node.live.entry(name.clone()).or_default();
+            let (kept, _) = self.written.entry(name.clone()).or_default();
+            if in_use.contains(&name) {
+                if !kept.is_subset(content) || !kept.insert(now_ms) {
+                    world.panic(&format!(
+                        "{id} writes to {name}, which lacks {:?}",
+                        kept.difference(content).last()
+                    ));
+                }
+                content.insert(now_ms);
+            }
+        }
+        if is_heard && world.rng.roll() % 3 > 0 {
+            node.orders = orders;
+        }
+        if world.rng.roll() % 3 > 0 {
+            node.tidy(&in_use);
+            self.work(id, node);
+        }
+        let world = &mut self.world;
+        world.machine(id).disk.data = node.live.keys().cloned().collect();
+        if is_heard && world.rng.roll() % 3 > 0 {
+            world.commit(volumes::report(
+                &world.state,
+                id,
+                &node.report(),
+                &node.steps,
+            ));
+        }
+    }
+
+    fn work(&mut self, id: &str, node: &mut NodeVolumes) {
+        let World {
+            machines,
+            rng,
+            now_ms,
+            ..
+        } = &mut self.world;
+        let reaches = |other: &str| machines[id].reaches() && machines[other].reaches();
+        for order in node
+            .orders
+            .replications
+            .iter()
+            .filter(|_| rng.roll() % 10 == 0)
+        {
+            for peer in order.peers.iter().filter(|it| reaches(&it.node_id)) {
+                let peer = self
+                    .nodes
+                    .get_mut(&peer.node_id)
+                    .filter(|it| it.accepts(id, "", &order.volumes));
+                peer.and_then(|peer| node.send(peer, "", &order.volumes, *now_ms));
+            }
+        }
+        for order in node.orders.steps.clone() {
+            let target = self
+                .nodes
+                .get_mut(&order.target.node_id)
+                .filter(|_| reaches(&order.target.node_id));
+            let is_early = target
+                .as_ref()
+                .is_some_and(|it| !it.accepts(id, &order.operation, &order.volumes));
+            if is_early || node.steps.iter().any(|it| it.operation == order.operation) {
+                continue;
+            }
+            // A step that reports a failure may have had its effect.
+            let taken_ms = node
+                .step(&order, target, *now_ms)
+                .filter(|_| !rng.roll().is_multiple_of(self.failing));
+            node.steps.push(StepReport {
+                operation: order.operation,
+                phase: order.phase,
+                done: true,
+                taken_ms: taken_ms.unwrap_or(0),
+                error: taken_ms.map_or("it has failed", |_| "").to_owned(),
+                ..StepReport::default()
+            });
+        }
+    }
+
+    /// The nodes on which containers can mount a volume, and those that have a copy of it.
+    pub fn places(&self, name: &str) -> [Vec<&str>; 2] {
+        let with = |has: &dyn Fn(&NodeVolumes) -> bool| {
+            self.nodes
+                .iter()
+                .filter(|(_, it)| has(it))
+                .map(|(id, _)| &**id)
+                .collect()
+        };
+        [
+            with(&|it| it.live.contains_key(name)),
+            with(&|it| it.copies.keys().any(|(_, of)| of == name)),
+        ]
+    }
+
+    /// The writes that promotions have left behind, and that are in no volume or snapshot.
+    pub fn destroyed(&self, name: &str) -> Vec<i64> {
+        let diverged = self
+            .nodes
+            .values()
+            .flat_map(|it| &it.diverged)
+            .filter(|(of, _)| of == name)
+            .map(|(_, it)| it);
+        let all = diverged.chain(self.nodes.values().filter_map(|it| it.live.get(name)));
+        self.written[name]
+            .1
+            .iter()
+            .copied()
+            .filter(|write| !all.clone().any(|it| it.contains(write)))
+            .collect()
+    }
+}

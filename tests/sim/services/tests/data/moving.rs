@@ -1,0 +1,152 @@
+//! Volumes move and fail over. The world checks at every tick that each has one writer, which finds
+//! all that it should.
+
+use model::OperationKind::{Move, Promote};
+use model::volume::ReplicationPolicy;
+use model::{Availability, VolumePolicy};
+use orchestrator::volumes::{Policies, status};
+use proptest::prelude::*;
+use world::VolumeWorld;
+use world::specs::probed;
+
+use super::*;
+
+/// A database with two volumes, and a service that reads one of them. Returns their node too.
+fn shop(seed: u64, copies: u32, failover_age_ms: u64) -> (VolumeWorld, String) {
+    let mut spec = probed(mounting(db("tables"), "log"));
+    spec.task.placement.at_most_one = true;
+    let replication = (copies > 0).then_some(ReplicationPolicy {
+        copies,
+        every_ms: 5000,
+        failover_age_ms,
+        bandwidth: 1,
+    });
+    spec.volumes = vec![VolumePolicy {
+        source: "tables".into(),
+        replication,
+        backup: None,
+    }];
+    let mut world = VolumeWorld::new(cluster(seed));
+    world.create(spec).unwrap();
+    world
+        .create(mounting(replicated("reader", "web", 1), "log:ro"))
+        .unwrap();
+    world.run_for(60_000);
+    let home = nodes_of(&world, "db").remove(0);
+    (world, home)
+}
+
+fn problems(world: &World) -> String {
+    let view = world.view();
+    status(
+        view,
+        &Policies::of(view),
+        view.volumes().get("tables").unwrap(),
+        world.now_ms(),
+    )
+    .problems
+    .join("\n")
+}
+
+#[test]
+fn a_drain_takes_all_volumes_and_their_users_along() {
+    let (mut world, home) = shop(1, 0, 0);
+    world.availability(&home, Availability::Drain);
+    world.run_for(LONG_MS);
+    let new = nodes_of(&world, "db").remove(0);
+    assert_eq!((world.processes(&home), world.processes(&new)), (0, 2));
+    assert_eq!(world.places("log"), [vec![&*new], vec![]]);
+}
+
+#[test]
+fn a_volume_stays_if_its_task_also_writes_to_a_directory() {
+    let (mut world, home) = shop(1, 0, 0);
+    world.update("db", |spec| *spec = mounting(spec.clone(), "/srv/db"));
+    world.run_for(10_000);
+    world.availability(&home, Availability::Drain);
+    world.run_for(LONG_MS);
+    assert_eq!(nodes_of(&world, "db"), [home]);
+    assert!(problems(&world).contains("db.1 also writes to /srv/db"));
+}
+
+#[test]
+fn a_copy_that_is_too_old_waits_for_a_person() {
+    let (mut world, home) = shop(1, 2, 100_000);
+    let others = || NODES.into_iter().filter(|it| *it != home);
+    others().for_each(|it| world.partition(it));
+    world.run_for(LONG_MS);
+    assert!(problems(&world).contains("only 0 of its 2 copies"));
+    world.crash_node(&home);
+    others().for_each(|it| world.heal(it));
+    world.run_for(LONG_MS);
+    assert!(problems(&world).contains("more than `max-age`"));
+    assert_waits(&world, "db", "minictl volume promote");
+
+    world.begin(Promote, "tables", "").unwrap();
+    world.run_for(LONG_MS);
+    assert!(world.status("db").converged);
+}
+
+#[test]
+fn a_task_with_a_lease_has_ended_before_its_successor_starts() {
+    let mut world = VolumeWorld::new(cluster(1));
+    let mut spec = replicated("db", "db", 1);
+    spec.task.placement.at_most_one = true;
+    world.create(spec).unwrap();
+    world.run_for(5000);
+    let first = nodes_of(&world, "db");
+    world.partition(&first[0]);
+    for _ in 0..200 {
+        world.run_for(500);
+        assert!(NODES.map(|it| world.processes(it)).iter().sum::<usize>() <= 1);
+    }
+    assert!(world.status("db").converged && nodes_of(&world, "db") != first);
+}
+
+fn repair(world: &mut World, node: &str) {
+    world.restart_node(node);
+    world.heal(node);
+    world.availability(node, Availability::Active);
+}
+
+fn apply(world: &mut VolumeWorld, event: u8, node: &str) {
+    match event {
+        0 => world.crash_node(node),
+        1 => world.partition(node),
+        2 => world.availability(node, Availability::Drain),
+        3 => world.kill_leader_after(2),
+        4 => world.update("db", |spec| spec.task.force += 1),
+        5 => drop(world.begin(Promote, "log", "")),
+        6..=8 => drop(world.begin(Move, "tables", node)),
+        _ => repair(world, node),
+    }
+}
+
+fn events() -> impl Strategy<Value = Vec<(u8, &'static str, i64)>> {
+    let pause = prop_oneof![3 => 0..8000_i64, 1 => 0..70_000_i64];
+    prop::collection::vec((0..12_u8, prop::sample::select(&NODES[..]), pause), 1..25)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(12) })]
+
+    #[test]
+    fn no_write_is_lost_whatever_fails(seed: u64, copies in 0..3_u32, events in events()) {
+        let (mut world, _) = shop(seed, copies, 3_600_000);
+        world.failing = 12;
+        for (event, node, pause_ms) in events {
+            apply(&mut world, event, node);
+            world.run_for(pause_ms);
+        }
+        world.failing = 0;
+        NODES.into_iter().for_each(|node| repair(&mut world, node));
+        world.run_for(2 * LONG_MS);
+
+        for (name, service) in [("tables", "db"), ("log", "reader")] {
+            let [live, copied] = world.places(name);
+            prop_assert_eq!(nodes_of(&world, service), live);
+            prop_assert_eq!(copied.len(), copies as usize);
+            prop_assert_eq!(world.destroyed(name), []);
+        }
+    }
+}
