@@ -276,7 +276,12 @@ fn led(path: &str) -> bool {
     match (parts.next(), parts.next()) {
         // The status is also requested when there is no leader.
         (Some("mini.v1.Control"), method) => method != Some("GetStatus"),
-        (Some("mini.v1.Dispatcher" | "mini.v1.Images" | "mini.v1.Membership"), _) => true,
+        (
+            Some(
+                "mini.v1.Dispatcher" | "mini.v1.Images" | "mini.v1.Volumes" | "mini.v1.Membership",
+            ),
+            _,
+        ) => true,
         (Some("mini.v1.Authority"), method) => method != Some("GetRoots"),
         _ => false,
     }

@@ -108,7 +108,9 @@ fn wake(manager: &Manager, event: &Event) {
         | EventObject::Stack(_)
         | EventObject::Deployment(_)
         | EventObject::ClusterImage(_)
-        | EventObject::DataClaim(_) => {}
+        | EventObject::DataClaim(_)
+        | EventObject::Volume(_)
+        | EventObject::VolumeOperation(_) => {}
     }
 }
 

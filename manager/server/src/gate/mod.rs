@@ -30,7 +30,7 @@ pub(crate) enum Access {
 pub(crate) fn access(path: &str) -> Access {
     match path.split('/').nth(1) {
         Some("mini.v1.Authority") => Access::Anybody,
-        Some("mini.v1.Dispatcher" | "mini.v1.Images") => Access::Nodes,
+        Some("mini.v1.Dispatcher" | "mini.v1.Images" | "mini.v1.Volumes") => Access::Nodes,
         Some("mini.v1.Raft") => Access::Peers,
         Some("mini.v1.Membership" | "mini.v1.Control" | "mini.v1.ImageUpload") => Access::Managers,
         _ => Access::Nobody,

@@ -11,6 +11,7 @@ mod orchestrate;
 mod root;
 mod silence;
 mod suspicion;
+mod volumes;
 
 use std::time::{Duration, Instant};
 
@@ -46,6 +47,8 @@ pub(crate) async fn lead(manager: Manager) {
                 works.spawn(orchestrate::orchestrate(manager.clone(), now.term));
                 works.spawn(images::keep(manager.clone()));
                 works.spawn(history::record(manager.clone()));
+                works.spawn(volumes::follow(manager.clone()));
+                works.spawn(volumes::fence(manager.clone(), now.term));
                 let mut silence = silence::SilentManagers::default();
                 let mut key_rotation = gossip::KeyRotation::default();
                 manager.ready_term().send_replace(now.term);
@@ -120,6 +123,7 @@ fn begin(manager: &Manager) {
     forget(manager);
     dispatcher::rebuild_topology(manager, &view);
     dispatcher::publish_cluster_info(manager, &view);
+    volumes::publish_orders(manager);
     manager.dispatcher().storage().update(&view);
 }
 

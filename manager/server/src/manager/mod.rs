@@ -3,14 +3,14 @@
 mod changes;
 mod storage;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use consensus::{Consensus, Member, Setup, StartError, Timings};
 use identity::DataKey;
-use model::ClusterSpec;
+use model::{ClusterSpec, VolumeOrders};
 use store::Change;
 use tokio::sync::watch;
 use tonic::Status;
@@ -84,6 +84,8 @@ pub enum ManagerError {
 #[derive(Clone)]
 pub struct Manager(Arc<Inner>);
 
+type OrdersByNode = watch::Sender<Arc<BTreeMap<String, VolumeOrders>>>;
+
 struct Inner {
     node_id: String,
     cluster_id: String,
@@ -101,6 +103,7 @@ struct Inner {
     dispatcher: DispatcherState,
     errands: Errands,
     images: ImageTracker,
+    volume_orders: OrdersByNode,
     host_services: Routes,
     counters: Counters,
     /// The term in which this manager is ready to serve as the leader.
@@ -146,6 +149,7 @@ impl Manager {
             dispatcher: DispatcherState::default(),
             errands: Errands::default(),
             images: ImageTracker::default(),
+            volume_orders: OrdersByNode::default(),
             host_services: setup.host_services,
             counters: Counters::default(),
             ready_term: watch::Sender::new(0),
@@ -294,6 +298,11 @@ impl Manager {
 
     pub(crate) fn images(&self) -> &ImageTracker {
         &self.0.images
+    }
+
+    /// Only up to date while this manager leads.
+    pub(crate) fn volume_orders(&self) -> &OrdersByNode {
+        &self.0.volume_orders
     }
 
     pub(crate) fn host_services(&self) -> Routes {

@@ -95,7 +95,7 @@ pub(super) fn of_service(
     };
     alert
         .into_iter()
-        .chain(problems.of_certificate(service))
+        .chain(problems.alerts_of(service))
         .collect()
 }
 

@@ -10,7 +10,8 @@ use tonic::{Request, Response, Status, Streaming};
 use super::request::request_id;
 use super::while_leading::while_leading;
 use super::{
-    cluster, configs, images, networks, nodes, overview, secrets, services, stacks, tasks, watch,
+    cluster, configs, images, networks, nodes, overview, secrets, services, stacks, tasks, volumes,
+    watch,
 };
 use crate::errands::{exec, logs};
 use crate::manager::Manager;
@@ -69,6 +70,33 @@ impl Service for Control {
     async fn backup(&self, _: Request<BackupRequest>) -> Answer<Self::BackupStream> {
         let stream = crate::backup::stream(&self.0).await?;
         Ok(Response::new(Box::pin(stream)))
+    }
+
+    async fn list_volumes(&self, _: Request<ListVolumesRequest>) -> Answer<ListVolumesReply> {
+        volumes::list(&self.0).await.map(Response::new)
+    }
+
+    async fn begin_operation(
+        &self,
+        request: Request<model::VolumeRequest>,
+    ) -> Answer<OperationView> {
+        let id = request_id(&request)?;
+        volumes::begin(&self.0, &id, request.get_ref())
+            .await
+            .map(Response::new)
+    }
+
+    async fn get_operation(&self, request: Request<OperationRequest>) -> Answer<OperationView> {
+        volumes::get(&self.0, &request.get_ref().id)
+            .await
+            .map(Response::new)
+    }
+
+    async fn cancel_operation(&self, request: Request<OperationRequest>) -> Answer<OperationView> {
+        let id = request_id(&request)?;
+        volumes::cancel(&self.0, &id, &request.get_ref().id)
+            .await
+            .map(Response::new)
     }
 
     async fn list_nodes(&self, _: Request<ListNodesRequest>) -> Answer<ListNodesReply> {

@@ -377,6 +377,7 @@ impl Dispatcher {
             node.description = reported.clone();
             if comes {
                 node.status.state = NodeState::Ready.into();
+                node.status.fenced = false;
                 node.status.unreachable = false;
                 node.status.message.clear();
             }

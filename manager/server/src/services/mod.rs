@@ -31,6 +31,8 @@ mod storage;
 mod strip;
 mod tasks;
 mod uses;
+mod volume_orders;
+mod volumes;
 mod watch;
 mod while_leading;
 
@@ -41,6 +43,7 @@ use api::v1::dispatcher_server::DispatcherServer;
 use api::v1::images_server::ImagesServer;
 use api::v1::membership_server::MembershipServer;
 use api::v1::raft_server::RaftServer;
+use api::v1::volumes_server::VolumesServer;
 use tonic::service::Routes;
 
 use crate::manager::Manager;
@@ -67,6 +70,7 @@ pub(crate) fn routes(manager: &Manager) -> Routes {
         .host_services()
         .add_service(raft)
         .add_service(images)
+        .add_service(VolumesServer::new(volume_orders::Volumes(manager.clone())))
         .add_service(control)
         .add_service(authority)
         .add_service(MembershipServer::new(membership::Membership(

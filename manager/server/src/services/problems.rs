@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use api::v1::Problem;
 use model::{Availability, NodeState, Service};
-use orchestrator::{allocator, data};
+use orchestrator::{allocator, data, volumes};
 use store::View;
 
 use super::{certificates, nodes};
@@ -21,8 +21,8 @@ use crate::manager::Manager;
 #[derive(Default)]
 pub(super) struct Problems {
     of_nodes: Vec<OfNode>,
-    /// By service ID.
-    of_certificates: BTreeMap<String, String>,
+    /// By service ID: those of its certificate and its volumes.
+    of_services: BTreeMap<String, Vec<String>>,
     /// The version up to which all nodes that answer have reported their problems.
     reported_up_to: u64,
 }
@@ -69,6 +69,7 @@ impl Problems {
                 problem,
             })
         });
+        let policies = volumes::Policies::of(view);
         // Whether it is there or not.
         let mut refused = manager.sessions().refused();
         let standing = view.nodes().iter().flat_map(|node| {
@@ -79,6 +80,7 @@ impl Problems {
                 .into_iter()
                 .flatten()
                 .chain(kept)
+                .chain(volumes::node_problems(view, &policies, node, now_ms()))
                 .map(move |text| OfNode {
                     node_id: node.id.clone(),
                     hostname: node.description.hostname.clone(),
@@ -89,24 +91,36 @@ impl Problems {
                     },
                 })
         });
-        let of_certificates = view.services().iter().filter_map(|service| {
-            let valid = certificates::validity(view, &service.spec)?;
-            Some((service.id.clone(), certificates::problem(&valid, now_ms())?))
+        let of_services = view.services().iter().filter_map(|service| {
+            let valid = certificates::validity(view, &service.spec);
+            let mut found =
+                Vec::from_iter(valid.and_then(|it| certificates::problem(&it, now_ms())));
+            found.extend(volumes::service_problems(
+                view,
+                &policies,
+                service,
+                now_ms(),
+            ));
+            (!found.is_empty()).then(|| (service.id.clone(), found))
         });
         Problems {
             of_nodes: known.chain(standing).collect(),
-            of_certificates: of_certificates.collect(),
+            of_services: of_services.collect(),
             reported_up_to,
         }
     }
 
     /// Whether both name the same problems.
     pub(super) fn is_same(&self, other: &Problems) -> bool {
-        self.of_nodes == other.of_nodes && self.of_certificates == other.of_certificates
+        self.of_nodes == other.of_nodes && self.of_services == other.of_services
     }
 
-    pub(super) fn of_certificate(&self, service: &Service) -> Option<String> {
-        self.of_certificates.get(&service.id).cloned()
+    /// The alerts of a service that don't keep its tasks from running.
+    pub(super) fn alerts_of(&self, service: &Service) -> Vec<String> {
+        self.of_services
+            .get(&service.id)
+            .cloned()
+            .unwrap_or_default()
     }
 
     /// Whether the nodes have tried to publish the ports of a service as it is now.

@@ -103,12 +103,17 @@ fn is_used(task: &TaskSpec, secret: &Secret) -> bool {
     files.any(|file| file.source == secret.spec.name || file.source == secret.id)
 }
 
-/// Whether a service uses the secret as a TLS certificate or key.
+/// Whether a service uses the secret as a TLS certificate or key, or for backups.
 fn is_shown(service: &ServiceSpec, secret: &Secret) -> bool {
     let tls = http::rules(&service.labels)
         .ok()
         .and_then(|rules| rules.tls);
     tls.is_some_and(|tls| [tls.certificate, tls.key].contains(&secret.spec.name))
+        || service
+            .volumes
+            .iter()
+            .flat_map(|it| &it.backup)
+            .any(|it| it.secret == secret.spec.name)
 }
 
 fn show(secret: &Secret) -> Result<SecretReply, Status> {

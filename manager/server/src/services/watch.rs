@@ -73,7 +73,10 @@ fn show(manager: &Manager, event: Event) -> Option<WatchEvent> {
         EventObject::Stack(stack) => Object::Stack(Arc::unwrap_or_clone(stack)),
         EventObject::Secret(secret) => Object::Secret(strip::secret(&secret)),
         EventObject::Network(network) => Object::Network(Arc::unwrap_or_clone(network)),
-        EventObject::ClusterImage(_) | EventObject::DataClaim(_) => return None,
+        EventObject::ClusterImage(_)
+        | EventObject::DataClaim(_)
+        | EventObject::Volume(_)
+        | EventObject::VolumeOperation(_) => return None,
         // Parts of the history of services and stacks, which are not watched separately.
         EventObject::Revision(_) | EventObject::Deployment(_) => return None,
     };

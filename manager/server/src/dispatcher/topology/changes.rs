@@ -123,7 +123,9 @@ impl Topology {
                 | EventObject::Stack(_)
                 | EventObject::Deployment(_)
                 | EventObject::ClusterImage(_)
-                | EventObject::DataClaim(_) => {}
+                | EventObject::DataClaim(_)
+                | EventObject::Volume(_)
+                | EventObject::VolumeOperation(_) => {}
             }
         }
         dirty

@@ -1,0 +1,156 @@
+//! Volumes of the cluster: lists them, and begins, shows and cancels operations.
+
+use api::v1::{CopySummary, ListVolumesReply, OperationView, VolumeSummary};
+use model::{Volume, VolumeOperation, VolumeRequest};
+use orchestrator::volumes::{self, Policies, Refused};
+use store::View;
+use tonic::Status;
+
+use super::nodes;
+use crate::clock::now_ms;
+use crate::manager::Manager;
+
+/// How long lists mention that a volume has lost changes: a week.
+const NEWS_MS: i64 = 7 * 86_400_000;
+
+pub(super) async fn list(manager: &Manager) -> Result<ListVolumesReply, Status> {
+    Ok(ListVolumesReply {
+        volumes: summaries(&manager.read().await?),
+    })
+}
+
+pub(super) async fn begin(
+    manager: &Manager,
+    request_id: &str,
+    request: &VolumeRequest,
+) -> Result<OperationView, Status> {
+    // A request that is repeated finds its operation.
+    let id = spec::mount::volume_name(request_id).unwrap_or_else(|_| identity::new_id());
+    let create = |view: &View| {
+        let mut request = request.clone();
+        for node in [&mut request.on, &mut request.to]
+            .into_iter()
+            .filter(|it| !it.is_empty())
+        {
+            *node = nodes::find(view, node)?.id.clone();
+        }
+        let operation = volumes::begin(view, &request, now_ms()).map_err(refusal)?;
+        Ok(volumes::create(
+            view,
+            VolumeOperation {
+                id: id.clone(),
+                ..operation
+            },
+        ))
+    };
+    manager.change(request_id, create).await?;
+    get(manager, &id).await
+}
+
+pub(super) async fn cancel(
+    manager: &Manager,
+    request_id: &str,
+    id: &str,
+) -> Result<OperationView, Status> {
+    let cancel = |view: &View| volumes::cancel(view, find(view, id)?, now_ms()).map_err(refusal);
+    manager.change(request_id, cancel).await?;
+    get(manager, id).await
+}
+
+pub(super) async fn get(manager: &Manager, id: &str) -> Result<OperationView, Status> {
+    let view = manager.read().await?;
+    let operation = find(&view, id)?;
+    let names = operation
+        .volume_ids
+        .iter()
+        .filter_map(|id| Some(view.volumes().get(id)?.name.clone()));
+    Ok(OperationView {
+        volumes: names.collect(),
+        to: node_name(&view, &operation.to),
+        status: volumes::describe(&view, operation),
+        operation: Some(operation.clone()),
+    })
+}
+
+fn find<'a>(view: &'a View, id: &str) -> Result<&'a VolumeOperation, Status> {
+    let found = view.operations().get(id).map(AsRef::as_ref);
+    found.ok_or_else(|| {
+        Status::not_found("the result of the operation is no longer known; see `minictl volume ls`")
+    })
+}
+
+fn refusal(refused: Refused) -> Status {
+    match refused {
+        Refused::NotFound(_) => Status::not_found(refused.to_string()),
+        Refused::Because(..) => Status::failed_precondition(refused.to_string()),
+    }
+}
+
+fn node_name(view: &View, id: &str) -> String {
+    view.nodes()
+        .get(id)
+        .map_or(id, |node| &node.description.hostname)
+        .to_owned()
+}
+
+pub(super) fn summaries(view: &View) -> Vec<VolumeSummary> {
+    let policies = Policies::of(view);
+    view.volumes()
+        .iter()
+        .map(|volume| summary(view, &policies, volume))
+        .collect()
+}
+
+fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSummary {
+    let (mut copies, mut snapshots) = (Vec::new(), Vec::new());
+    for holding in &volume.holdings {
+        let is_down = view
+            .nodes()
+            .get(&holding.node_id)
+            .is_none_or(|it| it.status.state().is_away());
+        let copy = |name: &str, taken_ms, is_damaged| CopySummary {
+            node: node_name(view, &holding.node_id),
+            name: name.to_owned(),
+            taken_ms,
+            note: match (taken_ms, is_damaged, is_down) {
+                (0, true, _) => "damaged",
+                (0, false, _) => "incomplete",
+                (_, _, true) => "down",
+                (_, _, false) => "",
+            }
+            .to_owned(),
+        };
+        copies.extend(holding.replica.map(|it| copy("", it.taken_ms, it.damaged)));
+        snapshots.extend(
+            holding
+                .snapshots
+                .iter()
+                .map(|it| copy(&it.name, it.taken_ms, true)),
+        );
+    }
+    copies.sort_by(|one, other| one.node.cmp(&other.node));
+    let status = volumes::status(view, policies, volume, now_ms());
+    VolumeSummary {
+        id: volume.id.clone(),
+        name: volume.name.clone(),
+        node: volume.node_name.clone(),
+        node_id: volume.node_id.clone(),
+        bytes: volume.on(&volume.node_id).map_or(0, |it| it.bytes),
+        users: status.users,
+        leaves_node_id: status.leaves,
+        copies,
+        snapshots,
+        has_backups: status.has_backups,
+        backup_ms: volume.backups.good_ms,
+        status: status.summary,
+        problems: status.problems,
+        relocation: volumes::relocation_of(view, volume)
+            .map(|it| it.id.clone())
+            .unwrap_or_default(),
+        rewound_to_ms: if now_ms() - volume.moved_ms < NEWS_MS {
+            volume.rewound_to_ms
+        } else {
+            0
+        },
+    }
+}
