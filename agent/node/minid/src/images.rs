@@ -1,4 +1,4 @@
-//! Connects the worker's image distribution to the network: the image port, and the connections to
+//! Connects the worker's images and volumes to the network: the image port, and the connections to
 //! those of other nodes.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -18,20 +18,31 @@ use crate::member::Member;
 /// The pause before the port is tried again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Keeps this node's images and sends layers to other nodes, for as long as the host is this node.
+/// Keeps this node's images and volumes, and exchanges them with other nodes, for as long as the
+/// host is this node.
 pub(crate) fn start(member: &Member, bandwidth: Option<NonZeroU64>) {
-    if let Some(distribution) = member.worker().distribution() {
+    if let Some((distribution, volumes)) = member
+        .worker()
+        .distribution()
+        .zip(member.worker().volumes())
+    {
         member.spawn(distribution.clone().keep_in_sync());
-        let routes = distribution.blob_service(bandwidth);
+        member.spawn(volumes.clone().run());
+        let routes = volumes.add_service(distribution.blob_service(bandwidth));
         member.spawn(serve(member.tls().clone(), routes));
     }
 }
 
 /// Passes on the channel of a new session.
 pub(crate) fn connect(member: &Member, managers: &Channel) {
-    if let Some(distribution) = member.worker().distribution() {
+    if let Some((distribution, volumes)) = member
+        .worker()
+        .distribution()
+        .zip(member.worker().volumes())
+    {
         let tls = member.tls().clone();
         let dial = move |source: &DownloadSource| dial(tls.clone(), source);
+        volumes.connect(managers.clone(), Arc::new(dial.clone()));
         distribution.connect(managers.clone(), Arc::new(dial));
     }
 }

@@ -41,6 +41,11 @@ impl AssignedTask {
             .map(Arc::as_ref)
     }
 
+    /// Whether it may only run while the managers renew its lease.
+    pub fn needs_lease(&self) -> bool {
+        self.revision.task.placement.at_most_one
+    }
+
     /// The name of its container: `<service>.<slot>.<task id>`.
     pub fn container_name(&self) -> String {
         format!(

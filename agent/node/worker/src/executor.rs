@@ -17,6 +17,7 @@ use crate::distribution::Distribution;
 use crate::fabric::DesiredNetworkState;
 use crate::failure::Failure;
 use crate::step::Observed;
+use crate::volumes::Volumes;
 
 /// The container of a task as it is seen at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,6 +93,11 @@ pub trait Executor: Send + Sync + 'static {
 
     /// Exchanges this node's images with other nodes; `None` if it has no image store.
     fn distribution(&self) -> Option<Arc<Distribution>> {
+        None
+    }
+
+    /// Moves, replicates and backs up this node's volumes; `None` if it can't have any.
+    fn volumes(&self) -> Option<Arc<Volumes>> {
         None
     }
 

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use engine::ErrorKind;
 use model::Cause;
 use sys::error::{chain, root};
 
@@ -37,6 +38,9 @@ pub enum Failure {
     /// This node runs no containers.
     #[error("this node can't run containers: {0}")]
     NoContainers(String),
+    /// The name of another node, and why it takes no data.
+    #[error("can't send to {0}: {1}")]
+    Unreachable(String, String),
     /// The daemon is ending.
     #[error("{0} was interrupted")]
     Interrupted(&'static str),
@@ -76,5 +80,21 @@ mod tests {
         };
         assert_eq!(cause(io::ErrorKind::StorageFull), Cause::Disk);
         assert_eq!(cause(io::ErrorKind::NotFound), Cause::Unspecified);
+    }
+}
+
+/// Maps "not found" to `None`.
+pub(crate) fn absent<T>(result: engine::Result<T>) -> Result<Option<T>, Failure> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        other => Ok(Some(other?)),
+    }
+}
+
+/// A process that has ended meanwhile needs nothing more.
+pub(crate) fn ended_is_fine(result: engine::Result<()>) -> Result<(), Failure> {
+    match result {
+        Err(error) if matches!(error.kind(), ErrorKind::Conflict | ErrorKind::NotFound) => Ok(()),
+        other => Ok(other?),
     }
 }

@@ -9,8 +9,9 @@
 //!
 //! A worker decides nothing about which tasks there are. It never ends a container because a
 //! session, a manager or the daemon was lost: only because the managers said so, the container is
-//! unhealthy, or the node leaves the cluster. Secrets are in memory, here and in the files that
-//! containers are given, and nowhere else.
+//! unhealthy, or the node leaves the cluster. The exception is a task that has asked for a lease:
+//! see [`Volumes`]. Secrets are in memory, here and in the files that containers are given, and
+//! nowhere else.
 //!
 //! After a restart it finds its containers by their label, and waits for the managers before it
 //! changes anything.
@@ -43,6 +44,7 @@ mod state;
 pub mod step;
 mod unavailable;
 mod usage;
+mod volumes;
 mod worker;
 
 #[cfg(test)]
@@ -62,4 +64,5 @@ pub use failure::Failure;
 pub use local::{AddressChanges, EngineExecutor, NodeInfo, Tunnel, running_tasks, used_ranges};
 pub use unavailable::UnavailableExecutor;
 pub use usage::Measurement;
+pub use volumes::Volumes;
 pub use worker::{Worker, WorkerStats};

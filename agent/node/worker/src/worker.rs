@@ -16,6 +16,7 @@ use crate::executor::{Executor, Pulled};
 use crate::fabric::AvoidedNodes;
 use crate::state::WorkerState;
 use crate::usage::{Measurement, Meter};
+use crate::volumes::Volumes;
 
 /// The timeout for counting tasks.
 const COUNTING: Duration = Duration::from_secs(1);
@@ -149,6 +150,11 @@ impl Worker {
     /// Exchanges this node's images with other nodes; `None` if it has no image store.
     pub fn distribution(&self) -> Option<Arc<Distribution>> {
         self.0.executor.distribution()
+    }
+
+    /// Moves, replicates and backs up this node's volumes; `None` if it can't have any.
+    pub fn volumes(&self) -> Option<Arc<Volumes>> {
+        self.0.executor.volumes()
     }
 
     pub(crate) fn executor(&self) -> &Arc<dyn Executor> {

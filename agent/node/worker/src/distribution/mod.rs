@@ -33,3 +33,4 @@ mod sync;
 mod upload;
 
 pub use state::{Dial, Distribution};
+pub(crate) use {send::Pacer, state::lock};

@@ -122,7 +122,7 @@ async fn read(file: Arc<File>, offset: u64) -> std::io::Result<Bytes> {
 }
 
 /// Spreads chunks over time.
-struct Pacer {
+pub(crate) struct Pacer {
     /// Bytes per second; `None` for no limit.
     bandwidth: Option<NonZeroU64>,
     /// When the next chunk may be sent.
@@ -130,7 +130,7 @@ struct Pacer {
 }
 
 impl Pacer {
-    fn new(bandwidth: Option<NonZeroU64>, now: Instant) -> Self {
+    pub(crate) fn new(bandwidth: Option<NonZeroU64>, now: Instant) -> Self {
         Pacer {
             bandwidth,
             next: now,
@@ -139,7 +139,7 @@ impl Pacer {
 
     /// Returns when a chunk of this size may be sent, and delays later ones by the time that it
     /// takes.
-    fn reserve(&mut self, bytes: usize, now: Instant) -> Instant {
+    pub(crate) fn reserve(&mut self, bytes: usize, now: Instant) -> Instant {
         let Some(bandwidth) = self.bandwidth else {
             return now;
         };

@@ -17,7 +17,7 @@ mod programmer;
 #[cfg(test)]
 mod programmer_tests;
 mod proxy;
-mod pull;
+pub(crate) mod pull;
 mod reservations;
 mod run_spec;
 #[cfg(test)]
@@ -32,7 +32,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use api::v1::{ExecInput, ExecOutput, ExecSpec};
-use engine::{Config, Engine, ErrorKind, Status, Stdio, TASK_LABEL};
+use engine::{Config, Engine, Status, Stdio, TASK_LABEL};
 use spec::network::NetworkAttach;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
@@ -41,8 +41,9 @@ use crate::assigned_task::AssignedTask;
 use crate::distribution::Distribution;
 use crate::executor::{Container, Executor, LogOptions, Logs, NetworkReport, Pulled, Reading};
 use crate::fabric::DesiredNetworkState;
-use crate::failure::Failure;
+use crate::failure::{Failure, absent, ended_is_fine};
 use crate::step::Observed;
+use crate::volumes::Volumes;
 pub use host_ranges::used_ranges;
 use memory_files::MemoryFiles;
 pub use network_changes::AddressChanges;
@@ -73,7 +74,8 @@ struct Inner {
     node: NodeInfoSource,
     files: MemoryFiles,
     networks: Networks,
-    pulls: Pulls,
+    pulls: Arc<Pulls>,
+    volumes: Arc<Volumes>,
     replacements: Replacements,
     turns: Semaphore,
     programmer: Arc<NetworkProgrammer>,
@@ -116,6 +118,7 @@ impl EngineExecutor {
             Err(error) => tracing::warn!(%error, "not everything is in order"),
         }
         let engine = Arc::new(engine);
+        let pulls = Arc::new(Pulls::new(engine.clone()));
         Ok(EngineExecutor(Arc::new(Inner {
             programmer: Arc::new(NetworkProgrammer::new(engine.clone(), tunnel.clone())),
             tunnel,
@@ -124,7 +127,8 @@ impl EngineExecutor {
             network_changes: NetworkChanges::default(),
             tasks: Mutex::default(),
             stopping: Mutex::default(),
-            pulls: Pulls::new(engine.clone()),
+            volumes: Arc::new(Volumes::new(engine.clone(), pulls.clone())),
+            pulls,
             engine,
             node: NodeInfoSource(Box::new(node)),
             files: MemoryFiles::at(secrets),
@@ -309,6 +313,9 @@ impl Inner {
         let files = self.files.write(assigned)?;
         let node = self.node.0();
         let mut spec = run_spec(assigned, &node, &files)?;
+        spec.lease_file = assigned
+            .needs_lease()
+            .then(|| self.volumes.lease_file(&assigned.task.id));
         let (image, mounts) = (&spec.container.image, &mut spec.container.mounts);
         if data::keeps_anonymous_volumes(assigned) {
             data::name_anonymous_volumes(mounts, self.engine.image_volumes(image)?, assigned);
@@ -328,6 +335,10 @@ impl Executor for EngineExecutor {
 
     fn distribution(&self) -> Option<Arc<Distribution>> {
         Some(self.0.pulls.distribution().clone())
+    }
+
+    fn volumes(&self) -> Option<Arc<Volumes>> {
+        Some(self.0.volumes.clone())
     }
 
     fn docker_socket(&self) -> Option<PathBuf> {
@@ -356,6 +367,9 @@ impl Executor for EngineExecutor {
     }
 
     async fn start(&self, assigned: &AssignedTask, container: &str) -> Result<Container, Failure> {
+        if assigned.needs_lease() {
+            self.0.volumes.acquire_lease(&assigned.task.id).await?;
+        }
         let (assigned, id) = (assigned.clone(), container.to_owned());
         let start = move |inner: &Inner| {
             // They are gone after a reboot.
@@ -440,6 +454,7 @@ impl Executor for EngineExecutor {
                 inner.tasks().remove(&container);
                 inner.stopping().remove(&container);
             }
+            inner.volumes.drop_lease(&task)?;
             inner.files.remove(&task)?;
             inner.networks.release(&inner.engine, &task)
         };
@@ -568,21 +583,5 @@ impl Executor for EngineExecutor {
         self.with_programmer("taking away the network", forget)
             .await?;
         self.0.tunnel.forget()
-    }
-}
-
-/// Maps "not found" to `None`.
-fn absent<T>(result: engine::Result<T>) -> Result<Option<T>, Failure> {
-    match result {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        other => Ok(Some(other?)),
-    }
-}
-
-/// A process that has ended meanwhile needs nothing more.
-fn ended_is_fine(result: engine::Result<()>) -> Result<(), Failure> {
-    match result {
-        Err(error) if matches!(error.kind(), ErrorKind::Conflict | ErrorKind::NotFound) => Ok(()),
-        other => Ok(other?),
     }
 }

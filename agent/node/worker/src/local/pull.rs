@@ -21,7 +21,7 @@ const AT_ONCE: usize = 3;
 
 /// The pulls of this node.
 #[derive(Debug)]
-pub(super) struct Pulls {
+pub(crate) struct Pulls {
     engine: Arc<Engine>,
     distribution: Arc<Distribution>,
     turns: Semaphore,
@@ -59,7 +59,7 @@ impl Pulls {
     }
 
     /// Ensures that a container's image is here.
-    pub(super) async fn pull(
+    pub(crate) async fn pull(
         &self,
         container: &ContainerSpec,
         policy: PullPolicy,

@@ -1,0 +1,158 @@
+//! Replicates a group of volumes: takes a snapshot, sends it to each peer, and waits.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU64;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::ErrorKind;
+use engine::copies::{Capture, Sender, Taken};
+use futures_util::future::join_all;
+use model::volume::ReplicationOrder;
+use tokio::time::{Instant, timeout};
+
+use super::state::{Volumes, local};
+use super::transfer::Outgoing;
+use crate::failure::Failure;
+
+/// The longest wait after a transfer that has failed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Whatever the interval, containers run at least this many times as long as they are frozen.
+const REST_FACTOR: u32 = 4;
+
+/// What one round leaves to the next, so that only changes are copied.
+#[derive(Default)]
+struct Memory {
+    capture: Option<Capture>,
+    /// By node ID.
+    senders: BTreeMap<String, Sender>,
+}
+
+impl Drop for Memory {
+    fn drop(&mut self) {
+        // Deleting its files may take long.
+        let capture = self.capture.take();
+        std::thread::spawn(move || drop(capture));
+    }
+}
+
+impl Volumes {
+    pub(super) async fn replicate(self: Arc<Self>, volumes: Vec<model::Volume>) {
+        let (mut changes, mut memory) = (self.orders.subscribe(), Memory::default());
+        loop {
+            let orders = self.current_orders();
+            let order = orders.replications.iter().find(|it| it.volumes == volumes);
+            let wait = match order.filter(|it| !it.peers.is_empty()) {
+                Some(order) => self.round(order, &mut memory).await,
+                None => {
+                    self.set_error(&volumes, "");
+                    Duration::MAX
+                }
+            };
+            let changed = changes.wait_for(|now| {
+                now.iter()
+                    .flat_map(|it| &it.replications)
+                    .find(|it| it.volumes == volumes)
+                    != order
+            });
+            // A new peer or policy ends the wait.
+            let _ = timeout(wait, changed).await.map(drop);
+        }
+    }
+
+    /// Returns how long to wait until the next one.
+    async fn round(self: &Arc<Self>, order: &ReplicationOrder, memory: &mut Memory) -> Duration {
+        let (began, every) = (Instant::now(), Duration::from_millis(order.policy.every_ms));
+        let taken = match self.snapshot(order, memory).await {
+            Ok(taken) => taken,
+            Err(failure) => {
+                self.set_error(&order.volumes, &failure.to_string());
+                return every.min(RETRY_INTERVAL).max(began.elapsed() * REST_FACTOR);
+            }
+        };
+        let failures = self.send_to_peers(order, taken, memory).await;
+        self.set_error(
+            &order.volumes,
+            &Vec::from_iter(failures.iter().map(Failure::to_string)).join("; "),
+        );
+        let wait = every.saturating_sub(began.elapsed());
+        if failures.is_empty() {
+            wait
+        } else {
+            wait.min(RETRY_INTERVAL)
+        }
+        .max(taken.paused * REST_FACTOR)
+    }
+
+    async fn snapshot(
+        &self,
+        order: &ReplicationOrder,
+        memory: &mut Memory,
+    ) -> Result<Taken, Failure> {
+        let (known, volumes) = (
+            memory.capture.take(),
+            order.volumes.iter().map(local).collect(),
+        );
+        let take = move |engine: &_| {
+            let mut capture = known.map_or_else(|| Capture::new(engine, volumes), Ok)?;
+            match capture.take(engine, None) {
+                // The disk has failed or is full, so the copies are deleted.
+                Err(error) if error.kind() == ErrorKind::Environment => Err(error),
+                taken => Ok((capture, taken)),
+            }
+        };
+        let (capture, taken) = self.blocking(take).await?;
+        memory.capture = Some(capture);
+        Ok(taken?)
+    }
+
+    async fn send_to_peers(
+        self: &Arc<Self>,
+        order: &ReplicationOrder,
+        taken: Taken,
+        memory: &mut Memory,
+    ) -> Vec<Failure> {
+        let Some(capture) = memory.capture.take().map(Arc::new) else {
+            return Vec::new();
+        };
+        let mut known = std::mem::take(&mut memory.senders);
+        let transfers = order.peers.iter().map(|peer| {
+            let (capture, mut sender) = (
+                capture.clone(),
+                known.remove(&peer.node_id).unwrap_or_default(),
+            );
+            let to = Outgoing {
+                peer,
+                operation: "",
+                volumes: &order.volumes,
+                bandwidth: NonZeroU64::new(order.policy.bandwidth),
+            };
+            async move {
+                self.send(&to, move |engine, wire| {
+                    sender
+                        .replicate(engine, &capture, taken, wire)
+                        .map(|()| sender)
+                })
+                .await
+            }
+        });
+        let mut failures = Vec::new();
+        for (sent, peer) in join_all(Vec::from_iter(transfers))
+            .await
+            .into_iter()
+            .zip(&order.peers)
+        {
+            match sent {
+                Ok(sender) => drop(memory.senders.insert(peer.node_id.clone(), sender)),
+                Err(failure) => failures.push(failure),
+            }
+        }
+        memory.capture = Arc::into_inner(capture);
+        if failures.iter().any(|it| matches!(it, Failure::Engine(_))) {
+            // The snapshot itself could not be read.
+            *memory = Memory::default();
+        }
+        failures
+    }
+}

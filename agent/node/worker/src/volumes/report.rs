@@ -1,0 +1,129 @@
+//! Tells the leader which volumes and copies this node has.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use api::v1::VolumeReport;
+use engine::Engine;
+use engine::copies::{Origin, Place, StoredCopy};
+use model::volume::{Holding, Replica, VolumeSnapshot};
+use tokio::time::{sleep, timeout};
+use tonic::Status;
+
+use super::state::{News, Volumes};
+use crate::distribution::lock;
+
+/// How often the disk is looked at, for what people have done on this host.
+const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A report is repeated after this time, in case an older one has overtaken it.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A volume is measured at most this often, and for at most a hundredth of the time.
+const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
+
+impl Volumes {
+    pub(super) async fn keep_reporting(&self) {
+        let (mut link, mut sent) = (self.link.subscribe(), None);
+        loop {
+            if let Ok(Err(status)) = timeout(CALL_TIMEOUT, self.report(&mut sent)).await {
+                tracing::debug!(error = status.message(), "can't report volumes");
+            }
+            tokio::select! {
+                () = self.changed.notified() => {}
+                _ = link.changed() => sent = None,
+                () = sleep(LOOK_INTERVAL) => {}
+            }
+        }
+    }
+
+    async fn report(&self, sent: &mut Option<(VolumeReport, Instant)>) -> Result<(), Status> {
+        // The steps come first, so that the disk shows all that they claim.
+        let news = lock(&self.news).clone();
+        let copies = self.blocking(Engine::volume_copies).await;
+        let report = describe(
+            copies.map_err(|failure| Status::internal(failure.to_string()))?,
+            news,
+        );
+        sent.take_if(|(known, at)| *known != report || at.elapsed() > REPEAT_INTERVAL);
+        if sent.is_none() {
+            self.link()?.leader.report(report.clone()).await?;
+            *sent = Some((report, Instant::now()));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn keep_measuring(&self) {
+        loop {
+            let began = Instant::now();
+            let measure = |engine: &Engine| {
+                let live = engine
+                    .volume_copies()?
+                    .into_iter()
+                    .filter(|it| it.place == Place::Live && is_named(it));
+                Ok(live
+                    .map(|it| (it.volume.id(), engine::size_of_tree(&it.volume.path)))
+                    .collect())
+            };
+            if let Ok(sizes) = self.blocking(measure).await {
+                lock(&self.news).sizes = sizes;
+            }
+            sleep(MEASURE_INTERVAL.max(began.elapsed() * 100)).await;
+        }
+    }
+}
+
+fn is_named(copy: &StoredCopy) -> bool {
+    copy.volume.anonymous_of.is_none() && !matches!(copy.place, Place::Staged(_))
+}
+
+fn describe(copies: Vec<StoredCopy>, mut news: News) -> VolumeReport {
+    let mut volumes = BTreeMap::new();
+    for StoredCopy {
+        volume,
+        place,
+        info,
+    } in copies.into_iter().filter(is_named)
+    {
+        let described = volumes
+            .entry(volume.id())
+            .or_insert_with_key(|id| model::Volume {
+                id: id.clone(),
+                name: volume.name,
+                created_ns: volume.created.as_nanosecond() as i64,
+                labels: volume.labels,
+                has_options: !volume.options.is_empty(),
+                holdings: vec![Holding {
+                    error: news.errors.remove(id).unwrap_or_default(),
+                    ..Holding::default()
+                }],
+                ..model::Volume::default()
+            });
+        let (holding, taken_ms) = (&mut described.holdings[0], info.taken_ms);
+        match place {
+            Place::Live => {
+                (holding.live, holding.bytes) =
+                    (true, news.sizes.remove(&described.id).unwrap_or(0))
+            }
+            Place::Replica => {
+                holding.replica = Some(Replica {
+                    taken_ms,
+                    damaged: info.damaged,
+                    replicated: info.origin == Origin::Replicated,
+                })
+            }
+            Place::Snapshot(name) => holding.snapshots.push(VolumeSnapshot {
+                name,
+                taken_ms,
+                group: info.group,
+                diverged: info.origin == Origin::Diverged,
+            }),
+            Place::Staged(_) => {}
+        }
+    }
+    VolumeReport {
+        volumes: volumes.into_values().collect(),
+        steps: news.steps.into_values().collect(),
+    }
+}

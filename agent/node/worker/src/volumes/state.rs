@@ -1,0 +1,120 @@
+//! The state that the jobs share.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex};
+
+use api::v1::volumes_client::VolumesClient;
+use engine::Engine;
+use engine::copies::Sender;
+use model::{StepReport, VolumeOrders};
+use tokio::sync::{Notify, watch};
+use tonic::Status;
+use tonic::transport::Channel;
+
+use crate::distribution::{Dial, lock};
+use crate::failure::Failure;
+use crate::local::pull::Pulls;
+
+/// Carries out the managers' orders for this node's volumes, and holds the leases of its tasks.
+pub struct Volumes {
+    pub(super) engine: Arc<Engine>,
+    pub(super) pulls: Arc<Pulls>,
+    /// That of the latest session.
+    pub(super) link: watch::Sender<Option<Link>>,
+    /// `None` until the first ones have arrived.
+    pub(super) orders: watch::Sender<Option<Arc<VolumeOrders>>>,
+    pub(super) news: Mutex<News>,
+    /// Notified when there is something to report at once.
+    pub(super) changed: Notify,
+    /// By the ID of a move: what its target has.
+    pub(super) senders: Mutex<BTreeMap<String, Sender>>,
+}
+
+/// The connections to the leader and to other nodes.
+#[derive(Clone)]
+pub(super) struct Link {
+    pub(super) leader: VolumesClient<Channel>,
+    pub(super) dial: Dial,
+}
+
+/// What a report has besides the content of the disk.
+#[derive(Clone, Default)]
+pub(super) struct News {
+    /// By the ID of the operation.
+    pub(super) steps: BTreeMap<String, StepReport>,
+    /// By the ID of the volume.
+    pub(super) errors: BTreeMap<String, String>,
+    /// Likewise, in bytes.
+    pub(super) sizes: BTreeMap<String, u64>,
+}
+
+impl Volumes {
+    pub(crate) fn new(engine: Arc<Engine>, pulls: Arc<Pulls>) -> Self {
+        Volumes {
+            engine,
+            pulls,
+            link: watch::Sender::new(None),
+            orders: watch::Sender::new(None),
+            news: Mutex::default(),
+            changed: Notify::new(),
+            senders: Mutex::default(),
+        }
+    }
+
+    /// Uses the channel of a new session from now on.
+    pub fn connect(&self, managers: Channel, dial: Dial) {
+        self.link.send_replace(Some(Link {
+            leader: VolumesClient::new(managers),
+            dial,
+        }));
+    }
+
+    pub(super) fn link(&self) -> Result<Link, Status> {
+        let link = self.link.borrow().clone();
+        link.ok_or_else(|| Status::unavailable("this node has not reached a manager yet"))
+    }
+
+    pub(super) fn current_orders(&self) -> Arc<VolumeOrders> {
+        self.orders.borrow().clone().unwrap_or_default()
+    }
+
+    /// Reports how work on some volumes has gone; `error` is empty after a success.
+    pub(super) fn set_error(&self, volumes: &[model::Volume], error: &str) {
+        for volume in volumes {
+            let before = lock(&self.news)
+                .errors
+                .insert(volume.id.clone(), error.to_owned());
+            if !error.is_empty() && before.as_deref() != Some(error) {
+                tracing::warn!(
+                    volume = volume.name,
+                    error,
+                    "work on a volume has failed, and is tried again"
+                );
+            }
+        }
+        self.changed.notify_one();
+    }
+
+    /// Works on the disk, in a thread that goes on if the future is dropped.
+    pub(super) async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Engine) -> engine::Result<T> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let engine = self.engine.clone();
+        let done = tokio::task::spawn_blocking(move || work(&engine)).await;
+        Ok(done.map_err(|_| Failure::Interrupted("work on a volume"))??)
+    }
+}
+
+impl fmt::Debug for Volumes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Volumes").finish_non_exhaustive()
+    }
+}
+
+/// A volume of the cluster, as the engine knows it.
+pub(super) fn local(volume: &model::Volume) -> engine::Volume {
+    let created = jiff::Timestamp::from_nanosecond(volume.created_ns.into()).unwrap_or_default();
+    engine::Volume::new(volume.name.clone(), created, volume.labels.clone())
+}

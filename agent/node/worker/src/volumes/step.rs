@@ -1,0 +1,226 @@
+//! This node's part in one phase of an operation.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::Engine;
+use engine::copies::{Place, RestoreSource, Sender, Taken};
+use model::OperationKind::{
+    Backup, ListBackups, Move, Promote, Remove, RemoveSnapshot, Restore, Snapshot,
+};
+use model::volume::{BackupAccess, StepOrder};
+use model::{OperationPhase, StepReport};
+use spec::backup::Destination;
+use tokio::time::{Instant, sleep};
+
+use super::state::{Volumes, local};
+use super::transfer::Outgoing;
+use crate::distribution::lock;
+use crate::failure::Failure;
+
+/// How often a move tries to reach its target while the tasks still run.
+const ATTEMPTS: u32 = 6;
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+
+/// After a pass this short, another one would not shorten the downtime.
+const SHORT_PASS: Duration = Duration::from_millis(200);
+
+/// The most backups that a report lists.
+const MAX_BACKUPS: usize = 5000;
+
+impl Volumes {
+    pub(super) async fn step(self: Arc<Self>, order: StepOrder) {
+        let (operation, phase) = (order.operation.clone(), order.phase);
+        let report = |report| {
+            let report = StepReport {
+                operation: operation.clone(),
+                phase,
+                ..report
+            };
+            lock(&self.news).steps.insert(operation.clone(), report);
+        };
+        report(StepReport::default());
+        let result = match order.phase() {
+            OperationPhase::Copy => self.copy(&order).await.map(|()| StepReport::default()),
+            OperationPhase::Finish => self.finish(&order).await.map(at),
+            _ => self.work_here(order.clone()).await,
+        };
+        let result = result.unwrap_or_else(|failure| StepReport {
+            error: failure.to_string(),
+            ..StepReport::default()
+        });
+        let (volume, kind) = (&order.request.volume, order.request.kind());
+        tracing::info!(volume, ?kind, phase = ?order.phase(), error = result.error, "a step of an operation has ended");
+        report(StepReport {
+            done: true,
+            ..result
+        });
+        self.changed.notify_one();
+    }
+
+    /// Sends the volumes again and again, for as long as that gets faster.
+    async fn copy(self: &Arc<Self>, order: &StepOrder) -> Result<(), Failure> {
+        let (mut attempts, mut before) = (0, Duration::MAX);
+        loop {
+            let (began, (mut sender, volumes)) = (Instant::now(), self.sender(order));
+            let sent = self
+                .send(&outgoing(order), move |engine, wire| {
+                    sender.send_ahead(engine, &volumes, wire).map(|()| sender)
+                })
+                .await;
+            if matches!(sent, Err(Failure::Unreachable(..))) && attempts < ATTEMPTS {
+                attempts += 1;
+                sleep(RETRY_INTERVAL).await;
+                continue;
+            }
+            lock(&self.senders).insert(order.operation.clone(), sent?);
+            let took = began.elapsed();
+            if took < SHORT_PASS || took > before / 5 * 4 {
+                return Ok(());
+            }
+            before = took;
+        }
+    }
+
+    async fn finish(self: &Arc<Self>, order: &StepOrder) -> Result<i64, Failure> {
+        let (mut sender, volumes) = self.sender(order);
+        self.send(&outgoing(order), move |engine, wire| {
+            sender.hand_over(engine, &volumes, wire)
+        })
+        .await
+    }
+
+    fn sender(&self, order: &StepOrder) -> (Sender, Vec<engine::Volume>) {
+        let sender = lock(&self.senders)
+            .remove(&order.operation)
+            .unwrap_or_default();
+        (sender, order.volumes.iter().map(local).collect())
+    }
+
+    async fn work_here(&self, order: StepOrder) -> Result<StepReport, Failure> {
+        for container in &order.containers {
+            self.pulls
+                .pull(
+                    container,
+                    container.pull_policy().map_err(engine::Error::from)?,
+                )
+                .await?;
+        }
+        self.blocking(move |engine| on_disk(engine, &order)).await
+    }
+}
+
+fn outgoing(order: &StepOrder) -> Outgoing<'_> {
+    Outgoing {
+        peer: &order.target,
+        operation: &order.operation,
+        volumes: &order.volumes,
+        bandwidth: None,
+    }
+}
+
+fn at(taken_ms: i64) -> StepReport {
+    StepReport {
+        taken_ms,
+        ..StepReport::default()
+    }
+}
+
+fn frozen(taken: Taken) -> StepReport {
+    StepReport {
+        paused_ms: taken.paused.as_millis() as u64,
+        ..at(taken.at_ms)
+    }
+}
+
+fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
+    let (request, volumes) = (
+        &order.request,
+        Vec::from_iter(order.volumes.iter().map(local)),
+    );
+    let (staged, snapshot) = (
+        Place::Staged(order.operation.clone()),
+        Place::Snapshot(request.snapshot.clone()),
+    );
+    let for_each = |work: &dyn Fn(&engine::Volume) -> engine::Result<()>| {
+        volumes.iter().try_for_each(work).map(|()| at(0))
+    };
+    match request.kind() {
+        kind if order.phase() == OperationPhase::Activate => {
+            let from = if kind == Promote {
+                Place::Replica
+            } else {
+                staged
+            };
+            engine
+                .activate_volumes(&volumes, &from, order.taken_ms, &order.operation)
+                .map(|()| at(0))
+        }
+        Move => for_each(&|it| engine.expect_volume(it, &staged)),
+        Promote => engine.verify_replicas(&volumes).map(at),
+        Restore if request.snapshot.is_empty() => {
+            let sources = destinations(order)?
+                .into_iter()
+                .map(|(it, from)| (it, RestoreSource::Backup(from, request.at_ms)));
+            engine
+                .stage_volumes(&Vec::from_iter(sources), &staged)
+                .map(at)
+        }
+        Restore => {
+            let sources = volumes.iter().map(|it| {
+                (
+                    it.clone(),
+                    RestoreSource::Snapshot(it.clone(), request.snapshot.clone()),
+                )
+            });
+            engine
+                .stage_volumes(&Vec::from_iter(sources), &staged)
+                .map(at)
+        }
+        Snapshot => {
+            let limit =
+                Some(Duration::from_millis(request.max_pause_ms)).filter(|it| !it.is_zero());
+            engine
+                .snapshot_volumes(volumes, &request.snapshot, limit)
+                .map(frozen)
+        }
+        RemoveSnapshot => for_each(&|it| engine.remove_volume_copy(it, &snapshot)),
+        Remove => for_each(&|it| {
+            [Place::Live, Place::Replica]
+                .iter()
+                .try_for_each(|place| engine.remove_volume_copy(it, place))
+        }),
+        Backup => {
+            let (taken, backups) = engine.back_up(&destinations(order)?)?;
+            Ok(StepReport {
+                backups: backups.into_iter().map(Into::into).collect(),
+                ..frozen(taken)
+            })
+        }
+        ListBackups => {
+            let mut report = at(0);
+            for (volume, destination) in destinations(order)? {
+                let newest = engine
+                    .backups(&volume.name, &destination)?
+                    .into_iter()
+                    .rev()
+                    .take(MAX_BACKUPS);
+                report.backups.extend(newest.rev().map(Into::into));
+            }
+            Ok(report)
+        }
+    }
+}
+
+fn destinations(order: &StepOrder) -> engine::Result<Vec<(engine::Volume, Destination)>> {
+    if order.backups.len() != order.volumes.len() {
+        return Err(engine::Error::Invalid(
+            "the settings of its backups have been removed".to_owned(),
+        ));
+    }
+    let destinations = order
+        .backups
+        .iter()
+        .map(|BackupAccess { policy, secret }| policy.destination(secret));
+    Ok(order.volumes.iter().map(local).zip(destinations).collect())
+}
