@@ -214,6 +214,8 @@ pub struct Volume {
     pub external: bool,
     /// Its labels and options.
     pub spec: VolumeSpec,
+    /// Its backups. Their secret is among those of the project.
+    pub backup: Option<model::volume::BackupPolicy>,
 }
 
 /// `build` of a service.

@@ -7,6 +7,7 @@ use std::os::unix::fs::{PermissionsExt, fchown};
 use std::path::Path;
 
 use compose::{Project, Service};
+use engine::copies::BackupSchedule;
 use engine::{ErrorKind, MountKind, NetworkSpec};
 use spec::volume::VolumeSpec;
 use sys::files::{Draft, Durable};
@@ -43,6 +44,7 @@ impl Runner<'_> {
                 let mut mounts = tasks().flat_map(|task| &task.container.mounts);
                 if mounts.any(|mount| mount.source == volume.name) {
                     self.ensure_volume(volume)?;
+                    self.schedule_backups(project, volume)?;
                 }
             }
         }
@@ -115,6 +117,7 @@ impl Runner<'_> {
             name,
             external,
             spec,
+            backup: _,
         } = volume;
         match self.engine.volume(name) {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
@@ -132,6 +135,30 @@ impl Runner<'_> {
         self.engine.create_volume(Some(name), &spec)?;
         self.tell("Volume", name, "Created");
         Ok(())
+    }
+
+    /// The schedule of a volume that another project has made is never removed.
+    fn schedule_backups(&self, project: &Project, volume: &compose::Volume) -> Result<()> {
+        let schedule = volume.backup.as_ref().and_then(|policy| {
+            let secret = project.secrets.iter().find(|it| it.name == policy.secret)?;
+            Some(BackupSchedule {
+                destination: policy.destination(secret),
+                cron: policy.schedule.clone(),
+            })
+        });
+        let stored = self.engine.volume(&volume.name)?;
+        if schedule.is_none() {
+            if !self.owns(&stored.labels)
+                || matches!(self.engine.scheduled_backups(&stored), Ok(None))
+            {
+                return Ok(());
+            }
+            self.warn(&format!(
+                "volume {} has no `x-backup` any more, so its backups end",
+                volume.name
+            ));
+        }
+        Ok(self.engine.schedule_backups(&stored, schedule)?)
     }
 
     fn labelled(&self, given: &Labels, label: &str, key: &str) -> Labels {

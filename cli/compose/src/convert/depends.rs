@@ -6,8 +6,8 @@ use model::{Dependency, DependencyCondition, RestartCondition};
 use spec::suggest::did_you_mean;
 
 use super::health;
+use super::names::full;
 use super::service::Service;
-use super::tables::full;
 use crate::error::{Fault, Result};
 use crate::host;
 use crate::location::{Notes, Path, TextRange};

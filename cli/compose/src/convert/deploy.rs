@@ -130,11 +130,13 @@ fn config(view: &View<'_>, actions: &[(&str, FailureAction)]) -> Result<UpdateCo
 
 pub(super) fn placement<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<Placement> {
     let wide = fields.maybe("x-rebalance", View::boolean)?;
+    let at_most_one = super::extensions::at_most_one(fields, deploy)?;
     let stateless = super::extensions::stateless(fields, deploy)?;
     let Some(view) = deploy.get("placement") else {
         return Ok(Placement {
             rebalance: wide.unwrap_or(false),
             stateless,
+            at_most_one,
             ..Placement::default()
         });
     };
@@ -149,6 +151,7 @@ pub(super) fn placement<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<
             .or(wide)
             .unwrap_or(false),
         stateless,
+        at_most_one,
     };
     fields.finish()?;
     Ok(placement)

@@ -150,6 +150,10 @@ pub(super) fn stateless<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<
     flag(fields, deploy, "x-stateless")
 }
 
+pub(super) fn at_most_one<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<bool> {
+    flag(fields, deploy, "x-at-most-one")
+}
+
 fn flag<'a>(fields: &Fields<'a>, deploy: &Fields<'a>, key: &'static str) -> Result<bool> {
     either(fields, deploy, key).map_or(Ok(false), |view| view.boolean())
 }

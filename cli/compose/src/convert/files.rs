@@ -12,7 +12,7 @@ use model::{ConfigSpec, FileReference, SecretSpec, StackSpec};
 use sha2::{Digest, Sha256};
 use spec::suggest::did_you_mean;
 
-use super::tables::full;
+use super::names::full;
 use crate::environment::unreadable_file;
 use crate::error::Result;
 use crate::host::{BuildSecret, Project};
@@ -178,7 +178,12 @@ impl<'a> Files<'a> {
         Ok(definition)
     }
 
-    fn full_name(&mut self, view: &View<'_>, short: &str) -> Result<String> {
+    /// The content of an object that is used, by its full name; `None` for an external one.
+    pub(super) fn content(&self, name: &str) -> Option<&[u8]> {
+        self.made.get(name).map(|file| &*file.data)
+    }
+
+    pub(super) fn full_name(&mut self, view: &View<'_>, short: &str) -> Result<String> {
         let noun = self.kind.noun();
         let largest = if view.on_host() {
             usize::MAX

@@ -131,6 +131,7 @@ fn warn_of_cluster_keys(fields: &Fields<'_>, deploy: &Fields<'_>) {
         ("x-rebalance", IGNORED),
         ("x-schedule", SCHEDULE),
         ("x-stateless", IGNORED),
+        ("x-at-most-one", IGNORED),
     ];
     fields.unsupported(&extensions);
     deploy.unsupported(&extensions);

@@ -12,8 +12,10 @@ mod hooks;
 mod host;
 mod links;
 mod mounts;
+mod names;
 mod networks;
 mod ports;
+mod protection;
 mod resources;
 mod restart;
 mod service;
@@ -102,11 +104,12 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
     let configs = fields.get("configs");
     fields.unsupported(&[("models", "models are not supported")]);
     fields.finish()?;
+    let mut secrets = Files::read(Kind::Secret, secrets, stack)?;
     let mut tables = Tables {
         stack,
         networks: Networks::read(networks, stack)?,
-        volumes: Volumes::read(volumes, stack)?,
-        secrets: Files::read(Kind::Secret, secrets, stack)?,
+        volumes: Volumes::read(volumes, stack, &mut secrets)?,
+        secrets,
         configs: Files::read(Kind::Config, configs, stack)?,
     };
     let entries = match &services {
@@ -131,6 +134,16 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
         made.push(service);
     }
     links::connect(&mut made)?;
+    if !notes.on_host {
+        protection::require_leases(made.iter_mut().map(|it| &mut it.spec).collect());
+    }
+    tables.volumes.warn_of_unused_policies(
+        &made
+            .iter()
+            .flat_map(|it| &it.spec.volumes)
+            .collect::<Vec<_>>(),
+        notes,
+    );
     Ok((depends::connect(stack, made, notes)?, tables))
 }
 

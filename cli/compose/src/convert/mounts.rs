@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use model::{MountKind, MountSpec, StackSpec};
+use model::{MountKind, MountSpec, StackSpec, VolumePolicy};
 use spec::suggest::did_you_mean;
 use spec::volume::{VolumeOptions, VolumeSpec};
 
-use super::tables::full;
+use super::files::Files;
+use super::names::full;
+use super::protection;
 use crate::error::{Fault, Result};
 use crate::host;
+use crate::location::Notes;
 use crate::view::{ValueLocation, View};
 
 pub(super) struct Volumes(BTreeMap<String, Volume>);
@@ -21,12 +24,18 @@ struct Volume {
     labels: BTreeMap<String, String>,
     /// What to mount as the volume; empty for a local directory.
     options: BTreeMap<String, String>,
+    /// Its replication and backups, without its name.
+    policy: Option<(ValueLocation, VolumePolicy)>,
     /// Why no service can have it.
     refused: Option<(ValueLocation, String)>,
 }
 
 impl Volumes {
-    pub(super) fn read(section: Option<View<'_>>, stack: &str) -> Result<Volumes> {
+    pub(super) fn read(
+        section: Option<View<'_>>,
+        stack: &str,
+        secrets: &mut Files<'_>,
+    ) -> Result<Volumes> {
         let mut volumes = BTreeMap::new();
         let entries = match &section {
             Some(section) => section.entries()?,
@@ -39,9 +48,10 @@ impl Volumes {
                     external: false,
                     labels: StackSpec::labels(stack),
                     options: BTreeMap::new(),
+                    policy: None,
                     refused: None,
                 },
-                false => volume(&key.text, &view, stack)?,
+                false => volume(&key.text, &view, stack, secrets)?,
             };
             volumes.insert(key.text.clone(), volume);
         }
@@ -54,6 +64,7 @@ impl Volumes {
             Some(host::Volume {
                 key,
                 name: volume.name,
+                backup: volume.policy.and_then(|(_, policy)| policy.backup),
                 external: volume.external,
                 spec: VolumeSpec {
                     labels: volume.labels,
@@ -63,6 +74,36 @@ impl Volumes {
         };
         let usable = self.0.into_iter().filter(|(_, one)| one.refused.is_none());
         usable.filter_map(volume).collect()
+    }
+
+    /// The policies of the volumes among these mounts.
+    pub(super) fn policies(&self, mounts: &[MountSpec]) -> Vec<VolumePolicy> {
+        let mounted = self
+            .0
+            .values()
+            .filter(|it| mounts.iter().any(|mount| mount.source == it.name));
+        mounted
+            .filter_map(|it| {
+                Some(VolumePolicy {
+                    source: it.name.clone(),
+                    ..it.policy.clone()?.1
+                })
+            })
+            .collect()
+    }
+
+    pub(super) fn warn_of_unused_policies(&self, used: &[&VolumePolicy], notes: &Notes) {
+        let unused = self
+            .0
+            .values()
+            .filter(|it| !notes.only_outline && used.iter().all(|used| used.source != it.name));
+        for (location, _) in unused.flat_map(|it| &it.policy) {
+            notes.warn(
+                location.at,
+                &location.path,
+                "no service mounts it, so it is neither replicated nor backed up",
+            );
+        }
     }
 
     pub(super) fn mounts(&self, view: &View<'_>) -> Result<Vec<MountSpec>> {
@@ -149,13 +190,14 @@ impl Volumes {
     }
 }
 
-fn volume(short: &str, view: &View<'_>, stack: &str) -> Result<Volume> {
+fn volume(short: &str, view: &View<'_>, stack: &str, secrets: &mut Files<'_>) -> Result<Volume> {
     let fields = view.fields()?;
     let external = fields.or_default("external", View::boolean)?;
     let name = fields.maybe("name", View::string)?;
     let mut labels = fields.or_default("labels", View::pairs)?;
     let driver = fields.get("driver");
     let options = fields.get("driver_opts");
+    let policy = protection::policy(&fields, secrets)?.map(|policy| (view.location(), policy));
     fields.finish()?;
     if external {
         return Ok(Volume {
@@ -163,6 +205,7 @@ fn volume(short: &str, view: &View<'_>, stack: &str) -> Result<Volume> {
             external,
             labels: BTreeMap::new(),
             options: BTreeMap::new(),
+            policy,
             refused: None,
         });
     }
@@ -187,6 +230,7 @@ fn volume(short: &str, view: &View<'_>, stack: &str) -> Result<Volume> {
         name: name.unwrap_or_else(|| full(stack, short)),
         external,
         labels,
+        policy,
         options,
         refused,
     })

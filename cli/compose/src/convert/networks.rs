@@ -9,7 +9,8 @@ use model::{NetworkAttachment, NetworkSpec, StackSpec};
 use spec::network::MacAddress;
 use spec::suggest::did_you_mean;
 
-use super::tables::{Tables, full};
+use super::names::full;
+use super::tables::Tables;
 use crate::error::Result;
 use crate::host::{self, Owner};
 use crate::resolve::DEFAULT_NETWORK;

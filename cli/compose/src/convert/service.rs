@@ -6,7 +6,8 @@ use model::{Placement, Platform, ServiceSpec, StackSpec, TaskSpec};
 
 use super::depends::{self, ServiceDependency};
 use super::links::{self, ServiceNames};
-use super::tables::{Tables, full};
+use super::names::full;
+use super::tables::Tables;
 use super::{
     container, deploy, extensions, host, networks, ports, resources, restart, unsupported,
 };
@@ -65,6 +66,10 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     };
     let endpoint = deploy::endpoint(&deploy, ports, addresses, &fields)?;
     let mut container = container::container(&fields, tables)?;
+    fields.maybe("x-snapshot", |view| {
+        super::protection::snapshot(view, &mut container)
+    })?;
+    let volumes = tables.volumes.policies(&container.mounts);
     let gate = extensions::gate(&fields, &deploy, &mode)?;
     let autoscale = extensions::autoscale(&fields, &deploy, &mode)?;
     let schedule = extensions::schedule(&fields, &deploy, &mode)?;
@@ -116,6 +121,7 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
         autoscale,
         schedule,
         canary,
+        volumes,
     };
     if view.on_host() {
         host::adapt(

@@ -12,8 +12,3 @@ pub(super) struct Tables<'a> {
     pub(super) secrets: Files<'a>,
     pub(super) configs: Files<'a>,
 }
-
-/// The name of an object in the cluster: `<stack>_<name>`.
-pub(super) fn full(stack: &str, name: &str) -> String {
-    format!("{stack}_{name}")
-}

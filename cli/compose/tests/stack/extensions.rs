@@ -114,3 +114,47 @@ fn how_tasks_come_and_go() {
         ],
     );
 }
+
+#[test]
+fn a_failover_gives_leases_to_all_writers_that_move_with_the_volume() {
+    let (stack, _) = deploy(
+        "services:
+  a: {image: x, volumes: ['logs:/l']}
+  b: {image: x, volumes: ['data:/d', 'logs:/l']}
+  c: {image: x, volumes: ['data:/d:ro']}
+  d: {image: x, volumes: ['cache:/c']}
+volumes: {data: {x-replicate: {failover: {max-age: 5m}}}, logs: , cache: {x-replicate: {}}}",
+    );
+    let leases = stack
+        .services
+        .iter()
+        .map(|it| it.task.placement.at_most_one);
+    assert_eq!(Vec::from_iter(leases), [true, true, false, false]);
+}
+
+#[test]
+fn protection_that_would_not_work_is_refused() {
+    for (volume, expected) in [
+        ("x-backup: ", "`x-backup` is empty"),
+        ("x-replicate: {failover: {}}", "must have `max-age`"),
+        ("x-replicate: {every: 0s}", "longer than 0"),
+        ("x-replicate: {copys: 2}", "copies"),
+        (
+            "x-replicate: {}, driver_opts: {type: tmpfs}",
+            "stored elsewhere",
+        ),
+        ("x-backup: {to: /b, secret: key}", "must have `schedule`"),
+        (
+            "x-backup: {to: /b, schedule: '@daily', secret: key}",
+            "RESTIC_PASSWORD",
+        ),
+    ] {
+        let text = format!(
+            "services: {{a: {{image: x, volumes: ['v:/v']}}}}
+volumes: {{v: {{{volume}}}}}
+secrets: {{key: {{content: word}}}}"
+        );
+        let error = load(&request(&text)).expect_err(volume);
+        assert!(error.message().contains(expected), "{error}");
+    }
+}

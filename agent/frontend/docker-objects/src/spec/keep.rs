@@ -17,7 +17,7 @@ pub(super) fn unchanged(requested: &mut ServiceSpec, seen: &ServiceSpec, current
         }};
     }
     keep! { ServiceSpec;
-        value: labels, mode, depends_on;
+        value: labels, mode, depends_on, volumes;
         as_sent: name, task, endpoint, update, rollback, gate, autoscale, schedule, canary;
     }
     keep! { EndpointSpec.endpoint;
@@ -31,7 +31,7 @@ pub(super) fn unchanged(requested: &mut ServiceSpec, seen: &ServiceSpec, current
     }
     keep! { Placement.task.placement;
         items: preferences;
-        as_sent: constraints, max_replicas_per_node, platforms, rebalance, stateless;
+        as_sent: constraints, max_replicas_per_node, platforms, rebalance, stateless, at_most_one;
     }
     keep! { ContainerSpec.task.container;
         value: entrypoint, command, domainname, privileged, oom_score_adj, pull, shm_bytes, devices,

@@ -19,7 +19,7 @@ struct Setting {
     show: fn(&ServiceSpec) -> Option<String>,
 }
 
-const SETTINGS: [Setting; 12] = [
+const SETTINGS: [Setting; 13] = [
     Setting {
         label: "mini.depends-on",
         read: read_dependencies,
@@ -84,6 +84,11 @@ const SETTINGS: [Setting; 12] = [
         label: "mini.stateless",
         read: |spec, text| set(&mut spec.task.placement.stateless, boolean(text)),
         show: |spec| unless_default(spec.task.placement.stateless),
+    },
+    Setting {
+        label: "mini.at-most-one",
+        read: |spec, text| set(&mut spec.task.placement.at_most_one, boolean(text)),
+        show: |spec| unless_default(spec.task.placement.at_most_one),
     },
     Setting {
         label: "mini.http-ports",

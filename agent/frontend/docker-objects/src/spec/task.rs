@@ -194,6 +194,7 @@ fn read_placement(placement: docker::TaskSpecPlacement) -> Result<Placement> {
             .collect(),
         rebalance: false,
         stateless: false,
+        at_most_one: false,
     })
 }
 

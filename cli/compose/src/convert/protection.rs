@@ -1,0 +1,166 @@
+//! How volumes are protected: `x-replicate` and `x-backup` of a volume, `x-snapshot` of a service.
+
+use std::collections::BTreeSet;
+
+use model::volume::{BackupPolicy, ReplicationPolicy, Retention};
+use model::{ContainerSpec, ServiceSpec, VolumePolicy};
+use spec::backup::{Keys, Location};
+use spec::schedule::Schedule;
+use spec::volume::{AFTER_SNAPSHOT_LABEL, BEFORE_SNAPSHOT_LABEL, MAX_PAUSE_LABEL};
+
+use super::files::Files;
+use crate::error::Result;
+use crate::view::{Fields, View};
+
+const DEFAULT_INTERVAL_MS: u64 = 60_000;
+const DEFAULT_BANDWIDTH: u64 = 50 << 20;
+
+/// The policy of a volume, without its name.
+pub(super) fn policy(volume: &Fields<'_>, secrets: &mut Files<'_>) -> Result<Option<VolumePolicy>> {
+    let (replicate, back_up) = (given(volume, "x-replicate")?, given(volume, "x-backup")?);
+    let Some(first) = replicate.as_ref().or(back_up.as_ref()) else {
+        return Ok(None);
+    };
+    if volume.get("driver_opts").is_some() {
+        return Err(
+            first.fault("a volume with `driver_opts` is stored elsewhere, and can't be copied")
+        );
+    }
+    Ok(Some(VolumePolicy {
+        source: String::new(),
+        replication: replicate.as_ref().map(replication).transpose()?,
+        backup: back_up.map(|view| backup(&view, secrets)).transpose()?,
+    }))
+}
+
+/// Refuses an empty value, which would look like protection and be none.
+fn given<'a>(fields: &Fields<'a>, key: &'static str) -> Result<Option<View<'a>>> {
+    match fields.get(key) {
+        None if fields.view.map()?.get(key).is_some() => {
+            Err(fields.view.fault(format!("`{key}` is empty")))
+        }
+        value => Ok(value),
+    }
+}
+
+fn required<'a>(fields: &Fields<'a>, key: &'static str, example: &str) -> Result<View<'a>> {
+    fields.get(key).ok_or_else(|| {
+        fields
+            .view
+            .fault(format!("must have `{key}`, such as {example}"))
+    })
+}
+
+fn positive(view: &View<'_>) -> Result<u64> {
+    Some(view.milliseconds()?)
+        .filter(|ms| *ms > 0)
+        .ok_or_else(|| view.fault("must be longer than 0"))
+}
+
+fn replication(view: &View<'_>) -> Result<ReplicationPolicy> {
+    if view.on_host() {
+        view.warn("is ignored: only a cluster has other nodes for copies");
+    }
+    let max_age = |failover: View<'_>| {
+        let fields = failover.fields()?;
+        let max_age = positive(&required(&fields, "max-age", "5m")?)?;
+        fields.finish().map(|()| max_age)
+    };
+    let fields = view.fields()?;
+    let policy = ReplicationPolicy {
+        copies: fields.maybe("copies", View::number)?.unwrap_or(1),
+        every_ms: fields
+            .maybe("every", positive)?
+            .unwrap_or(DEFAULT_INTERVAL_MS),
+        failover_age_ms: given(&fields, "failover")?.map_or(Ok(0), max_age)?,
+        bandwidth: fields
+            .maybe("bandwidth", View::bytes)?
+            .unwrap_or(DEFAULT_BANDWIDTH),
+    };
+    fields.finish().map(|()| policy)
+}
+
+fn backup(view: &View<'_>, secrets: &mut Files<'_>) -> Result<BackupPolicy> {
+    let fields = view.fields()?;
+    let to = required(&fields, "to", "/mnt/backups");
+    let schedule = required(&fields, "schedule", "\"0 3 * * *\"");
+    let secret = required(
+        &fields,
+        "secret",
+        "the name of a secret with a line RESTIC_PASSWORD=...",
+    );
+    let keep = fields.or_default("keep", retention)?;
+    fields.finish()?;
+    let (to, schedule, secret) = (to?, schedule?, secret?);
+    let location = to.read(Location::parse)?;
+    schedule.read(Schedule::parse)?;
+    let name = secrets.full_name(&secret, secret.text()?)?;
+    if let Some(content) = secrets.content(&name).filter(|_| !view.notes.only_printed) {
+        Keys::parse(&String::from_utf8_lossy(content), &location)
+            .map_err(|why| secret.fault(why))?;
+    }
+    Ok(BackupPolicy {
+        to: to.string()?,
+        schedule: schedule.string()?,
+        secret: name,
+        keep,
+    })
+}
+
+fn retention(view: &View<'_>) -> Result<Retention> {
+    let fields = view.fields()?;
+    let count = |key| fields.or_default(key, View::number);
+    let keep = Retention {
+        last: count("last")?,
+        hourly: count("hourly")?,
+        daily: count("daily")?,
+        weekly: count("weekly")?,
+        monthly: count("monthly")?,
+        yearly: count("yearly")?,
+    };
+    fields.finish().map(|()| keep)
+}
+
+/// Stores `x-snapshot` in the labels of a container.
+pub(super) fn snapshot(view: &View<'_>, container: &mut ContainerSpec) -> Result<()> {
+    let fields = view.fields()?;
+    fields.maybe("max-pause", positive)?;
+    for (key, label) in [
+        ("before", BEFORE_SNAPSHOT_LABEL),
+        ("after", AFTER_SNAPSHOT_LABEL),
+        ("max-pause", MAX_PAUSE_LABEL),
+    ] {
+        container.labels.extend(
+            fields
+                .maybe(key, View::string)?
+                .map(|value| (label.to_owned(), value)),
+        );
+    }
+    fields.finish()
+}
+
+/// Gives leases to the services that write to volumes that fail over, or that go with those.
+pub(super) fn require_leases(mut services: Vec<&mut ServiceSpec>) {
+    let policies = services.iter().flat_map(|it| &it.volumes);
+    let failing_over =
+        policies.filter(|it| it.replication.is_some_and(|it| it.failover_age_ms > 0));
+    let mut volumes: BTreeSet<String> = failing_over.map(|it| it.source.clone()).collect();
+    while let Some(at) = services.iter().position(|it| {
+        it.task
+            .container
+            .mounts
+            .iter()
+            .any(|it| volumes.contains(&it.source))
+    }) {
+        let task = &mut services.swap_remove(at).task;
+        for mount in task
+            .container
+            .mounts
+            .iter()
+            .filter(|it| it.kind() == model::MountKind::Volume)
+        {
+            task.placement.at_most_one |= !mount.read_only;
+            volumes.extend(mount.local_source());
+        }
+    }
+}
