@@ -53,6 +53,8 @@ fn reach(verb: &str) -> Reach {
         | ("doctor" | "events" | "inspect" | "ui" | "why" | "images" | "push" | "rmi", _)
         | ("image", "ls" | "push" | "rm")
         | ("network", "create" | "inspect" | "ls" | "rm")
+        | ("volume", "backup" | "backups" | "cancel" | "ls" | "move" | "promote" | "restore")
+        | ("volume", "rm" | "rm-snapshot" | "snapshot" | "snapshots")
         | ("system", "doctor" | "events") => Reach::Daemon,
         _ => Reach::ThisHost,
     }

@@ -159,11 +159,6 @@ const VERBS: &[(&str, &[&str], &str)] = &[
     ),
     (
         "node",
-        &["drain"],
-        "use `minictl node update --availability drain NODE`",
-    ),
-    (
-        "node",
         &["pause", "cordon"],
         "use `minictl node update --availability pause NODE`",
     ),

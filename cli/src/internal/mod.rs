@@ -1,8 +1,10 @@
 //! What our own processes and the making of packages call, never a person.
 
+mod backup;
 mod cleanup;
 mod dial_stdio;
 mod firewall;
+mod guard_pause;
 mod heal;
 mod health;
 mod manual;
@@ -20,6 +22,8 @@ use crate::failure::Outcome;
 pub(crate) enum InternalCommand {
     Cleanup(cleanup::Args),
     Heal(heal::Args),
+    Backup(backup::Args),
+    GuardPause(guard_pause::Args),
     Resolver(resolver::Args),
     Firewall(firewall::Args),
     Health(health::Args),
@@ -33,6 +37,8 @@ pub(crate) enum InternalCommand {
 pub(crate) fn perform(command: InternalCommand, context: &Context) -> Outcome {
     match command {
         InternalCommand::Cleanup(args) => cleanup::cleanup(args, context),
+        InternalCommand::Backup(_) => backup::work(),
+        InternalCommand::GuardPause(args) => guard_pause::guard(&args, context),
         InternalCommand::Heal(args) => heal::heal(args, context),
         InternalCommand::Resolver(args) => resolver::resolver(args, context),
         InternalCommand::Firewall(args) => firewall::mend(args, context),

@@ -3,6 +3,7 @@
 mod approve;
 mod demote;
 mod drain;
+mod evacuation;
 pub(crate) mod inspect;
 mod ls;
 mod promote;
@@ -26,6 +27,7 @@ pub(crate) enum NodeCommand {
     Inspect(inspect::Args),
     Stats(stats::Args),
     Update(update::Args),
+    Drain(drain::Args),
     Approve(approve::Args),
     Promote(promote::Args),
     Demote(demote::Args),
@@ -40,6 +42,7 @@ pub(crate) fn perform(command: NodeCommand, context: &Context) -> Outcome {
         NodeCommand::Inspect(args) => inspect::inspect(&args, context),
         NodeCommand::Stats(args) => stats::stats(&args, context),
         NodeCommand::Update(args) => update::update(&args, context),
+        NodeCommand::Drain(args) => drain::drain(args, context),
         NodeCommand::Approve(args) => approve::approve(&args, context),
         NodeCommand::Promote(args) => promote::promote(&args, context),
         NodeCommand::Demote(args) => demote::demote(&args, context),

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use model::{Availability, NodeRole};
 
-use super::drain;
+use super::evacuation;
 use crate::cluster::messages::availability;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
 use crate::remote::Client;
 
 /// Update a node
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 #[command(after_help = "\
 Examples:
   minictl node update --label-add region=singapore node2
@@ -37,6 +37,17 @@ pub(crate) struct Args {
     node: String,
 }
 
+impl Args {
+    pub(super) fn draining(node: String) -> Args {
+        Args {
+            availability: Some(Availability::Drain),
+            wait: true,
+            node,
+            ..Args::default()
+        }
+    }
+}
+
 fn role(word: &str) -> Result<NodeRole, String> {
     word.parse()
         .map_err(|error: model::node::UnknownName| error.to_string())
@@ -59,7 +70,7 @@ pub(crate) fn update(args: &Args, context: &Context) -> Outcome {
     let client = Client::of(context)?;
     let (node, _) = super::requests::get(&client, &args.node)?;
     let mut slots = match drains {
-        true => drain::slots(&client, &node)?,
+        true => evacuation::slots(&client, &node)?,
         false => BTreeSet::new(),
     };
     super::requests::change(&client, &node.id, |spec| {
@@ -89,7 +100,10 @@ pub(crate) fn update(args: &Args, context: &Context) -> Outcome {
     }
     if drains {
         // A task may have been assigned to the node just before.
-        slots.extend(drain::slots(&client, &node)?);
+        slots.extend(evacuation::slots(&client, &node)?);
     }
-    drain::follow(&client, &node, &slots, args.wait)
+    if args.wait {
+        evacuation::move_volumes(&client, &node)?;
+    }
+    evacuation::follow(&client, &node, &slots, args.wait)
 }

@@ -37,7 +37,7 @@ pub(crate) fn move_slot(args: &Args, context: &Context) -> Outcome {
     let (slot, node) = (&args.service, &args.node);
     if !args.without_data {
         return Err(Failure::new(format!(
-            "the data of {slot} is not copied to {node}; restore it there first if it is needed, then repeat the command with --without-data"
+            "the data of {slot} is not copied to {node}; `minictl volume move` takes volumes along; to leave the data, repeat the command with --without-data"
         )));
     }
     let client = Client::of(context)?;

@@ -1,16 +1,25 @@
 //! `minictl volume ls`.
 
-use engine::Volume;
+use api::v1::{ListVolumesRequest, VolumeSummary};
 use engine::docker::volume::{FILTERS, labels, matching};
+use engine::{Engine, Volume};
 use serde_json::{Value, json};
+use spec::units::decimal;
 
+use super::cluster;
+use super::instant::{age, time};
 use crate::context::Context;
-use crate::failure::{Failure, Outcome, print};
+use crate::failure::{Failure, Outcome, or_warn, print, warn};
+use crate::output::age::moment_of;
 use crate::output::filter;
 use crate::output::format::{Columns, listing};
-use crate::output::joined;
+use crate::output::{joined, one_line};
+use crate::remote::{self, Client};
 
 /// List volumes
+///
+/// On a manager, the table shows the volumes of all nodes. With -q, --format or --filter, only
+/// those of this host are listed, unless --cluster is given.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl volume ls -f label=app=shop")]
 pub(crate) struct Args {
@@ -24,6 +33,9 @@ pub(crate) struct Args {
     /// has it)
     #[arg(short, long = "filter", value_name = "FILTER")]
     filters: Vec<String>,
+    /// List the volumes of all nodes, with their copies and backups
+    #[arg(long, conflicts_with_all = ["filters", "quiet"])]
+    cluster: bool,
 }
 
 const COLUMNS: Columns = Columns {
@@ -37,13 +49,40 @@ const COLUMNS: Columns = Columns {
     shown: &["Driver", "Name"],
 };
 
+const IN_CLUSTER: Columns = Columns {
+    all: &[
+        ("Name", "VOLUME NAME"),
+        ("Node", "NODE"),
+        ("Size", "SIZE"),
+        ("Users", "USED BY"),
+        ("Copies", "COPIES"),
+        ("Backup", "LAST BACKUP"),
+        ("Status", "STATUS"),
+        ("Problems", "PROBLEMS"),
+        ("WentBackTo", "WENT BACK TO"),
+    ],
+    shown: &[
+        "Name", "Node", "Size", "Users", "Copies", "Backup", "Status",
+    ],
+};
+
 pub(crate) fn list(args: Args, context: &Context) -> Outcome {
+    let is_plain = !args.quiet && args.format.is_none() && args.filters.is_empty();
+    if args.cluster || (is_plain && !context.is_local()) {
+        return show_cluster(cluster::list(&Client::of(context)?)?, &args, context);
+    } else if is_plain && sys::user_namespace::ordinary_user().is_none() {
+        match remote::once(context, async |mut control| {
+            control.list_volumes(ListVolumesRequest {}).await
+        }) {
+            Some(Ok(reply)) => return show_cluster(reply.into_inner().volumes, &args, context),
+            Some(Err(failure)) => or_warn("the volumes of other nodes", Err(failure)),
+            None => {}
+        }
+    }
     let filters = filter::parse_all(&args.filters, FILTERS)?;
     let engine = context.engine()?;
     let volumes = matching(&engine, &filters)?;
-    for error in engine.damaged_volumes()? {
-        Failure::from(error).report();
-    }
+    report_problems(&engine)?;
     if args.quiet && args.format.is_none() {
         print(
             &volumes
@@ -65,5 +104,89 @@ fn row(volume: &Volume) -> Value {
         "Labels": joined(&labels(volume)),
         "Mountpoint": volume.path,
         "Scope": "local",
+    })
+}
+
+fn report_problems(engine: &Engine) -> Result<(), Failure> {
+    for error in engine.damaged_volumes()? {
+        Failure::from(error).report();
+    }
+    engine
+        .backup_problems()?
+        .iter()
+        .for_each(|problem| warn(problem));
+    Ok(())
+}
+
+fn show_cluster(mut volumes: Vec<VolumeSummary>, args: &Args, context: &Context) -> Outcome {
+    if let Some(node) = cluster::own_node(&Client::of(context)?, context)? {
+        // The managers don't know anonymous volumes, nor the changes of the last seconds.
+        let engine = context.engine()?;
+        let own = engine.volumes()?;
+        let is_bare = |it: &VolumeSummary| {
+            it.users.is_empty() && it.copies.is_empty() && it.snapshots.is_empty()
+        };
+        volumes.retain(|it| {
+            it.node != node || !is_bare(it) || own.iter().any(|own| own.id() == it.id)
+        });
+        for volume in own {
+            if volumes.iter().all(|it| it.id != volume.id()) {
+                volumes.push(VolumeSummary {
+                    name: volume.name,
+                    node: node.clone(),
+                    ..VolumeSummary::default()
+                });
+            }
+        }
+        report_problems(&engine)?;
+    }
+    volumes.sort_by(|one, other| (&one.name, &one.node).cmp(&(&other.name, &other.node)));
+    print(&listing(
+        &Vec::from_iter(volumes.iter().map(cluster_row)),
+        &IN_CLUSTER,
+        args.format.as_deref(),
+    )?)?;
+    volumes
+        .iter()
+        .flat_map(|it| &it.problems)
+        .for_each(|problem| warn(&one_line(problem)));
+    Ok(0)
+}
+
+fn cluster_row(volume: &VolumeSummary) -> Value {
+    let or_dash = |text: String| {
+        if text.is_empty() {
+            "-".to_owned()
+        } else {
+            text
+        }
+    };
+    let copies = volume
+        .copies
+        .iter()
+        .map(|copy| match (copy.taken_ms, copy.note.as_str()) {
+            (0, note) => format!("{} ({note})", copy.node),
+            (taken_ms, "") => format!("{} ({})", copy.node, age(taken_ms)),
+            (taken_ms, note) => format!("{} ({}, {note})", copy.node, age(taken_ms)),
+        });
+    let backup = match (volume.backup_ms, volume.has_backups) {
+        (0, true) => "none yet".to_owned(),
+        (0, false) => String::new(),
+        (taken_ms, _) => format!("{} ago", age(taken_ms)),
+    };
+    let status = match volume.rewound_to_ms {
+        0 => volume.status.clone(),
+        taken_ms => format!("{}; went back to {}", volume.status, time(taken_ms)),
+    };
+    json!({
+        "Name": volume.name,
+        "Node": volume.node,
+        "Size": if volume.bytes == 0 { "-".to_owned() } else { decimal(volume.bytes) },
+        "Users": or_dash(volume.users.join(", ")),
+        "Copies": or_dash(Vec::from_iter(copies).join(", ")),
+        "Backup": or_dash(backup),
+        "Status": or_dash(status),
+        "Problems": volume.problems.join("; "),
+        "WentBackTo": moment_of(volume.rewound_to_ms),
     })
 }

@@ -1,10 +1,22 @@
 //! Volumes: one file per verb.
 
+mod backup;
+mod backups;
+mod cancel;
+pub(crate) mod cluster;
 pub(crate) mod create;
 pub(crate) mod inspect;
+mod instant;
 pub(crate) mod ls;
+mod promote;
 pub(crate) mod prune;
+mod relocate;
+mod repository;
+mod restore;
 pub(crate) mod rm;
+mod rm_snapshot;
+mod snapshot;
+mod snapshots;
 
 use clap::Subcommand;
 
@@ -21,6 +33,15 @@ pub(crate) enum VolumeCommand {
     Rm(rm::Args),
     Inspect(inspect::Args),
     Prune(prune::Args),
+    Snapshot(snapshot::Args),
+    Snapshots(snapshots::Args),
+    RmSnapshot(rm_snapshot::Args),
+    Backup(backup::Args),
+    Backups(backups::Args),
+    Restore(restore::Args),
+    Move(relocate::Args),
+    Promote(promote::Args),
+    Cancel(cancel::Args),
 }
 
 pub(crate) fn perform(command: VolumeCommand, context: &Context) -> Outcome {
@@ -30,5 +51,14 @@ pub(crate) fn perform(command: VolumeCommand, context: &Context) -> Outcome {
         VolumeCommand::Rm(args) => rm::remove(args, context),
         VolumeCommand::Inspect(args) => inspect::inspect(args, context),
         VolumeCommand::Prune(args) => prune::prune(args, context),
+        VolumeCommand::Snapshot(args) => snapshot::snapshot(args, context),
+        VolumeCommand::Snapshots(args) => snapshots::list(&args, context),
+        VolumeCommand::RmSnapshot(args) => rm_snapshot::remove(&args, context),
+        VolumeCommand::Backup(args) => backup::back_up(&args, context),
+        VolumeCommand::Backups(args) => backups::list(&args, context),
+        VolumeCommand::Restore(args) => restore::restore(&args, context),
+        VolumeCommand::Move(args) => relocate::relocate(args, context),
+        VolumeCommand::Promote(args) => promote::promote(args, context),
+        VolumeCommand::Cancel(args) => cancel::cancel(&args, context),
     }
 }

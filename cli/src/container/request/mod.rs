@@ -100,6 +100,7 @@ fn spec(options: Options) -> Result<RunSpec, Failure> {
     }
     log_options(&mut container, &options.log_options)?;
     Ok(RunSpec {
+        lease_file: None,
         container,
         pull: one(&options.pull)?,
         platform: options.platform,

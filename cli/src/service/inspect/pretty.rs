@@ -179,8 +179,11 @@ fn scaling(page: &mut Page, service: &Service) {
 
 fn placement(page: &mut Page, service: &Service) {
     let of = &service.spec.task.placement;
-    let more =
-        !of.preferences.is_empty() || of.max_replicas_per_node > 0 || of.rebalance || of.stateless;
+    let more = !of.preferences.is_empty()
+        || of.max_replicas_per_node > 0
+        || of.rebalance
+        || of.stateless
+        || of.at_most_one;
     match of.constraints.is_empty() && more {
         true => page.head("Placement"),
         false => page.line("Placement", &of.constraints.join(", ")),
@@ -194,6 +197,9 @@ fn placement(page: &mut Page, service: &Service) {
     }
     if of.rebalance {
         page.under("Rebalance", "when a node joins");
+    }
+    if of.at_most_one {
+        page.under("At most one", "tasks only run with a lease");
     }
     if of.stateless {
         page.under("Stateless", "tasks don't stay with their data");

@@ -37,6 +37,7 @@ pub(super) fn extra(spec: &ServiceSpec) -> Value {
                 "Preferences": preferences,
                 "Rebalance": task.placement.rebalance,
                 "Stateless": task.placement.stateless,
+        "AtMostOne": task.placement.at_most_one,
             },
             "NetworkNames": networks,
         },

@@ -40,6 +40,10 @@ pub(crate) struct LimitOptions {
     /// Let tasks start on any node, without the data that they left in volumes and bind mounts
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     stateless: Option<bool>,
+    /// Never run two tasks of a slot: a task is killed 30s after its node has lost the managers,
+    /// and only then replaced
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    at_most_one: Option<bool>,
 }
 
 impl LimitOptions {
@@ -73,6 +77,9 @@ impl LimitOptions {
         }
         if let Some(most) = self.replicas_max_per_node {
             spec.task.placement.max_replicas_per_node = most;
+        }
+        if let Some(at_most_one) = self.at_most_one {
+            spec.task.placement.at_most_one = at_most_one;
         }
         if let Some(stateless) = self.stateless {
             spec.task.placement.stateless = stateless;

@@ -1,0 +1,133 @@
+//! `minictl volume snapshots`.
+
+use engine::Engine;
+use engine::copies::{Place, StoredCopy};
+use serde_json::{Value, json};
+use spec::volume::REPLICA;
+
+use super::cluster;
+use super::instant::{age, time};
+use crate::context::Context;
+use crate::failure::{Failure, Outcome, print};
+use crate::output::format::{Columns, listing};
+use crate::remote;
+
+/// List snapshots of volumes: those of this host, and on a manager those of all nodes
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl volume snapshots shop_pgdata")]
+pub(crate) struct Args {
+    /// Format the output: table, json, or a template such as '{{.Name}}'
+    #[arg(long, value_name = "FORMAT")]
+    format: Option<String>,
+    /// List only those of this host, and its copies of other nodes' volumes
+    #[arg(long)]
+    local: bool,
+    /// Name of the volume (default: all)
+    #[arg(value_name = "VOLUME")]
+    volume: Option<String>,
+}
+
+const ON_HOST: Columns = Columns {
+    all: &[
+        ("Volume", "VOLUME"),
+        ("Name", "SNAPSHOT"),
+        ("Time", "TIME"),
+        ("Age", "AGE"),
+        ("Node", "NODE"),
+        ("Path", "PATH"),
+    ],
+    shown: &["Volume", "Name", "Time", "Age", "Path"],
+};
+
+const IN_CLUSTER: Columns = Columns {
+    all: ON_HOST.all,
+    shown: &["Volume", "Name", "Time", "Age", "Node"],
+};
+
+pub(crate) fn list(args: &Args, context: &Context) -> Outcome {
+    let managers = if args.local {
+        None
+    } else {
+        remote::manager(context)?
+    };
+    let (mut rows, mut known) = (Vec::new(), Vec::new());
+    let mut own = None;
+    if let Some(client) = &managers {
+        // What this host has is read from its disk, which is never behind.
+        own = cluster::own_node(client, context)?;
+        for volume in cluster::list(client)? {
+            let elsewhere = volume
+                .snapshots
+                .iter()
+                .filter(|it| Some(&it.node) != own.as_ref());
+            rows.extend(elsewhere.map(|it| row(&volume.name, &it.name, it.taken_ms, &it.node, "")));
+            known.push(volume.name);
+        }
+    }
+    if managers.is_none() || own.is_some() {
+        for copy in context.engine()?.volume_copies()? {
+            let (node, path) = (
+                own.as_deref().unwrap_or_default(),
+                copy.volume.path.to_string_lossy(),
+            );
+            let name = name_of(&copy).filter(|name| managers.is_none() || *name != REPLICA);
+            rows.extend(
+                name.map(|name| row(&copy.volume.name, name, copy.info.taken_ms, node, &path)),
+            );
+            known.push(copy.volume.name);
+        }
+    }
+    if let Some(name) = &args.volume {
+        if !known.contains(name) {
+            return Err(format!("no such volume: {name}").into());
+        }
+        rows.retain(|row| row["Volume"] == **name);
+    }
+    rows.sort_by_key(|row| ["Volume", "Time", "Name"].map(|key| row[key].to_string()));
+    print(&listing(
+        &rows,
+        if managers.is_some() {
+            &IN_CLUSTER
+        } else {
+            &ON_HOST
+        },
+        args.format.as_deref(),
+    )?)?;
+    Ok(0)
+}
+
+fn row(volume: &str, name: &str, taken_ms: i64, node: &str, path: &str) -> Value {
+    let (time, age) = match taken_ms {
+        0 => ("unusable".to_owned(), "-".to_owned()),
+        _ => (time(taken_ms), age(taken_ms)),
+    };
+    json!({"Volume": volume, "Name": name, "Time": time, "Age": age, "Node": node, "Path": path})
+}
+
+fn name_of(copy: &StoredCopy) -> Option<&str> {
+    match &copy.place {
+        Place::Snapshot(name) => Some(name),
+        Place::Replica => Some(REPLICA),
+        Place::Live | Place::Staged(_) => None,
+    }
+}
+
+/// A snapshot on this host, and after it those of other volumes that show the same instant.
+pub(super) fn find(engine: &Engine, volume: &str, name: &str) -> Result<Vec<StoredCopy>, Failure> {
+    let named = engine
+        .volume_copies()?
+        .into_iter()
+        .filter(|it| name_of(it) == Some(name));
+    let (mut found, others): (Vec<_>, Vec<_>) = named.partition(|it| it.volume.name == volume);
+    let group = match &found[..] {
+[one] => one.info.group.clone(),
+[] => return Err(format!("volume {volume} has no snapshot {name:?} on this host; see `minictl volume snapshots`").into()),
+_ => return Err(format!("several volumes named {volume} have left a snapshot {name:?}; `minictl volume snapshots --local` shows their files").into()),
+};
+    found.extend(
+        others
+            .into_iter()
+            .filter(|it| group.contains(&it.volume.id())),
+    );
+    Ok(found)
+}
