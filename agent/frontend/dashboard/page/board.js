@@ -13,7 +13,7 @@ const MAX_UPDATE_BOXES = 40;
 /** Colour is never the only sign of a phase. */
 const SYMBOLS = { running: "●", starting: "◐", waiting: "‖", draining: "▽", failed: "✕", done: "✓", stopped: "■", unknown: "?" };
 
-const nodes = new Map(), services = new Map(), tasks = new Map();
+const nodes = new Map(), services = new Map(), tasks = new Map(), volumes = new Map();
 /** The IDs of the tasks of each node and of each service. Tasks without a node are under "". */
 const tasksOf = new Map();
 /** Elements by the ID of their object. */
@@ -45,7 +45,7 @@ function forgetTask(id) {
 
 function remove(id) {
   forgetTask(id);
-  for (const table of [nodes, services, boxes, columns, serviceRows, updateRows]) table.delete(id);
+  for (const table of [nodes, services, volumes, boxes, columns, serviceRows, updateRows]) table.delete(id);
   // Nothing is drawn in a background tab, so nothing else would empty the set.
   dirty.delete(id);
 }
@@ -55,12 +55,13 @@ on("board", (reply) => {
   clockOffsetMs = overview.now_ms - Date.now();
   if (overview.complete) {
     // The elements stay until everything has arrived.
-    for (const table of [nodes, services, tasks, tasksOf]) table.clear();
+    for (const table of [nodes, services, tasks, volumes, tasksOf]) table.clear();
     isLoading = true;
   }
   overview.removed.forEach(remove);
   for (const node of overview.nodes) nodes.set(node.id, node), dirty.add(node.id);
   for (const service of overview.services) services.set(service.id, service), dirty.add(service.id);
+  for (const volume of overview.volumes) volumes.set(volume.id, volume);
   for (const task of overview.tasks) {
     forgetTask(task.id);
     tasks.set(task.id, task);
@@ -112,6 +113,7 @@ function draw() {
   const beginsStack = (service, index) => service.stack && service.stack !== listed[index - 1]?.stack;
   fill($("#services"), listed.flatMap((it, index) => (beginsStack(it, index) ? [stackRow(it.stack), serviceRow(it)] : [serviceRow(it)])));
   $("#skip").hidden = $("#services").hidden;
+  drawVolumes();
   dirty.clear();
   for (const { id } of postponed) dirty.add(id);
   if (dirty.size) frame = requestAnimationFrame(draw);
@@ -120,6 +122,30 @@ function draw() {
 function fill(section, items) {
   section.hidden = !items.length;
   setChildren(section.querySelector("ul"), items);
+}
+
+function drawVolumes() {
+  const rough = (value, units) => {
+    const [size, unit] = units.find(([size]) => value >= 2 * size) ?? units.at(-1);
+    return `${Math.max(Math.ceil(value / size), 0)} ${unit}`;
+  };
+  const age = (ms) => `${rough(Date.now() + clockOffsetMs - ms, [[864e5, "d"], [36e5, "h"], [6e4, "min"], [1e3, "s"]])} old`;
+  const copy = (it) => `${it.node} (${[it.taken_ms && age(it.taken_ms), it.note].filter(Boolean).join(", ")})`;
+  const listed = [...volumes.values()].filter((it) => matches(it.name, it.node, ...it.users)).sort(byName);
+  const rows = listed.map((it) => ({
+    tone: it.problems.length ? ".failed" : "",
+    cells: [
+      it.name,
+      it.node,
+      it.bytes && rough(it.bytes, [[1e9, "GB"], [1e6, "MB"], [1e3, "kB"]]),
+      it.users.join(", "),
+      it.copies.map(copy).join(", "),
+      it.backup_ms ? age(it.backup_ms) : it.has_backups && "none yet",
+      it.status,
+    ],
+  }));
+  $("#volumes").hidden = !rows.length;
+  redraw($("#volumes tbody"), rows, () => rows.map((row) => el(`tr${row.tone}`, {}, ...row.cells.map((text) => el("td", {}, text || "–")))));
 }
 
 function drawHeadline() {

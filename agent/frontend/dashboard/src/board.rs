@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
-use api::v1::{NodeSummary, Overview, RequestCount, ServiceSummary, TaskSummary};
+use api::v1::{NodeSummary, Overview, RequestCount, ServiceSummary, TaskSummary, VolumeSummary};
 
 use crate::text::make_printable;
 
@@ -24,6 +24,8 @@ pub struct Objects {
     pub services: BTreeMap<String, ServiceSummary>,
     /// The tasks. They are boxed because a tree has many unused slots.
     pub tasks: BTreeMap<String, Box<TaskSummary>>,
+    /// The volumes of a cluster.
+    pub volumes: BTreeMap<String, VolumeSummary>,
     /// The requests of the last minutes, if a proxy counts them.
     pub requests: Option<RequestCount>,
 }
@@ -36,6 +38,7 @@ impl Objects {
             nodes,
             services,
             tasks,
+            volumes,
             removed,
             requests,
             ..
@@ -54,6 +57,8 @@ impl Objects {
         );
         let tasks = tasks.into_iter().map(|it| (it.id.clone(), Box::new(it)));
         merge(&mut self.tasks, tasks, complete, &removed, &mut changed);
+        let volumes = volumes.into_iter().map(|it| (it.id.clone(), it));
+        merge(&mut self.volumes, volumes, complete, &removed, &mut changed);
         changed
     }
 
@@ -70,13 +75,18 @@ impl Objects {
             message.services.push(service.clone());
         } else if let Some(node) = self.nodes.get(id) {
             message.nodes.push(node.clone());
+        } else if let Some(volume) = self.volumes.get(id) {
+            message.volumes.push(volume.clone());
         } else {
             message.removed.push(id.to_owned());
         }
     }
 
     fn contains(&self, id: &str) -> bool {
-        self.tasks.contains_key(id) || self.services.contains_key(id) || self.nodes.contains_key(id)
+        self.tasks.contains_key(id)
+            || self.services.contains_key(id)
+            || self.nodes.contains_key(id)
+            || self.volumes.contains_key(id)
     }
 }
 
