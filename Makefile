@@ -20,9 +20,10 @@ define collect
 endef
 
 BUILD_PACKAGES := gcc libc6-dev
-TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl iptables
+TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl iptables \
+                  acl attr btrfs-progs e2fsprogs libcap2-bin restic xfsprogs
 DEMO_PACKAGES  := mmdebstrap docker-registry iproute2 nftables curl
-BENCH_PACKAGES := $(TEST_PACKAGES) e2fsprogs
+BENCH_PACKAGES := $(TEST_PACKAGES) python3
 
 ROOT := $(filter 0,$(shell id -u))
 SUDO := $(if $(ROOT),,sudo)
@@ -30,7 +31,7 @@ SUDO := $(if $(ROOT),,sudo)
 # The profile that `make deb` packages: dist, or debug, which builds much faster.
 PROFILE        ?= dist
 
-.PHONY: help build dist dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos differential soak soak-dashboard fuzz lint images install uninstall clean build-packages test-packages
+.PHONY: help build dist dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos chaos-volumes differential soak soak-dashboard fuzz lint images install uninstall clean build-packages test-packages
 
 help:
 	@echo 'make build      the programs, lightly optimised: $(QUICK_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
@@ -51,6 +52,7 @@ help:
 	@echo 'make pictures   takes the pictures of the dashboard in docs/pictures, from a running lab'
 	@echo 'make bench      measures time and memory, and compares with Docker, Swarm, containerd, runc, crun and etcd'
 	@echo 'make chaos      causes random failures for ten minutes, in a lab whose services are under load (SEED=17 MINUTES=1 ONLY=drained)'
+	@echo 'make chaos-volumes  causes random failures while four databases are moved and replicated (FAULTS=50 for each)'
 	@echo 'make differential  runs random compose commands with minictl and with Docker Compose, and compares their effects (SCRIPTS=0..300)'
 	@echo "make soak       simulates 6,000 clusters of managers with crashes and bad disks, and as many of services (SEEDS=0..6000; takes minutes)"
 	@echo "make soak-dashboard  leaves the dashboard's page open for a day, with a new leader twice a minute (MINUTES=60)"
@@ -65,7 +67,7 @@ build-packages:
 	@command -v cc >/dev/null || tests/setup/packages 'building' $(BUILD_PACKAGES)
 
 test-packages:
-	@$(if $(ROOT),tests/setup/packages 'the tests' $(VM_PACKAGES) python3 php-cli ruby ruby-webrick)
+	@$(if $(ROOT),tests/setup/packages 'the tests' $(TEST_PACKAGES) python3 php-cli ruby ruby-webrick)
 
 build: build-packages
 	$(CARGO) build --profile quick --package cli --package mini --package runtime --package load
@@ -121,7 +123,7 @@ ifeq ($(ROOT),)
 	@$(MAKE) --no-print-directory lint dev
 else
 	@$(MAKE) --no-print-directory test-packages
-	@{ tests/images/build && tests/setup/browser && vagrant/image/build; } >/dev/null & images=$$!; \
+	@{ tests/images/build && tests/setup/browser && tests/setup/databases && vagrant/image/build; } >/dev/null & images=$$!; \
 	    $(MAKE) --no-print-directory lint dev; status=$$?; wait $$images && exit $$status
 endif
 	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run $(TIER)
@@ -137,8 +139,6 @@ stress: dev test-packages
 	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run stress '$(TESTS)'
 
 # On Debian 12's own kernel and systemd, cgroup v2 only: three virtual machines, provisioned as in vagrant/README.md.
-VM_PACKAGES := $(TEST_PACKAGES) e2fsprogs
-
 # Unoptimised binaries are ten times slower on emulated CPUs, so the long run is worth a release build.
 test-vm: VM_EXTENT := short
 test-vm: VM_BIN := $(DEV_BIN)
@@ -147,7 +147,7 @@ lab-test: VM_EXTENT := all
 lab-test: VM_BIN := $(DIST_BIN)
 lab-test: lab-tools
 test-vm lab-test:
-	@tests/setup/packages 'the tests in virtual machines' $(VM_PACKAGES)
+	@tests/setup/packages 'the tests in virtual machines' $(TEST_PACKAGES)
 	@programs=$$($(CARGO) test --workspace --test host --test runtime --no-run 2>&1 | sed -n 's/.*Executable .*(\(.*\))$$/\1/p') && \
 	    $(SUDO) env MINI_BIN_DIR=$(VM_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_TEST_PROGRAMS="$$programs" tests/vm/run $(VM_EXTENT)
 
@@ -185,6 +185,7 @@ bench = tests/setup/packages 'the benchmarks' $(BENCH_PACKAGES) && $(SUDO) env P
 test-tools: dev
 	@$(call bench,$(DEV_BIN),debug,100)
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/cluster-chaos --seed 1 --minutes 0.1 --only scaled
+	@$(MAKE) --no-print-directory chaos-volumes FAULTS=1
 	$(TARGET_DIR)/debug/soak --seeds 0..2
 	$(TARGET_DIR)/debug/chaos --seeds 0..2
 	@$(MAKE) --no-print-directory differential SCRIPTS=0..2
@@ -203,6 +204,12 @@ chaos: lab-tools
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
 	@$(SUDO) env MINI_BIN_DIR=$(DIST_BIN) MINI_CACHE='$(MINI_CACHE)' \
 	    $(TARGET_DIR)/debug/cluster-chaos $(if $(SEED),--seed $(SEED)) --minutes $(or $(MINUTES),10) --only '$(ONLY)'
+
+# Four seeds in a row give the four databases.
+chaos-volumes: dev test-packages images
+	@for seed in $(or $(SEED),0 1 2 3); do \
+	    $(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/volume-chaos $$seed $(or $(FAULTS),50) || exit 1; \
+	done
 
 # Each seed in SCRIPTS gives one script. SHRINK=no prints failing scripts whole, which saves minutes.
 differential: dev
@@ -241,9 +248,9 @@ fuzz: build-packages tests/fuzz/Cargo.lock
 tests/fuzz/Cargo.lock: Cargo.lock
 	@cp Cargo.lock $@
 
-SYSTEM_UNITS := minid.service mini-containers.service mini-docker.socket mini-docker.service
+SYSTEM_UNITS := minid.service mini-containers.service mini-backup.service mini-backup.timer mini-docker.socket mini-docker.service
 # In packaging/, these are NAME.user.KIND.
-USER_UNITS   := mini-containers.service mini-docker.socket mini-docker.service
+USER_UNITS   := mini-containers.service mini-backup.service mini-backup.timer mini-docker.socket mini-docker.service
 
 install: dist
 	install -D -m 755 -t $(DESTDIR)$(PREFIX)/bin $(addprefix $(DIST_BIN)/,minictl minid minirun)

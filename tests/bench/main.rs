@@ -10,6 +10,7 @@ mod network;
 mod report;
 mod row;
 mod table;
+mod volumes;
 
 use std::process::ExitCode;
 
@@ -25,6 +26,7 @@ fn main() -> ExitCode {
         &host::ROWS.map(|row| row.0)[..],
         &cluster::ROWS.map(|row| row.0),
         &network::ROWS.map(|row| row.0),
+        &volumes::ROWS.map(|row| row.0),
     ]
     .concat();
     if let Some(unknown) = selected.iter().find(|name| !known.contains(&name.as_str())) {
@@ -43,6 +45,9 @@ fn main() -> ExitCode {
     cluster::measure(&mut report);
     for (name, measure) in network::ROWS {
         report.add(name, measure);
+    }
+    for (name, measure) in volumes::ROWS {
+        report.add(name, || row::table(name, measure()));
     }
     ExitCode::from(u8::from(report.is_short && divisor == 1))
 }

@@ -31,13 +31,14 @@ pub(super) struct Ledger {
 
 impl Ledger {
     /// Starts one for each kind of mount, on these workers. Each of them gets a `/srv` of its own.
+    /// All services mount it, so that a drain doesn't move them.
     pub(super) fn start_all(cluster: &Cluster, workers: &[String]) -> Vec<Ledger> {
         for worker in workers {
             cluster.sh(worker, "mount -t tmpfs tmpfs /srv").ok();
         }
         let start = |(name, mount): (&'static str, &str)| {
             let flags = format!(
-                "--network {NETWORK} --constraint node.role==worker --restart-delay 0s --update-monitor 100ms --mount {mount},target=/data"
+                "--network {NETWORK} --constraint node.role==worker --mount type=bind,source=/srv,target=/srv --restart-delay 0s --update-monitor 100ms --mount {mount},target=/data"
             );
             let create =
                 format!("service create -q --name {name} {flags} --init {BUSYBOX} sleep 1000000");

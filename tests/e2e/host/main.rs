@@ -39,6 +39,7 @@ mod restarts;
 mod rootless;
 mod runtimes;
 mod security;
+mod snapshots;
 mod state;
 mod terminal;
 mod trees;

@@ -53,10 +53,10 @@ fn on_node2(cluster: &Cluster, action: impl FnOnce()) {
         .ok();
 }
 
-/// Creates `db` on node2, with the file `rows` in its volume.
-fn database(cluster: &Cluster) {
+/// Creates `db` on node2, with the file `rows` in its mount.
+fn database(cluster: &Cluster, mount: &str) {
     on_node2(cluster, || {
-        create(cluster, "db", "--mount source=pgdata,target=/d", &SLEEP).ok();
+        create(cluster, "db", &format!("--mount {mount},target=/d"), &SLEEP).ok();
     });
     cluster.on("node1", "service exec db touch /d/rows").ok();
 }
@@ -143,7 +143,7 @@ fn a_task_waits_for_its_lost_node_and_every_view_says_so() {
         return;
     };
     let on = |words: &str| cluster.on("node1", words);
-    database(&cluster);
+    database(&cluster, "source=pgdata");
     let task = on("service ps -q db").ok().text();
     cluster.lab("partition", "node2").ok();
     cluster.eventually("the node is down", || {
@@ -166,15 +166,15 @@ fn a_task_waits_for_its_lost_node_and_every_view_says_so() {
 }
 
 #[test]
-fn a_drain_leaves_a_task_with_its_data_until_a_person_moves_it() {
+fn a_drain_leaves_a_task_with_its_directory_until_a_person_moves_it() {
     let Some(cluster) = two_hosts() else {
         return;
     };
     let on = |words: &str| cluster.on("node1", words);
-    database(&cluster);
+    database(&cluster, "type=bind,source=/srv");
     on("service rm crowd").ok();
     let drained = on("node update --availability drain --wait node2").code(1);
-    let reason = "db.1 stays on node2: its data (volume `pgdata`) is on node2";
+    let reason = "db.1 stays on node2: its data (/srv) is on node2";
     assert!(drained.stderr.contains(reason), "{drained}");
     on("doctor").code(1).has("db.1 still runs here");
     on("service move db node1").refused(1, &["--without-data"]);

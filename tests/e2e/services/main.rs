@@ -19,3 +19,4 @@ mod reports;
 mod restarts;
 mod talk;
 mod updates;
+mod volumes;

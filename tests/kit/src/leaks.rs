@@ -245,6 +245,8 @@ pub(crate) fn files(resources: &HostResources<'_>) -> Vec<String> {
 /// Files that exist only while a process builds, pulls, loads or removes something.
 pub(crate) fn temporary_files(resources: &HostResources<'_>) -> Vec<String> {
     let mut found = Vec::new();
+    entries(&resources.data, "volumes", &mut found);
+    found.retain(|file| file.starts_with("file volumes/."));
     for directory in ["staging", "ingest", "trash", "leases"] {
         entries(
             &resources.data,

@@ -25,6 +25,7 @@ pub mod cluster;
 pub mod cluster_registry;
 pub mod cluster_with_client;
 pub mod command;
+pub mod databases;
 pub mod docker;
 pub mod docker_socket;
 pub mod fake_registry;

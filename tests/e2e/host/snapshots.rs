@@ -1,0 +1,314 @@
+//! Snapshots and backups of volumes on one host.
+
+use tests::databases::entries;
+use tests::{Host, eventually};
+
+/// Fills the volume `v` with all kinds of files.
+const FILL: &str = r#"minictl volume create v; cd data/volumes/v/_data
+    mkdir -m 2750 dir; echo text >dir/file; ln dir/file hard; ln -s /etc out; mkfifo pipe; mknod null c 1 3
+    head -c 3000000 /dev/urandom >random; echo '*' >.gitignore; echo a >"$(printf 'odd"\377')"
+    truncate -s 8M holes; echo middle | dd of=holes bs=1 seek=5000000 conv=notrunc status=none
+    chown -h 100999:70 . dir/file out; chmod 4711 dir/file; chmod 1710 .
+    setfattr -n user.a -v b . random; setfattr -hn trusted.a -v b out; setfacl -dm u:5:rx dir; setcap cap_net_raw=p random"#;
+
+/// All that must survive a copy. Holes are checked apart, because file systems differ.
+fn describe(host: &Host, directory: &str) -> String {
+    let script = r"find . -printf '%p %y %m %U %G %n %T@ %l\n' | sort
+        find . -type f | sort | xargs -d'\n' md5sum; find . | sort | xargs -d'\n' getfattr -hd -m -";
+    host.script(&format!("cd {directory}; {script}"))
+        .ok()
+        .stdout
+}
+
+fn assert_restored(host: &Host, expected: &str) {
+    assert_eq!(describe(host, "data/volumes/v/_data"), expected);
+    host.script("[ $(du -k data/volumes/v/_data/holes | cut -f1) -lt 100 ]")
+        .ok();
+}
+
+fn last_row(text: &str) -> u64 {
+    entries(text).last().map_or(0, |it| it.row)
+}
+
+fn copies_of_a_busy_database_have_every_commit(kind: &str) {
+    let mut host = tests::host!();
+    host.pull_databases();
+    for file_system in ["ext4", "xfs", "btrfs"] {
+        let _disk = host.volumes_on(file_system, "1G");
+        let run = |options: &str, task: &str| {
+            host.script(&format!("minictl run {options} --network none -v v:/data $DATABASE python3 /ledger.py {kind} {task}")).ok()
+        };
+        run("-d --name db", "write");
+        let mut acknowledged = vec![0];
+        for number in 1..=2 {
+            let written = || last_row(&host.minictl("logs --tail 20 db").stdout);
+            acknowledged.push(eventually("it commits", || {
+                Some(written()).filter(|it| *it > acknowledged[number - 1] + 100)
+            }));
+            host.minictl(format!("volume snapshot --max-pause 1h --name s{number} v"))
+                .ok();
+        }
+        host.minictl("rm -f db").ok();
+        for (number, rows) in acknowledged.into_iter().enumerate().skip(1) {
+            host.minictl(format!("volume restore v s{number}")).ok();
+            assert!(
+                last_row(&run("--rm", "check").stdout) >= rows,
+                "{file_system}"
+            );
+        }
+    }
+}
+
+#[test]
+fn postgres_recovers_from_snapshots() {
+    copies_of_a_busy_database_have_every_commit("postgres");
+}
+
+#[test]
+fn mariadb_recovers_from_snapshots() {
+    copies_of_a_busy_database_have_every_commit("mariadb");
+}
+
+#[test]
+fn sqlite_recovers_from_snapshots() {
+    copies_of_a_busy_database_have_every_commit("sqlite");
+}
+
+#[test]
+fn lmdb_recovers_from_snapshots() {
+    copies_of_a_busy_database_have_every_commit("lmdb");
+}
+
+/// The store of the hook goes to a page that was dirty when the first pass read it.
+#[test]
+fn a_store_to_a_mapped_page_is_in_the_snapshot() {
+    let mut host = tests::host!();
+    host.pull_databases();
+    let program = "import mmap, os, time
+file = open('/data/f', 'w+b'); file.truncate(3); memory = mmap.mmap(file.fileno(), 3)
+memory[:] = b'old'; os.mkfifo('/tmp/ask'); os.mkfifo('/tmp/done'); time.sleep(2.5); print('ready', flush=True)
+memory[:] = open('/tmp/ask', 'rb').read(); open('/tmp/done', 'w').close(); time.sleep(999)";
+    for file_system in ["ext4", "xfs", "btrfs"] {
+        let _disk = host.volumes_on(file_system, "400M");
+        host.script(&format!(r#"minictl run -d --name db -l 'mini.snapshot.before=printf new >/tmp/ask; cat /tmp/done' -v v:/data $DATABASE python3 -c "{program}""#)).ok();
+        host.wait_for_log("db", "ready");
+        host.script("minictl volume snapshot --max-pause 1h v; minictl rm -f db")
+            .ok();
+        host.script("cat $(minictl volume snapshots --format {{.Path}})/f")
+            .ok()
+            .prints("new");
+    }
+}
+
+#[test]
+fn a_restore_brings_everything_back_and_keeps_what_it_replaces() {
+    let host = tests::host!();
+    for (file_system, has_reflinks) in [("ext4", false), ("xfs", true), ("btrfs", true)] {
+        let _disk = host.volumes_on(file_system, "400M");
+        // btrfs can't reflink such a file.
+        host.script(&format!(
+            "{FILL}; touch nocow; chattr +C nocow || true; echo a >>nocow"
+        ))
+        .ok();
+        let before = describe(&host, "data/volumes/v/_data");
+        host.minictl("volume snapshot --name one v")
+            .ok()
+            .prints("one");
+        let extents = host.script("filefrag -v data/volumes/v/_data/random").ok();
+        assert_eq!(extents.stdout.contains("shared"), has_reflinks, "{extents}");
+        host.minictl("volume snapshot --name one v")
+            .refused(1, &["is taken"]);
+        host.minictl("volume snapshot --name ../x v")
+            .refused(1, &["invalid name"]);
+
+        host.script("cd data/volumes/v/_data; rm -r *; chown 0 .; echo newer >newer")
+            .ok();
+        host.minictl("volume restore v one").ok();
+        assert_restored(&host, &before);
+        host.script("cat data/volumes/*before-restore*/_data/newer")
+            .ok()
+            .prints("newer");
+        host.script(
+            "minictl volume rm v; minictl volume restore v one; minictl volume rm-snapshot v one",
+        )
+        .ok();
+        assert_restored(&host, &before);
+        host.minictl("volume restore v one")
+            .refused(1, &["no snapshot"]);
+    }
+}
+
+#[test]
+fn a_full_disk_and_a_damaged_snapshot_change_nothing() {
+    let host = tests::host!();
+    let _disk = host.volumes_on("ext4", "32M");
+    host.script(&format!(
+        "{FILL}; minictl volume snapshot --name one v; head -c 11M /dev/urandom >large"
+    ))
+    .ok();
+    let before = describe(&host, "data/volumes/v/_data");
+    host.minictl("volume snapshot v").refused(1, &["too full"]);
+    host.script("printf X | dd of=$(echo data/volumes/*-one)/_data/hard conv=notrunc")
+        .ok();
+    host.minictl("volume restore v one")
+        .refused(1, &["damaged"]);
+    assert_restored(&host, &before);
+}
+
+#[test]
+fn all_volumes_of_a_container_are_frozen_at_one_instant() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let writer = "echo ready; while :; do echo >>/a/f; echo >>/b/f; done";
+    host.minictl(format!(
+        "run -d --name db --network none -v a:/a -v b:/b {image} sh -c '{writer}'"
+    ))
+    .ok();
+    host.wait_for_log("db", "ready");
+    host.minictl("volume snapshot --max-pause 1h --name one a")
+        .ok();
+    assert_eq!(host.inspect("db", "/State/Status"), "running");
+    host.minictl("volume restore --all a one")
+        .refused(1, &["minictl stop db"]);
+    host.script("minictl pause db; minictl volume snapshot --max-pause 1h a")
+        .ok();
+    assert_eq!(host.inspect("db", "/State/Status"), "paused");
+    host.minictl("rm -f db").ok();
+    host.minictl("volume restore a one")
+        .refused(1, &["together with b"]);
+    host.minictl("volume restore --all a one").ok();
+    host.script(
+        "cd data/volumes; echo $(($(wc -c <a/_data/f) - $(wc -c <b/_data/f))) | grep -x '[01]'",
+    )
+    .ok();
+}
+
+#[test]
+fn a_container_is_thawed_and_its_hook_runs_whatever_goes_wrong() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let hooks = "-l 'mini.snapshot.before=touch /d/large; ! ls /refuse >&2' -l 'mini.snapshot.after=echo after >/proc/1/fd/1'";
+    host.minictl(format!(
+        "run -d --name db {hooks} -v v:/d {image} sleep 999"
+    ))
+    .ok();
+    // On a tmpfs, the last pass reads everything.
+    host.script(
+        "cd data/volumes/v; mount -t tmpfs tmpfs _data; head -c 500M /dev/zero >_data/large",
+    )
+    .ok();
+    let id = host.inspect("db", "/Id");
+    let file = host
+        .cgroup_file(
+            id.as_str().unwrap(),
+            "freezer",
+            &["freezer.state", "cgroup.freeze"],
+        )
+        .unwrap();
+    // Any command would thaw it.
+    let is_frozen = || ["FROZEN\n", "1\n"].contains(&&*std::fs::read_to_string(&file).unwrap());
+    let hooks_run = || host.minictl("logs db").lines().len();
+
+    for signal in [libc::SIGKILL, libc::SIGSTOP] {
+        let (snapshot, before) = eventually("it is caught in the pause", || {
+            let (before, mut snapshot) =
+                (hooks_run(), host.spawn("volume snapshot --max-pause 2s v"));
+            while !is_frozen() {
+                (!snapshot.has_ended()).then_some(())?;
+            }
+            snapshot.signal(signal);
+            Some((snapshot, before))
+        });
+        eventually("it is thawed", || (!is_frozen()).then_some(()));
+        snapshot.kill9();
+        eventually("the hook has run", || (hooks_run() > before).then_some(()));
+    }
+    let before = hooks_run();
+    host.minictl("volume snapshot --name failed --max-pause 1ms v")
+        .refused(1, &["given up", "1ms"]);
+    host.minictl("exec db touch /refuse").ok();
+    host.minictl("volume snapshot --name failed v")
+        .refused(1, &["mini.snapshot.before", "/refuse"]);
+    eventually("the hooks have run", || {
+        (hooks_run() >= before + 2).then_some(())
+    });
+    assert!(!is_frozen() && !host.minictl("volume snapshots").stdout.contains("failed"));
+    host.script("minictl rm -f db; umount data/volumes/v/_data")
+        .ok();
+}
+
+#[test]
+fn backups_are_restored_by_us_and_by_restic() {
+    let mut host = tests::host!();
+    host.set_env("RESTIC_PASSWORD", "right");
+    host.script(&format!(
+        "echo RESTIC_PASSWORD=right >keys; echo RESTIC_PASSWORD=wrong >bad; {FILL}"
+    ))
+    .ok();
+    let volume =
+        |words: &str| host.script(&format!("minictl volume {words} --repo $PWD/backups v"));
+    let before = describe(&host, "data/volumes/v/_data");
+    volume("backup --secret-file keys").refused(1, &["mount or create it"]);
+    host.script("mkdir backups").ok();
+    volume("backup --secret-file keys")
+        .ok()
+        .has("3.01MB uploaded");
+    let first = volume("backups --secret-file keys --format {{.Time}}")
+        .ok()
+        .text();
+    host.script("restic -r backups/v check --read-data; restic -r backups/v restore latest --target by-restic").ok();
+    host.script("cmp by-restic/_data/random data/volumes/v/_data/random; stat -c '%u %a %h' by-restic/_data/hard").ok().prints("100999 4711 2");
+
+    host.script("sleep 1; printf new | dd of=data/volumes/v/_data/random conv=notrunc")
+        .ok();
+    volume("backup --secret-file bad").refused(1, &["wrong password"]);
+    volume("backup --secret-file keys").ok().has("kB uploaded");
+    host.minictl("volume rm v").ok();
+    volume("restore --secret-file keys --at 2001-01-01").refused(1, &["are newer"]);
+    host.minictl("volume ls -q").ok().prints("");
+    volume(&format!("restore --secret-file keys --at {first}")).ok();
+    assert_restored(&host, &before);
+
+    host.script("printf damage | dd of=$(find backups -size +2M) bs=1 seek=999999 conv=notrunc")
+        .ok();
+    volume("restore --secret-file keys --at latest").refused(1, &["backups/v"]);
+    assert_restored(&host, &before);
+}
+
+#[test]
+fn a_compose_file_schedules_backups_and_their_problems_are_reported() {
+    let mut host = tests::host!();
+    let (image, backups) = (host.busybox(), host.path("backups"));
+    let policy = format!(
+        "{{to: {}, schedule: '0 0 1 1 *', keep: {{last: 1}}, secret: keys}}",
+        backups.display()
+    );
+    host.write_file("compose.yaml", format!(
+        "name: p\nservices: {{db: {{image: '{image}', init: true, command: sleep 999, volumes: ['v:/d']}}}}\n\
+         volumes: {{v: {{x-backup: {policy}}}}}\nsecrets: {{keys: {{content: RESTIC_PASSWORD=a}}}}"
+    ));
+    host.script("minictl up -d").ok();
+    host.minictl("volume backup --due").ok().prints("");
+    host.script(r#"sed -i 's/"since_ms":[0-9]*/"since_ms":1/' data/volumes/p_v/backup.json"#)
+        .ok();
+    host.minictl("doctor")
+        .code(1)
+        .has("volume p_v: its backup is late");
+    host.minictl("volume backup --due")
+        .refused(1, &["does not exist"]);
+    host.minictl("doctor").code(1).has("its backup has failed");
+    host.minictl("volume ls")
+        .refused(0, &["its backup has failed"]);
+
+    host.script("mkdir backups; minictl volume backup p_v; minictl volume backup p_v")
+        .ok();
+    assert!(!host.minictl("doctor").stdout.contains("backup"));
+    // A new, empty volume neither pushes the old backup out, nor is taken for it.
+    host.script("minictl down -v; minictl up -d; minictl volume backup p_v; minictl down")
+        .ok();
+    host.minictl("volume backups --format {{.Of}} p_v")
+        .ok()
+        .prints("another volume\nthis volume");
+    host.minictl("volume restore --at latest p_v")
+        .refused(1, &["choose a time"]);
+}
