@@ -312,3 +312,33 @@ fn a_compose_file_schedules_backups_and_their_problems_are_reported() {
     host.minictl("volume restore --at latest p_v")
         .refused(1, &["choose a time"]);
 }
+
+#[test]
+fn a_snapshot_and_a_restore_survive_a_power_cut() {
+    let host = tests::host!();
+    let _disk = host.volumes_on("ext4", "400M");
+    // The file system drops all that was not synced. The open file keeps the loop device.
+    let cut = "disk=$(findmnt -no SOURCE data/volumes); exec 3<$disk
+        xfs_io -xc shutdown data/volumes; umount data/volumes; mount $disk data/volumes";
+    host.script(FILL).ok();
+    let before = describe(&host, "data/volumes/v/_data");
+    host.script(&format!("minictl volume snapshot --name one v; {cut}"))
+        .ok();
+    host.script(&format!(
+        "rm -r data/volumes/v/_data/*; minictl volume restore v one; {cut}"
+    ))
+    .ok();
+    assert_restored(&host, &before);
+}
+
+#[test]
+fn a_container_with_a_user_namespace_owns_its_restored_files() {
+    let mut host = tests::host!();
+    host.pull_databases();
+    host.script(
+        r#"run() { minictl run --rm --userns auto --network none -v v:/data $DATABASE sh -ec "$1"; }
+        run 'touch /data/file; chown -R 999:70 /data'
+        { minictl volume snapshot --name one v; minictl volume rm v; minictl volume restore v one; } >&2
+        run 'stat -c %u:%g /data /data/file'"#,
+    ).ok().prints("999:70\n999:70");
+}
