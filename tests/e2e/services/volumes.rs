@@ -135,6 +135,11 @@ fn a_failover_has_one_writer_and_skips_a_damaged_copy() {
         .ok()
         .has(&lost);
     lab.check(true);
+    lab.wait_for("the replaced files are kept", |_| {
+        lab.minictl("volume snapshots s_other")
+            .stdout
+            .contains("before-restore")
+    });
 }
 
 #[test]

@@ -119,7 +119,8 @@ pub struct FormerNode {
     /// The IDs of all volumes that have left it then.
     #[prost(string, repeated, tag = "3")]
     pub group: Vec<String>,
-    /// The instant of the copy that has taken over. Anything later is only on this node.
+    /// The instant of the copy that has taken over. Anything later is only on this node. It is 0
+    /// after a restore, whose files may have nothing in common with those of this node.
     #[prost(int64, tag = "4")]
     pub copied_ms: i64,
 }

@@ -1,6 +1,6 @@
 //! Takes an operation from one phase to the next.
 
-use model::OperationKind::{Backup, Move, Promote};
+use model::OperationKind::{Backup, ListBackups, Move, Promote, Restore};
 use model::OperationPhase::{self, Activate, Copy, Ended, Finish, Prepare, Start, Stop};
 use model::volume::FormerNode;
 use model::{DataClaim, StepReport, Task, TaskState, Volume, VolumeOperation};
@@ -195,7 +195,10 @@ impl<'a> Step<'a> {
             name,
             since_ms: self.now_ms,
             group: self.known.volume_ids.clone(),
-            copied_ms: self.operation.taken_ms,
+            copied_ms: match self.known.kind() {
+                Restore => 0,
+                _ => self.operation.taken_ms,
+            },
         };
         for volume in self
             .volumes

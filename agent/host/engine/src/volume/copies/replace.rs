@@ -19,6 +19,8 @@ use crate::events::Event;
 use crate::state::lock::Lock;
 use crate::volume::{self, Volume};
 
+const BEFORE_RESTORE: &str = "before-restore-";
+
 /// Where the files of a volume are restored from.
 pub enum RestoreSource {
     /// The snapshot of this volume with this name, or its replica under the name [`REPLICA`].
@@ -184,7 +186,7 @@ impl Engine {
         // The old files go straight from the name of the volume to that of a snapshot.
         let kept = self.directory_of(
             volume,
-            &Place::Snapshot(snapshot_name("before-restore-", replaced.taken_ms)),
+            &Place::Snapshot(snapshot_name(BEFORE_RESTORE, replaced.taken_ms)),
         )?;
         write_info(&live, replaced)?;
         self.rename_copy(copy, &kept, RenameFlags::NOREPLACE)?;
@@ -193,7 +195,7 @@ impl Engine {
 
     /// Gives up a volume that another host has taken over at `since_ms`, together with a `group`.
     /// It becomes a replica if it is known to have nothing from after `copied_ms`, the instant that
-    /// the other host has got. Otherwise it becomes a snapshot.
+    /// the other host has got, which is 0 for a restore. Otherwise it becomes a snapshot.
     ///
     /// # Errors
     /// A container runs with it, or the disk fails.
@@ -212,7 +214,7 @@ impl Engine {
         refuse_mounts(volume, &live)?;
         let known = read_info(&live)?;
         let (place, info) = match known.checksum.is_some()
-            && known.taken_ms <= copied_ms
+            && (1..=copied_ms).contains(&known.taken_ms)
             && known.checksum.as_deref() == scan(&live)?.checksum()
         {
             true => (
@@ -222,6 +224,10 @@ impl Engine {
                     operation: String::new(),
                     ..known
                 },
+            ),
+            false if copied_ms == 0 => (
+                Place::Snapshot(snapshot_name(BEFORE_RESTORE, since_ms)),
+                CopyInfo::of(since_ms, Origin::Replaced, group),
             ),
             false => (
                 Place::Snapshot(snapshot_name("diverged-", since_ms)),

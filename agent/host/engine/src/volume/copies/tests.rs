@@ -173,3 +173,19 @@ fn what_is_written_after_a_handover_is_kept_on_both_hosts() {
         [(Place::Replica, "sent".into()), (diverged, "late".into())]
     );
 }
+
+#[test]
+fn files_that_a_restore_on_another_host_replaces_are_kept_even_if_unchanged() {
+    let Some(hosts) = Hosts::new() else { return };
+    hosts.write("old");
+    let send = |wire: Wire<'_>| Sender::default().hand_over(&hosts.from, &hosts.volumes, wire);
+    hosts
+        .transfer(&Place::Staged("move".to_owned()), u64::MAX, send)
+        .unwrap();
+    hosts
+        .from
+        .retire_volume(&hosts.volumes[0], 0, Vec::new(), 0)
+        .unwrap();
+    let kept = Place::Snapshot("before-restore-19700101-000000.000".into());
+    assert!(contents(&hosts.from).contains(&(kept, "old".into())));
+}
