@@ -41,8 +41,19 @@ fn a_move_and_a_drain_lose_no_commit() {
         .prints("s_data\ns_other");
     assert_no_volumes(&lab, &first);
 
-    lab.minictl(&format!("node drain {second}")).ok();
+    let mut drain = lab.cluster.spawn("node1", ["node", "drain", &second]);
+    while !drain.has_ended() {
+        lab.cluster.on(&first, "volume prune -af").ok();
+    }
+    drain.wait().ok();
     lab.check(false);
+    lab.minictl("service scale s_db=0").ok();
+    lab.cluster.on(&first, "container prune -f").ok();
+    lab.cluster.on(&first, "volume prune -af").ok();
+    lab.cluster
+        .on(&first, "volume ls -q")
+        .ok()
+        .prints("s_data\ns_other");
     assert_no_volumes(&lab, &second);
     lab.minictl("stack down s").ok();
     lab.minictl("volume ls").ok().has("no service uses it");

@@ -229,6 +229,7 @@ fn volumes(engine: &Engine, spec: &PruneSpec, report: &mut PruneReport) -> Resul
             || !(spec.all_volumes || volume.is_anonymous())
             || spec.keeps(volume.created, &volume.labels)
             || belongs_to_new_container(engine, &volume)
+            || engine.needed_volumes()?.contains(&volume.id())
         {
             continue;
         }

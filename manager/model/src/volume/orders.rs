@@ -27,6 +27,9 @@ pub struct VolumeOrders {
     /// deleted.
     #[prost(string, repeated, tag = "6")]
     pub operations: Vec<String>,
+    /// The IDs of the volumes that it must not prune, even while no container uses them.
+    #[prost(string, repeated, tag = "7")]
+    pub needed: Vec<String>,
 }
 
 /// A node's part in one phase of an operation.

@@ -41,7 +41,7 @@ pub use location::{DataWait, kept_by_drain, wait_of};
 pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait, is_relocated};
 pub use moves::{MoveError, Moved, move_slot};
 pub use storage::{mounted_paths, new_sources, report};
-pub(crate) use users::{User, ignores_drain, must_stop, users_on};
+pub(crate) use users::{User, has_user, ignores_drain, must_stop, users_on};
 
 use crate::service::slots::{NodeCondition, node_condition};
 

@@ -72,6 +72,12 @@ pub(crate) fn users_on<'a>(view: &'a View, node_id: &str) -> Vec<User<'a>> {
     users.into_values().collect()
 }
 
+/// Whether a service expects a volume on a node, even if it has no task now.
+pub(crate) fn has_user(view: &View, name: &str, node_id: &str) -> bool {
+    view.claims_to(name)
+        .any(|claim| node_of(view, claim) == node_id && user_of(view, claim).is_some())
+}
+
 /// The volumes with this name that belong to a node.
 fn named_on<'a>(
     view: &'a View,

@@ -33,6 +33,9 @@ pub fn orders(view: &View) -> BTreeMap<String, VolumeOrders> {
         orders.replication(group, *policy);
     }
     for volume in view.volumes().iter() {
+        if crate::data::has_user(view, &volume.name, &volume.node_id) {
+            orders.of(&volume.node_id).needed.push(volume.id.clone());
+        }
         for holding in &volume.holdings {
             if let Some(retirement) = retirement(view, volume, holding) {
                 orders.of(&holding.node_id).retirements.push(retirement);
@@ -95,6 +98,9 @@ impl Orders<'_> {
         let volumes = Vec::from_iter(group.volumes.iter().map(|it| it.identity()));
         for node in [from, to] {
             self.of(node).operations.push(id.clone());
+            self.of(node)
+                .needed
+                .extend_from_slice(&operation.volume_ids);
         }
         if kind == Move && matches!(phase, Copy | Stop | Finish) {
             self.of(to).incoming.push(IncomingVolumes {

@@ -208,6 +208,11 @@ impl Layout {
         self.run.join("firewall.lock")
     }
 
+    /// The IDs of the volumes that a cluster needs; missing if there are none.
+    pub(crate) fn needed_volumes(&self) -> PathBuf {
+        self.data.join("needed-volumes.json")
+    }
+
     /// Held while volumes are backed up.
     pub(crate) fn backup_lock(&self) -> PathBuf {
         self.run.join("backup.lock")

@@ -1,15 +1,17 @@
 //! Volumes as a person handles them.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use spec::volume::VolumeSpec;
+use sys::files::Durable;
 
 use crate::container::records;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::Event;
 use crate::lifecycle::remove::uses;
-use crate::state::layout;
+use crate::state::{json, layout};
 use crate::volume::{self, Volume};
 
 /// The names of the volumes below a data root, without anonymous ones, each with whether its files
@@ -99,6 +101,20 @@ impl Engine {
             self.record_event(Event::volume("create", &volume.name));
         }
         Ok(volume)
+    }
+
+    /// Keeps the volumes with these IDs from being pruned, until the next call.
+    pub fn set_needed_volumes(&self, ids: &BTreeSet<String>) -> Result<()> {
+        let path = self.layout.needed_volumes();
+        match self.needed_volumes() {
+            Ok(known) if known == *ids => Ok(()),
+            _ if ids.is_empty() => json::remove(&path),
+            _ => json::write(&path, ids, Durable::Yes),
+        }
+    }
+
+    pub(crate) fn needed_volumes(&self) -> Result<BTreeSet<String>> {
+        Ok(json::read(&self.layout.needed_volumes())?.unwrap_or_default())
     }
 
     /// Returns whether the volume is gone. Fails if the record of any container can't be read.

@@ -67,6 +67,13 @@ impl Volumes {
             .await?
             .into_inner();
         while let Some(orders) = stream.message().await? {
+            let needed = orders.needed.iter().cloned().collect();
+            if let Err(failure) = self
+                .blocking(move |engine| engine.set_needed_volumes(&needed))
+                .await
+            {
+                tracing::warn!(%failure, "can't protect the volumes of services from being pruned");
+            }
             self.orders.send_replace(Some(Arc::new(orders)));
         }
         Err(Status::unavailable("the manager has ended the stream"))
