@@ -58,7 +58,7 @@ pub(crate) fn remove(args: &Args, context: &Context) -> Outcome {
         }
         if !view.data.is_empty() {
             warn(&format!(
-                "{name} has data that no other node has: {}. Tasks that need it wait until the host joins again or they are moved with `minictl service move`",
+                "{name} has data: {}. Tasks that need it wait until the host joins again, a copy is promoted, or they are moved with `minictl service move`",
                 view.data.join(", ")
             ));
         }

@@ -122,6 +122,9 @@ fn a_failover_has_one_writer_and_skips_a_damaged_copy() {
         row["Status"] == "its node is down"
     });
 
+    lab.minictl(&format!("node rm --allow-duplicate-tasks {lost}"))
+        .refused(1, &["leases"]);
+
     let damage = format!(
         "for copy in {}/_replica-*; do touch $copy/_data/stray; done",
         lab.volumes_of(&others[0]).display()

@@ -11,7 +11,7 @@ use model::{Node, NodeState, TaskState};
 use store::{Change, View};
 
 use super::group::is_up;
-use crate::service::slots::may_live;
+use crate::service::slots::{has_lease, may_live};
 
 /// Covers the time that it takes to kill a container, and clocks that run at different speeds.
 const MARGIN_MS: u64 = 3000;
@@ -25,6 +25,12 @@ pub fn may_lease(view: &View, node_id: &str, task_id: &str, is_starting: bool) -
     task.is_some_and(|it| {
         !it.status.state().is_final() && (!is_starting || it.desired_state() == TaskState::Running)
     })
+}
+
+/// Whether a node may be running a task under a lease.
+pub fn holds_leases(view: &View, node_id: &str) -> bool {
+    view.tasks_on(node_id)
+        .any(|task| has_lease(view, task) && may_live(view, task))
 }
 
 /// Since when one leader has seen nodes with leases as down.

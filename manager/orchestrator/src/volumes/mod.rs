@@ -34,7 +34,7 @@ mod target;
 pub use automatic::reconcile;
 pub(crate) use check::check;
 pub use group::relocation_of;
-pub use lease::{Fences, may_lease};
+pub use lease::{Fences, holds_leases, may_lease};
 pub use orders::orders;
 pub(crate) use orders::upcoming_images;
 pub use policy::Policies;

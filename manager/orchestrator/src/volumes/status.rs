@@ -14,6 +14,7 @@ use store::View;
 
 use super::automatic::{evacuation, failover};
 use super::group::{Group, is_up, named, on_node, operations_on, relocation_of};
+use super::lease::holds_leases;
 use super::policy::{Policies, of_service};
 use super::target::{choose, holders};
 use crate::data;
@@ -116,7 +117,7 @@ pub fn describe(view: &View, operation: &VolumeOperation) -> String {
             decimal(operation.report.bytes),
             decimal(size.max(operation.report.bytes))
         ),
-        (Stop, _) if !is_up(view, &operation.from) => {
+        (Stop, _) if !is_up(view, &operation.from) && holds_leases(view, &operation.from) => {
             "waiting for the leases of its tasks to expire".to_owned()
         }
         (Stop, _) => "stopping its tasks".to_owned(),

@@ -41,8 +41,15 @@ pub(super) fn next(
         .filter(|task| !task.status.state().is_final() || may_run_unseen(view, task))
         .collect();
     let has_left = node.status.state() == NodeState::Disconnected;
-    if running.is_empty() || has_left || request.allow_duplicate_tasks {
+    let has_leases = orchestrator::volumes::holds_leases(view, &node.id);
+    if running.is_empty() || has_left || (request.allow_duplicate_tasks && !has_leases) {
         return Ok(Step::Remove(remove(view, node)?));
+    }
+    if !answers && has_leases {
+        return Err(Status::failed_precondition(format!(
+            "{} may still run tasks that must never run twice; try again in a minute, when their leases have expired",
+            node.description.hostname
+        )));
     }
     if !answers {
         return Err(in_doubt(view, node, &running));
