@@ -8,10 +8,10 @@ use store::{Change, View};
 
 use super::group::{Group, is_up};
 use super::request::Refused;
-use crate::data;
 use crate::service::slots::{
     NodeCondition, failure, is_runnable, may_live, node_condition, node_name,
 };
+use crate::{data, rollout, stability};
 
 /// How long tasks may take to stop, and to become healthy.
 const TASK_TIMEOUT_MS: i64 = 15 * 60_000;
@@ -313,8 +313,11 @@ impl<'a> Step<'a> {
             .filter_map(|task| failure(task))
             .collect();
         let has_task = newest.is_some_and(|it| it.is_wanted() && !it.node_id.is_empty());
+        let monitor_ms = rollout::monitor_ms(&service.spec.update_config());
         if tasks.iter().any(|it| {
-            is_runnable(it) && matches!(it.status.state(), TaskState::Running | TaskState::Complete)
+            is_runnable(it)
+                && stability::unproven_ms(it, monitor_ms, self.now_ms) == 0
+                && matches!(it.status.state(), TaskState::Running | TaskState::Complete)
         }) {
             Ok(true)
         } else if failures.len() >= MAX_ATTEMPTS

@@ -134,16 +134,16 @@ impl VolumeWorld {
                 content.insert(now_ms);
             }
         }
-        if is_heard && world.rng.roll() % 3 > 0 {
+        if is_heard && !world.rng.roll().is_multiple_of(3) {
             node.orders = orders;
         }
-        if world.rng.roll() % 3 > 0 {
+        if !world.rng.roll().is_multiple_of(3) {
             node.tidy(&in_use);
             self.work(id, node);
         }
         let world = &mut self.world;
         world.machine(id).disk.data = node.live.keys().cloned().collect();
-        if is_heard && world.rng.roll() % 3 > 0 {
+        if is_heard && !world.rng.roll().is_multiple_of(3) {
             world.commit(volumes::report(
                 &world.state,
                 id,
@@ -165,7 +165,7 @@ impl VolumeWorld {
             .orders
             .replications
             .iter()
-            .filter(|_| rng.roll() % 10 == 0)
+            .filter(|_| rng.roll().is_multiple_of(10))
         {
             for peer in order.peers.iter().filter(|it| reaches(&it.node_id)) {
                 let peer = self

@@ -59,6 +59,24 @@ fn a_drain_takes_all_volumes_and_their_users_along() {
 }
 
 #[test]
+fn the_source_stays_until_a_task_without_a_health_check_has_run_for_a_while() {
+    let mut world = VolumeWorld::new(cluster(1));
+    let mut spec = db("tables");
+    spec.update = Some(model::UpdateConfig {
+        monitor_ms: 100_000,
+        ..spec.update_config()
+    });
+    world.create(spec).unwrap();
+    world.run_for(10_000);
+    let home = nodes_of(&world, "db").remove(0);
+    world.begin(Move, "tables", "").unwrap();
+    world.run_for(80_000);
+    assert_eq!(world.places("tables")[1], [home]);
+    world.run_for(80_000);
+    assert!(world.places("tables")[1].is_empty());
+}
+
+#[test]
 fn a_volume_stays_if_its_task_also_writes_to_a_directory() {
     let (mut world, home) = shop(1, 0, 0);
     world.update("db", |spec| *spec = mounting(spec.clone(), "/srv/db"));
