@@ -105,6 +105,10 @@ pub(crate) struct MountedVolume {
     pub(crate) read_only: bool,
 }
 
+/// The file that marks a volume while it is restored together with others. If it is left over, they
+/// may show different instants.
+const RESTORING: &str = "restoring";
+
 /// The directory with the files of a volume.
 pub(crate) fn data(volumes: &Path, name: &str) -> PathBuf {
     volumes.join(name).join("_data")

@@ -75,6 +75,13 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
         if volume.options.is_empty() {
             // It must not get a new writer while it is copied or replaced.
             mounted.locks.extend(Lock::share(&volumes.join(name))?);
+            if volumes.join(name).join(super::RESTORING).exists() {
+                return Err(Error::State {
+                    operation: "use",
+                    object: format!("volume {name}"),
+                    why: "its restore was interrupted; repeat `minictl volume restore`".to_owned(),
+                });
+            }
             continue;
         }
         mounted.locks.extend(Lock::wait(&volumes.join(name))?);

@@ -6,6 +6,7 @@ use mirror::{Mirror, Pass};
 use rustix::fs::RenameFlags;
 use spec::backup::Destination;
 use spec::volume::REPLICA;
+use sys::files::Durable;
 
 use super::backup::SCHEDULE;
 use super::snapshot::snapshot_name;
@@ -16,8 +17,9 @@ use super::store::{
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::Event;
+use crate::state::json;
 use crate::state::lock::Lock;
-use crate::volume::{self, Volume};
+use crate::volume::{self, RESTORING, Volume};
 
 const BEFORE_RESTORE: &str = "before-restore-";
 
@@ -42,7 +44,20 @@ impl Engine {
         let _locks = self.require_stopped("restore", &volumes)?;
         let replaced = replaced(&volumes);
         for (volume, draft) in volumes.iter().zip(&drafts) {
+            if self.is_replacement(volume)? {
+                refuse_mounts(volume, &self.directory_of(volume, &Place::Live)?)?;
+            }
+            // If `install` is interrupted, the draft must not pass for the old files.
+            write_info(&draft.directory, &CopyInfo::default())?;
+            json::write_bytes(&draft.directory.join(RESTORING), &[], Durable::Yes)?;
+        }
+        for (volume, draft) in volumes.iter().zip(&drafts) {
             self.install(volume, &draft.directory, &replaced)?;
+        }
+        for volume in &volumes {
+            let mark = self.directory_of(volume, &Place::Live)?.join(RESTORING);
+            json::remove(&mark)?;
+            json::sync_parent(&mark)?;
         }
         Ok(taken_ms)
     }
@@ -180,7 +195,7 @@ impl Engine {
             return Ok(());
         }
         refuse_mounts(volume, &live)?;
-        crate::state::json::remove(&copy.join(SCHEDULE))?;
+        json::remove(&copy.join(SCHEDULE))?;
         sys::files::if_there(std::fs::hard_link(live.join(SCHEDULE), copy.join(SCHEDULE)))
             .map_err(Error::io("copy", live.join(SCHEDULE)))?;
         // The old files go straight from the name of the volume to that of a snapshot.
