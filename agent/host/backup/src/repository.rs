@@ -16,7 +16,7 @@ use spec::backup::{Action, Backup, Job, Keep, Keys, Location};
 
 use crate::directory::Directory;
 use crate::s3::S3;
-use crate::storage::{Backend, Storage};
+use crate::storage::{Backend, Storage, TIMEOUT, within};
 use crate::{restore, warnings};
 
 /// Databases change scattered pages in place. With restic's chunks of 1 MiB, a few thousand changed
@@ -63,13 +63,16 @@ impl From<Box<RusticError>> for Error {
 pub fn run(job: &Job) -> Result<Vec<Backup>, Error> {
     let location = Location::parse(&job.destination.to)?;
     let keys = Keys::parse(&job.destination.secret, &location)?;
-    let storage: Box<dyn Storage> = match &location {
-        Location::Directory(parent) => Box::new(Directory::open(parent, &job.volume)?),
+    let storage: Arc<dyn Storage> = match &location {
+        Location::Directory(parent) => {
+            let (parent, name) = (parent.clone(), job.volume.clone());
+            Arc::new(within(TIMEOUT, move || Directory::open(&parent, &name))?)
+        }
         Location::S3 {
             endpoint,
             bucket,
             prefix,
-        } => Box::new(S3::open(
+        } => Arc::new(S3::open(
             endpoint,
             bucket,
             format!("{prefix}{}", job.volume),

@@ -2,7 +2,8 @@
 
 use std::io;
 use std::ops::Range;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock, mpsc};
+use std::time::Duration;
 
 use bytes::Bytes;
 use rustic_core::{
@@ -10,6 +11,22 @@ use rustic_core::{
 };
 
 use crate::warnings;
+
+/// How long one access to the storage may take, with all its attempts.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20 * 60);
+
+/// Abandons a call that takes too long. One to a file server that is gone never returns, and would
+/// block all later backups of this host.
+pub(crate) fn within<T: Send + 'static>(
+    limit: Duration,
+    call: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    let (sender, result) = mpsc::channel();
+    std::thread::Builder::new().spawn(move || sender.send(call()))?;
+    result
+        .recv_timeout(limit)
+        .map_err(|_| io::Error::other("the storage does not respond"))?
+}
 
 /// Files by their paths in the repository.
 pub(crate) trait Storage: Send + Sync + 'static {
@@ -23,17 +40,21 @@ pub(crate) trait Storage: Send + Sync + 'static {
 
 pub(crate) struct Backend {
     pub(crate) location: String,
-    pub(crate) storage: Box<dyn Storage>,
+    pub(crate) storage: Arc<dyn Storage>,
     /// The first failure. `rustic_core` often reports only that one of its threads has ended.
     pub(crate) failure: OnceLock<String>,
 }
 
 impl Backend {
     /// After a failure, nothing more is tried.
-    fn attempt<T>(&self, action: impl FnOnce(&dyn Storage) -> io::Result<T>) -> RusticResult<T> {
+    fn attempt<T: Send + 'static>(
+        &self,
+        action: impl FnOnce(&dyn Storage) -> io::Result<T> + Send + 'static,
+    ) -> RusticResult<T> {
+        let storage = self.storage.clone();
         let failure = match self.failure.get() {
             Some(failure) => failure,
-            None => match action(&*self.storage) {
+            None => match within(TIMEOUT, move || action(&*storage)) {
                 Ok(done) => return Ok(done),
                 Err(error) => self.failure.get_or_init(|| error.to_string()),
             },
@@ -42,7 +63,7 @@ impl Backend {
     }
 }
 
-fn path(kind: FileType, id: &Id) -> String {
+fn path(kind: FileType, id: Id) -> String {
     let name = id.to_hex();
     match kind {
         FileType::Config => "config".to_owned(),
@@ -57,7 +78,7 @@ impl ReadBackend for Backend {
     }
 
     fn list_with_size(&self, kind: FileType) -> RusticResult<Vec<(Id, u32)>> {
-        let files = self.attempt(|storage| storage.list(kind.dirname()))?;
+        let files = self.attempt(move |storage| storage.list(kind.dirname()))?;
         let ours = files.into_iter().filter_map(|(name, size)| {
             let id = match kind {
                 FileType::Config => (name == "config").then(Id::default),
@@ -68,23 +89,23 @@ impl ReadBackend for Backend {
         Ok(ours.collect())
     }
 
-    fn read_full(&self, kind: FileType, id: &Id) -> RusticResult<Bytes> {
-        self.attempt(|storage| storage.read(&path(kind, id), None))
+    fn read_full(&self, kind: FileType, &id: &Id) -> RusticResult<Bytes> {
+        self.attempt(move |storage| storage.read(&path(kind, id), None))
     }
 
     fn read_partial(
         &self,
         kind: FileType,
-        id: &Id,
+        &id: &Id,
         _: bool,
         offset: u32,
         length: u32,
     ) -> RusticResult<Bytes> {
         let range = u64::from(offset)..u64::from(offset) + u64::from(length);
-        self.attempt(|storage| storage.read(&path(kind, id), Some(range)))
+        self.attempt(move |storage| storage.read(&path(kind, id), Some(range)))
     }
 
-    fn warmup_path(&self, kind: FileType, id: &Id) -> String {
+    fn warmup_path(&self, kind: FileType, &id: &Id) -> String {
         path(kind, id)
     }
 }
@@ -93,11 +114,11 @@ impl WriteBackend for Backend {
     fn write_bytes(
         &self,
         kind: FileType,
-        id: &Id,
+        &id: &Id,
         _: bool,
         content: BytesList,
     ) -> RusticResult<()> {
-        self.attempt(|storage| match (kind, warnings::first()) {
+        self.attempt(move |storage| match (kind, warnings::first()) {
             (FileType::Snapshot, Some(warning)) => Err(io::Error::other(format!(
                 "the backup is incomplete: {warning}"
             ))),
@@ -105,7 +126,24 @@ impl WriteBackend for Backend {
         })
     }
 
-    fn remove(&self, kind: FileType, id: &Id, _: bool) -> RusticResult<()> {
-        self.attempt(|storage| storage.remove(&path(kind, id)))
+    fn remove(&self, kind: FileType, &id: &Id, _: bool) -> RusticResult<()> {
+        self.attempt(move |storage| storage.remove(&path(kind, id)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_that_hangs_is_abandoned() {
+        let (mut silent, _open) = io::pipe().unwrap();
+        let read = within(Duration::from_millis(1), move || {
+            io::copy(&mut silent, &mut io::sink())
+        });
+        assert_eq!(
+            read.unwrap_err().to_string(),
+            "the storage does not respond"
+        );
     }
 }
