@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use rustic_core::jiff::tz::TimeZone;
-use rustic_core::jiff::{Timestamp, Zoned};
+use rustic_core::jiff::{Span, Timestamp, Zoned};
 use rustic_core::repofile::{Chunker, SnapshotFile};
 use rustic_core::{
     BackupOptions, ConfigOptions, Credentials, FileType, KeepOptions, KeyOptions, OpenStatus,
@@ -177,7 +177,10 @@ fn forget(repository: &Repository<OpenStatus>, volume_id: &str, keep: Keep) -> R
         return Ok(());
     }
     let count = |count: u32| (count > 0).then(|| i32::try_from(count).unwrap_or(i32::MAX));
+    // Otherwise a backup right after an accident would replace the good one of the same day.
+    let by_calendar = Keep { last: 0, ..keep } != Keep::default();
     let rules = KeepOptions::default()
+        .keep_within(by_calendar.then(|| Span::new().hours(24)))
         .keep_last(count(keep.last))
         .keep_hourly(count(keep.hourly))
         .keep_daily(count(keep.daily))
