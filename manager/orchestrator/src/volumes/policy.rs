@@ -1,6 +1,6 @@
 //! Finds the volumes that the policies of services are about.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::volume::{BackupPolicy, ReplicationPolicy};
 use model::{Service, Volume, VolumePolicy};
@@ -9,24 +9,33 @@ use store::View;
 use super::group::{Group, named};
 use crate::data;
 
+/// Why a volume is in [`Policies::left_out`].
+pub(super) const LEFT_OUT: &str = "it is neither replicated nor backed up, because another node has an older volume with its name; keep its tasks on one node, or put {{.Task.Slot}} in its name";
+
 /// The policies in force, by the ID of the volume.
 pub struct Policies<'a> {
     pub(super) backups: BTreeMap<&'a str, (&'a Volume, &'a BackupPolicy)>,
     /// A policy of one volume holds for its whole group, because the tasks need all of it.
     pub(super) replicated: Vec<(Group<'a>, ReplicationPolicy)>,
+    /// Those that have the name of an older volume with a policy.
+    pub(super) left_out: BTreeSet<&'a str>,
 }
 
 impl<'a> Policies<'a> {
-    /// Those of all services. A name that stands for several volumes gets none, and is a problem.
+    /// Those of all services. Of several volumes with one name, the oldest keeps its policy.
     pub fn of(view: &'a View) -> Policies<'a> {
         let mut policies = Policies {
             backups: BTreeMap::new(),
             replicated: Vec::new(),
+            left_out: BTreeSet::new(),
         };
         for (name, policy) in view.services().iter().flat_map(|it| of_service(it)) {
-            if let [volume] = named(view, &name)[..]
+            let mut found = named(view, &name);
+            found.sort_by_key(|it| it.created_ns);
+            if let [volume, ref later @ ..] = found[..]
                 && !volume.has_options
             {
+                policies.left_out.extend(later.iter().map(|it| &*it.id));
                 policies
                     .backups
                     .extend(policy.backup.as_ref().map(|it| (&*volume.id, (volume, it))));

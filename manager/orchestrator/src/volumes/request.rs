@@ -7,7 +7,7 @@ use model::{Node, Volume, VolumeOperation, VolumeRequest};
 use store::{Change, View};
 
 use super::group::{Group, is_up, named, on_node, operations_on};
-use super::policy::Policies;
+use super::policy::{LEFT_OUT, Policies};
 use super::target::{choose, suits};
 use crate::service::slots::{has_lease, node_name};
 
@@ -104,6 +104,8 @@ pub(super) fn plan<'a>(
         matches!(kind, Backup | ListBackups) || (kind == Restore && request.snapshot.is_empty());
     if volume.has_options && kind != Remove {
         return Err("it has driver options, so its files are stored elsewhere".to_owned());
+    } else if uses_backups && policies.left_out.contains(&*volume.id) {
+        return Err(LEFT_OUT.to_owned());
     } else if uses_backups && policies.backup(volume).is_none() {
         return Err("no service has backups of it; add `x-backup` to it in the compose file, and deploy that".to_owned());
     } else if kind != ListBackups

@@ -15,7 +15,7 @@ use store::View;
 use super::automatic::{evacuation, failover};
 use super::group::{Group, is_up, named, on_node, operations_on, relocation_of};
 use super::lease::holds_leases;
-use super::policy::{Policies, of_service};
+use super::policy::{LEFT_OUT, Policies, of_service};
 use super::target::{choose, holders};
 use crate::data;
 use crate::service::slots::node_name;
@@ -141,14 +141,20 @@ pub fn service_problems(
             .any(|it| it.is_live() && now_ms - it.meta.created_ms > PATIENCE_MS)
     };
     let problems = of_service(service).into_keys().flat_map(|name| {
-        let why = match named(view, &name)[..] {
-            [volume] if !volume.has_options => return of_policies(view, policies, volume, now_ms),
-            [_] => "it has driver options",
+        let why = match &named(view, &name)[..] {
+            [volume, ..] if volume.has_options => "it has driver options",
             [] if !is_overdue() => return Vec::new(),
             [] => "no node reports it; see `minictl doctor` on its node",
-            _ => "several nodes have their own; keep its tasks on one node, or put {{.Task.Slot}} in its name",
+            found => {
+                return found
+                    .iter()
+                    .flat_map(|it| of_policies(view, policies, it, now_ms))
+                    .collect();
+            }
         };
-        vec![format!("volume {name} is neither replicated nor backed up: {why}")]
+        vec![format!(
+            "volume {name} is neither replicated nor backed up: {why}"
+        )]
     });
     problems.collect()
 }
@@ -205,6 +211,9 @@ fn of_policies(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i6
         .and_then(|it| Schedule::parse(&it.schedule).ok());
     let mut problems =
         Vec::from_iter(schedule.and_then(|it| History::from(&volume.backups).problem(&it, now_ms)));
+    if policies.left_out.contains(&*volume.id) {
+        problems.push(format!("on {}, {LEFT_OUT}", volume.node_name));
+    }
     if let Some((group, policy)) = policies.replication(volume) {
         problems.extend(match failover(view, policies, group, policy, now_ms) {
             Some(Err(why)) => Some(format!("it does not fail over now: {why}")),
