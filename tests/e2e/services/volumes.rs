@@ -282,3 +282,34 @@ fn a_new_cluster_restores_from_s3_with_the_compose_file_and_the_password() {
     assert!(new.entries().iter().rfind(|it| it.is_start).unwrap().row >= rows);
     new.minictl("service exec s_db test -s /data/large").ok();
 }
+
+#[test]
+fn a_backup_that_cannot_work_is_reported_before_it_is_due() {
+    let Some(lab) = LedgerCluster::start(1, 2) else {
+        return;
+    };
+    let directory = lab.cluster.host().path("backups");
+    let policy = format!(
+        "x-backup: {{to: {}, schedule: '@yearly', keep: {{daily: 1}}, secret: keys}}",
+        directory.display()
+    );
+    lab.deploy("sqlite", &policy, "RESTIC_PASSWORD=word");
+    lab.wait_for("the directory is missed", |row| row["Problems"] != "");
+    std::fs::create_dir(directory).unwrap();
+
+    let home = lab.home();
+    lab.minictl("service scale s_db=2").ok();
+    lab.wait_for("the second volume is reported", |_| {
+        lab.minictl("volume ls")
+            .stderr
+            .contains("neither replicated nor backed up")
+    });
+    for _ in 0..3 {
+        lab.minictl(&format!("volume backup --node {home} s_data"))
+            .ok();
+    }
+    let listed = lab
+        .minictl(&format!("volume backups --node {home} s_data"))
+        .ok();
+    assert_eq!(listed.stdout.matches("this volume").count(), 3, "{listed}");
+}

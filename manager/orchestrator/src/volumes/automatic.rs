@@ -84,6 +84,14 @@ fn next_operation(
     };
     promotion.or_else(drained).or_else(|| {
         policies.backups.values().find_map(|(volume, policy)| {
+            // A new destination is tried at once, so that a mistake doesn't wait for the schedule.
+            if volume.backups.tried_ms == 0
+                && is_up(view, &volume.node_id)
+                && operations_on(view, volume).all(VolumeOperation::has_ended)
+            {
+                let check = request(OperationKind::ListBackups, volume);
+                return plan(view, policies, volume, &check, now_ms).ok();
+            }
             let due_ms =
                 History::from(&volume.backups).due_ms(&Schedule::parse(&policy.schedule).ok()?)?;
             if due_ms > now_ms {

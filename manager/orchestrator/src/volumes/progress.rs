@@ -350,16 +350,20 @@ impl<'a> Step<'a> {
     }
 
     fn end(&mut self) {
-        for volume in self
-            .volumes
-            .iter_mut()
-            .filter(|_| self.known.kind() == Backup)
-        {
-            let history = &mut volume.backups;
-            history.tried_ms = self.now_ms;
-            history.error.clone_from(&self.operation.error);
+        let known = self.known;
+        for history in self.volumes.iter_mut().map(|it| &mut it.backups) {
             // The destination may have been changed since it began.
-            if history.error.is_empty() && history.since_ms <= self.known.meta.created_ms {
+            let is_current = history.since_ms <= known.meta.created_ms;
+            history.tried_ms = match known.kind() {
+                Backup => self.now_ms,
+                // The check of a new destination doesn't postpone the first backup.
+                ListBackups if known.automatic && is_current && history.tried_ms == 0 => {
+                    history.since_ms
+                }
+                _ => continue,
+            };
+            history.error.clone_from(&self.operation.error);
+            if history.error.is_empty() && is_current && known.kind() == Backup {
                 history.good_ms = self.operation.taken_ms;
             }
         }
