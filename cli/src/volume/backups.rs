@@ -9,7 +9,7 @@ use super::cluster;
 use super::instant::{age, time};
 use super::repository::RepositoryArgs;
 use crate::context::Context;
-use crate::failure::{Outcome, print};
+use crate::failure::{Outcome, print, warn};
 use crate::output::format::{Columns, listing};
 
 /// List the backups of a volume, oldest first
@@ -58,6 +58,11 @@ pub(crate) fn list(args: &Args, context: &Context) -> Outcome {
                 engine.volumes()?.iter().map(engine::Volume::id).collect(),
             )
         };
+    if backups.is_empty() {
+        warn(&format!(
+            "there are no backups under the name {name}; to find those of another cluster, use the same name for the stack"
+        ));
+    }
     let rows = backups.iter().map(|it| {
         json!({
             "ID": format!("{:.8}", it.id),
@@ -66,7 +71,7 @@ pub(crate) fn list(args: &Args, context: &Context) -> Outcome {
             "Size": decimal(it.bytes),
             "Uploaded": decimal(it.added_bytes),
             "Host": it.host,
-            "Of": if ids.contains(&it.volume_id) { "this volume" } else { "another volume" },
+            "Of": if ids.contains(&it.volume_id) { "this volume" } else { "an earlier volume" },
         })
     });
     print(&listing(

@@ -7,7 +7,7 @@ use crate::container::inspect::several;
 use crate::context::Context;
 use crate::failure::Outcome;
 
-/// Show details of volumes
+/// Show details of this host's volumes
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl volume inspect -f '{{.Mountpoint}}' data")]
 pub(crate) struct Args {

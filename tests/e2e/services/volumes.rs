@@ -277,7 +277,7 @@ fn a_new_cluster_restores_from_s3_with_the_compose_file_and_the_password() {
     new.deploy("sqlite", &policy("0 0 1 1 *"), SECRET);
     new.minictl("volume backups s_data")
         .ok()
-        .has("another volume");
+        .has("an earlier volume");
     new.minictl("volume restore --at latest s_data").ok();
     assert!(new.entries().iter().rfind(|it| it.is_start).unwrap().row >= rows);
     new.minictl("service exec s_db test -s /data/large").ok();
