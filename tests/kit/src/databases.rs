@@ -180,6 +180,8 @@ secrets: {{keys: {{content: {secret:?}}}}}
     #[track_caller]
     pub fn wait_for(&self, what: &str, test: impl Fn(&Value) -> bool) -> Value {
         let found = wait::within(FAILOVER_TIMEOUT, || {
+            // Asking without a pause would keep the managers busy.
+            std::thread::sleep(Duration::from_millis(200));
             let lines = self.minictl("volume ls --cluster --format json").lines();
             let mut rows = lines
                 .iter()
