@@ -165,4 +165,10 @@ withPage(async (page, step) => {
     minictl("service scale -d broken=0");
     await shows(page, "#verdict", "All is well");
   });
+
+  await step("volumes are listed with their node", async () => {
+    minictl("volume create uploads");
+    await shows(page, "#volumes", /uploads\s*node1.*no service uses it/s);
+    assert(await page.evaluate(() => board.scrollWidth <= innerWidth), "the table fits");
+  });
 });
