@@ -245,7 +245,7 @@ services:
     volumes: ['data:/data', '{0}']
     healthcheck: {{test: pg_isready -h /tmp, start_period: 5m, start_interval: 100ms}}
     deploy: {{placement: {{constraints: [node.role == worker]}}}}
-  client: {{<<: *base, init: true, command: sleep 9999, volumes: ['{0}'], deploy: {{placement: {{constraints: [node.role == manager]}}}}}}
+  client: {{<<: *base, stop_signal: SIGKILL, command: sleep 9999, volumes: ['{0}'], deploy: {{placement: {{constraints: [node.role == manager]}}}}}}
 volumes: {{data: {{{volume}}}}}",
         programs()
     );

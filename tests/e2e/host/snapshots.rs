@@ -345,19 +345,19 @@ fn a_container_with_a_user_namespace_owns_its_restored_files() {
 
 #[test]
 fn no_container_starts_on_volumes_that_were_only_partly_restored() {
-    let host = tests::host!();
+    let mut host = tests::host!();
     let image = host.busybox();
     host.minictl(format!(
-        "create --name c --network none -v p:/p -v q:/q {image} true"
+        "create --name db --network none -v p:/p -v q:/q {image} true"
     ))
     .ok();
     host.minictl("volume snapshot --name s p").ok();
-    let killed = "strace -fo trace -e inject=renameat2:signal=KILL:when=4";
+    let killed = "strace -f -o trace -e inject=renameat2:signal=KILL:when=4";
     host.script(&format!("! {killed} minictl volume restore --all p s"))
         .ok();
-    host.minictl("start c")
+    host.minictl("start db")
         .refused(1, &["its restore was interrupted"]);
     host.minictl("volume snapshots q").ok().has("unusable");
-    host.script("minictl volume restore --all p s; minictl start -a c; minictl rm c")
+    host.script("minictl volume restore --all p s; minictl start -a db; minictl rm db")
         .ok();
 }

@@ -69,20 +69,6 @@ impl Failure {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_bad_disk_is_recognised_by_the_kernels_error() {
-        let cause = |kind: io::ErrorKind| {
-            Failure::io("write", "the disk is full")(kind.into()).task_cause()
-        };
-        assert_eq!(cause(io::ErrorKind::StorageFull), Cause::Disk);
-        assert_eq!(cause(io::ErrorKind::NotFound), Cause::Unspecified);
-    }
-}
-
 /// Maps "not found" to `None`.
 pub(crate) fn absent<T>(result: engine::Result<T>) -> Result<Option<T>, Failure> {
     match result {
@@ -96,5 +82,19 @@ pub(crate) fn ended_is_fine(result: engine::Result<()>) -> Result<(), Failure> {
     match result {
         Err(error) if matches!(error.kind(), ErrorKind::Conflict | ErrorKind::NotFound) => Ok(()),
         other => Ok(other?),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bad_disk_is_recognised_by_the_kernels_error() {
+        let cause = |kind: io::ErrorKind| {
+            Failure::io("write", "the disk is full")(kind.into()).task_cause()
+        };
+        assert_eq!(cause(io::ErrorKind::StorageFull), Cause::Disk);
+        assert_eq!(cause(io::ErrorKind::NotFound), Cause::Unspecified);
     }
 }

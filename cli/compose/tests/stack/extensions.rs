@@ -138,7 +138,7 @@ fn protection_that_would_not_work_is_refused() {
         ("x-backup: ", "`x-backup` is empty"),
         ("x-replicate: {failover: {}}", "must have `max-age`"),
         ("x-replicate: {every: 0s}", "longer than 0"),
-        ("x-replicate: {copys: 2}", "unknown key"),
+        ("x-replicate: {count: 2}", "unknown key"),
         (
             "x-replicate: {}, driver_opts: {type: tmpfs}",
             "stored elsewhere",
