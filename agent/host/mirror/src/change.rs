@@ -78,7 +78,13 @@ pub trait Sink {
         false
     }
 
-    /// Lets the open file, which is empty, share the blocks of its original (ioctl_ficlone(2)).
+    /// Prepares [`Sink::reflink`], without blocking the writers of the original for long.
+    fn reflink_in_parts(&mut self, _original: &File) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Lets the open file share the blocks of its original (ioctl_ficlone(2)). It is empty, or has
+    /// the same length.
     fn reflink(&mut self, _original: &File) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }

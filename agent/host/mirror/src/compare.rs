@@ -15,7 +15,7 @@ use sys::files::{beneath, if_there, write_out};
 use crate::blocks::{BLOCK, BlockReader, HOLE, WINDOW, Window};
 use crate::change::{Attributes, Change, MAX_DEPTH, Sink, Special, invalid};
 use crate::index::{Entry, Index, IndexReader, IndexWriter, Kind};
-use crate::source::{Names, Stamp, attributes, pin, reopen};
+use crate::source::{Names, Stamp, attributes, pin, reflinks_incrementally, reopen};
 
 /// The purpose of a pass over a tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -286,15 +286,20 @@ impl Walk<'_> {
             stamp: is_reliable.then_some(stamp),
         })?;
 
-        if reflinks || old.is_some_and(|old| old.kind == Kind::Reflink) {
+        let is_incremental = reflinks && !is_reliable && reflinks_incrementally(&file)?;
+        if is_incremental {
+            self.emit(&Change::Open(name.clone(), status.len()))?;
+        } else if reflinks || old.is_some_and(|old| old.kind == Kind::Reflink) {
             self.emit(&Change::Open(name.clone(), 0))?;
         }
         if !reflinks {
             self.deferred.push(Change::Open(name, status.len()));
             self.content(&file, status.len())?;
         } else if is_reliable || self.pass == Some(Pass::Last) {
-            // Sharing the blocks of a busy file any earlier would only fragment it.
             self.sink.reflink(&file)?;
+        } else if is_incremental {
+            // Elsewhere, sharing the blocks of a busy file early would only fragment it.
+            self.sink.reflink_in_parts(&file)?;
         }
         while self.known.window(u64::MAX)?.is_some() {}
         self.close(is_same, &Change::Close(attributes))

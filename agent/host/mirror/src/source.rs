@@ -19,7 +19,13 @@ pub(crate) const SETTLE_SECONDS: i64 = 2;
 
 /// ext4, xfs and btrfs (statfs(2)). They change the times of a file when a clean page is written
 /// through a mapping. On others, such as tmpfs, each pass reads every file.
-const WITH_RELIABLE_TIMES: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
+const WITH_RELIABLE_TIMES: [u32; 3] = [0xef53, XFS, 0x9123_683e];
+const XFS: u32 = 0x5846_5342;
+
+/// Whether a second reflink of a file skips the extents that the first one still shares.
+pub(crate) fn reflinks_incrementally(file: &File) -> io::Result<bool> {
+    Ok(fstatfs(file)?.f_type as u32 == XFS)
+}
 
 /// Changes whenever a file does, if [`Stamp::is_reliable`] and its pages have been written out.
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]

@@ -266,6 +266,16 @@ impl Sink for Writer {
         self.reflinks_from.is_some_and(is_there) && is_copied_on_write(original)
     }
 
+    fn reflink_in_parts(&mut self, original: &File) -> io::Result<()> {
+        const PART: usize = 8 << 20;
+        let copy = self.file()?;
+        for start in (0..copy.metadata()?.len()).step_by(PART) {
+            let (mut from, mut to) = (start, start);
+            fs::copy_file_range(original, Some(&mut from), copy, Some(&mut to), PART)?;
+        }
+        Ok(())
+    }
+
     fn reflink(&mut self, original: &File) -> io::Result<()> {
         Ok(fs::ioctl_ficlone(self.file()?, original)?)
     }
