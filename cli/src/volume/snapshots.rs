@@ -120,10 +120,10 @@ pub(super) fn find(engine: &Engine, volume: &str, name: &str) -> Result<Vec<Stor
         .filter(|it| name_of(it) == Some(name));
     let (mut found, others): (Vec<_>, Vec<_>) = named.partition(|it| it.volume.name == volume);
     let group = match &found[..] {
-[one] => one.info.group.clone(),
-[] => return Err(format!("volume {volume} has no snapshot {name:?} on this host; see `minictl volume snapshots`").into()),
-_ => return Err(format!("several volumes named {volume} have left a snapshot {name:?}; `minictl volume snapshots --local` shows their files").into()),
-};
+        [one] => one.info.group.clone(),
+        [] => return Err(format!("volume {volume} has no snapshot {name:?} on this host; see `minictl volume snapshots`").into()),
+        _ => return Err(format!("several volumes named {volume} have left a snapshot {name:?}; `minictl volume snapshots --local` shows their files").into()),
+    };
     found.extend(
         others
             .into_iter()

@@ -370,10 +370,10 @@ fn a_file_that_changes_its_shape_between_the_passes_is_copied_exactly() {
     for file_system in ["ext4", "xfs", "btrfs"] {
         let _disk = host.volumes_on(file_system, "400M");
         host.script(&format!(
-"minictl run -d --name db -l 'mini.snapshot.before={hook}' -v v:/data $DATABASE sleep 999
+            "minictl run -d --name db -l 'mini.snapshot.before={hook}' -v v:/data $DATABASE sleep 999
             for name in a b c d; do head -c 9000001 /dev/urandom >data/volumes/v/_data/$name; done
             minictl volume snapshot --max-pause 1h v; minictl rm -f db"
-))
+        ))
         .ok();
         assert_eq!(
             describe(&host, "data/volumes/_snapshot-*/_data"),

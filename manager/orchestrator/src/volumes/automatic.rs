@@ -8,6 +8,7 @@ use spec::schedule::Schedule;
 use store::{Change, View};
 
 use super::group::{Group, is_claimed, is_up, on_node, operations_on, relocation_of};
+use super::lease::is_awaited;
 use super::policy::Policies;
 use super::progress::advance;
 use super::request::{create, plan, unfenced};
@@ -146,6 +147,13 @@ pub(super) fn failover<'a>(
         return Some(Err(
             "the leases of its tasks have not expired yet".to_owned()
         ));
+    } else if view
+        .nodes()
+        .get(group.node_id)
+        .is_some_and(|it| is_awaited(it))
+    {
+        // A short outage must not cost data just because a move or an update had stopped the tasks.
+        return Some(Err("its node may still come back".to_owned()));
     }
     let promotion = plan(
         view,

@@ -5,6 +5,7 @@
 //! for longer than one lasts. Both sides measure durations, so their clocks need not agree.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use model::volume::LEASE_MS;
 use model::{Node, NodeState, TaskState};
@@ -33,7 +34,12 @@ pub fn holds_leases(view: &View, node_id: &str) -> bool {
         .any(|task| has_lease(view, task) && may_live(view, task))
 }
 
-/// Since when one leader has seen nodes with leases as down.
+/// Whether a node is down, but not yet for longer than a lease lasts.
+pub(super) fn is_awaited(node: &Node) -> bool {
+    node.status.state() == NodeState::Down && !node.status.fenced
+}
+
+/// Since when one leader has seen nodes with leases or volumes as down.
 #[derive(Debug, Default)]
 pub struct Fences {
     /// By the ID and the version of the node, so that it can't have been up in between.
@@ -45,12 +51,12 @@ impl Fences {
     /// read after the view was taken.
     pub fn check(&mut self, view: &View, clock_ms: u64) -> Vec<Change> {
         let before = std::mem::take(&mut self.down_since_ms);
-        let down = view
-            .nodes()
-            .iter()
-            .filter(|it| it.status.state() == NodeState::Down);
+        let down = view.nodes().iter().filter(|it| is_awaited(it));
+        let matters = |node: &&Arc<Node>| {
+            holds_leases(view, &node.id) || view.volumes().iter().any(|it| it.node_id == node.id)
+        };
         let mut changes = Vec::new();
-        for known in down.filter(|it| view.tasks_on(&it.id).any(|task| may_live(view, task))) {
+        for known in down.filter(matters) {
             let key = (known.id.clone(), known.meta.version);
             let since_ms = before.get(&key).copied().unwrap_or(clock_ms);
             self.down_since_ms.insert(key, since_ms);

@@ -77,6 +77,26 @@ fn the_source_stays_until_a_task_without_a_health_check_has_run_for_a_while() {
 }
 
 #[test]
+fn a_short_outage_causes_no_failover_while_a_move_has_stopped_the_tasks() {
+    let (mut world, home) = shop(1, 2, 3_600_000);
+    world.begin(Move, "tables", "").unwrap();
+    while world
+        .view()
+        .operations()
+        .iter()
+        .all(|it| it.phase() < model::OperationPhase::Finish)
+    {
+        world.run_for(500);
+    }
+    world.partition(&home);
+    world.run_for(35_000);
+    world.heal(&home);
+    world.run_for(60_000);
+    assert!(world.view().operations().iter().all(|it| it.kind() == Move));
+    assert_eq!(nodes_of(&world, "db"), [home]);
+}
+
+#[test]
 fn a_volume_stays_if_its_task_also_writes_to_a_directory() {
     let (mut world, home) = shop(1, 0, 0);
     world.update("db", |spec| *spec = mounting(spec.clone(), "/srv/db"));
