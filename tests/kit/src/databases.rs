@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
@@ -225,15 +225,26 @@ secrets: {{keys: {{content: {secret:?}}}}}
             .join("data/volumes")
     }
 
-    /// Waits until each of these nodes has a complete copy.
+    /// Waits until each of these nodes has a complete copy, from after the tables were created.
     #[track_caller]
     pub fn wait_for_copies(&self, nodes: &[String]) {
+        let created_ms = self
+            .entries()
+            .first()
+            .map_or(0, |it| it.at_ms.unsigned_abs());
+        let created = UNIX_EPOCH + Duration::from_millis(created_ms);
+        let is_recent = |copy: &str| {
+            let age = copy
+                .strip_suffix("s)")
+                .and_then(|it| it.rsplit('(').next()?.parse::<u64>().ok());
+            age.is_some_and(|age| age + 1 < created.elapsed().unwrap_or_default().as_secs())
+        };
         self.wait_for("the copies are complete", |row| {
             let copies = row["Copies"].as_str().expect("a text").split(", ");
             nodes.iter().all(|node| {
                 copies
                     .clone()
-                    .any(|it| it.starts_with(node) && it.ends_with("s)"))
+                    .any(|it| it.starts_with(node) && is_recent(it))
             })
         });
     }
