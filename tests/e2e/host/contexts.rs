@@ -189,7 +189,7 @@ fn line_for(host: &Host, verb: &str) -> String {
         })
         .collect();
     line.push(match verb {
-        "secret create" | "lab partition" => "x",
+        "secret create" | "lab partition" | "volume backup" | "volume restore" => "x",
         "cluster join" => "--token x",
         "cluster update" => "--autolock=true",
         "service move" => "x --without-data",
