@@ -308,7 +308,7 @@ fn a_compose_file_schedules_backups_and_their_problems_are_reported() {
         .ok();
     host.minictl("volume backups --format {{.Of}} p_v")
         .ok()
-        .prints("another volume\nthis volume");
+        .prints("an earlier volume\nthis volume");
     host.minictl("volume restore --at latest p_v")
         .refused(1, &["choose a time"]);
 }
