@@ -167,6 +167,7 @@ withPage(async (page, step) => {
   });
 
   await step("volumes are listed with their node", async () => {
+    await click(page, "link", "Close");
     minictl("volume create uploads");
     await shows(page, "#volumes", /uploads\s*node1.*no service uses it/s);
     assert(await page.evaluate(() => board.scrollWidth <= innerWidth), "the table fits");
