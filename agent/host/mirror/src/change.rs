@@ -12,7 +12,7 @@ pub(crate) const MAX_DEPTH: usize = 256;
 /// The size of the largest encoded record, in bytes.
 const MAX_RECORD: usize = 4 << 20;
 
-/// What a file has besides its content.
+/// The metadata of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attributes {
     /// Permissions, with the setuid, setgid and sticky bits.

@@ -88,7 +88,7 @@ impl Engine {
                 .map_while(io::Result::ok)
                 .try_for_each(|line| sender.send(line))
         });
-        // Nobody is left to report failures to.
+        // The guard has no output, so it ignores failures.
         let for_all = |action: fn(&Engine, &str) -> Result<()>| {
             containers.iter().for_each(|id| drop(action(self, id)))
         };

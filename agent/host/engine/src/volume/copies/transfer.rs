@@ -39,9 +39,9 @@ const MAX_MESSAGE: u64 = 1 << 20;
 
 /// A connection to another host.
 pub struct Wire<'a> {
-    /// What it sends.
+    /// The bytes from the other host.
     pub input: &'a mut dyn BufRead,
-    /// What it receives.
+    /// The bytes to the other host.
     pub output: &'a mut dyn Write,
 }
 
