@@ -10,6 +10,7 @@
 //! [restic's format]: https://restic.readthedocs.io/en/stable/100_references.html
 
 mod directory;
+mod key;
 mod repository;
 mod restore;
 mod s3;

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use rustic_core::jiff::tz::TimeZone;
 use rustic_core::jiff::{Span, Timestamp, Zoned};
-use rustic_core::repofile::{Chunker, SnapshotFile};
+use rustic_core::repofile::{Chunker, MasterKey, SnapshotFile};
 use rustic_core::{
     BackupOptions, ConfigOptions, Credentials, FileType, KeepOptions, KeyOptions, OpenStatus,
     PathList, PruneOptions, ReadBackend, RepairIndexOptions, Repository, RepositoryBackends,
@@ -17,7 +17,7 @@ use spec::backup::{Action, Backup, Job, Keep, Keys, Location};
 use crate::directory::Directory;
 use crate::s3::S3;
 use crate::storage::{Backend, Storage, TIMEOUT, within};
-use crate::{restore, warnings};
+use crate::{key, restore, warnings};
 
 /// Databases change scattered pages in place. With restic's chunks of 1 MiB, a few thousand changed
 /// rows would upload a whole table again.
@@ -84,22 +84,18 @@ pub fn run(job: &Job) -> Result<Vec<Backup>, Error> {
         storage,
         failure: OnceLock::new(),
     });
-    let done = carry_out(job, &backend, &Credentials::Password(keys.password));
+    let done = carry_out(job, &backend, &keys.password);
     backend.failure.get().map_or(
         done,
         |failure| Err(io::Error::other(failure.clone()).into()),
     )
 }
 
-fn carry_out(
-    job: &Job,
-    backend: &Arc<Backend>,
-    password: &Credentials,
-) -> Result<Vec<Backup>, Error> {
+fn carry_out(job: &Job, backend: &Arc<Backend>, password: &str) -> Result<Vec<Backup>, Error> {
     let options = RepositoryOptions::default().no_cache(true);
     let closed = Repository::new(&options, &RepositoryBackends::new(backend.clone(), None))?;
     let repository = match (closed.config_id()?, &job.action) {
-        (Some(_), _) => closed.open(password)?,
+        (Some(_), _) => closed.open(&Credentials::Password(password.to_owned()))?,
         (None, _) if !backend.list(FileType::Snapshot)?.is_empty() => {
             return Err(Error::Repository(
                 "it has backups, but its file `config` is missing; put that back".to_owned(),
@@ -132,7 +128,7 @@ fn carry_out(
 fn create(
     closed: Repository<()>,
     backend: &Backend,
-    password: &Credentials,
+    password: &str,
 ) -> Result<Repository<OpenStatus>, Error> {
     let mut config = ConfigOptions::default();
     config.set_chunker = Some(Chunker::FixedSize);
@@ -143,7 +139,14 @@ fn create(
     for key in backend.list(FileType::Key)? {
         backend.remove(FileType::Key, &key, false)?;
     }
-    Ok(closed.init(password, &KeyOptions::default(), &config)?)
+    let master = MasterKey::new();
+    let (id, file) = key::seal(&master, password)?;
+    backend.write_bytes(FileType::Key, &id, false, file.into())?;
+    Ok(closed.init(
+        &Credentials::Masterkey(master),
+        &KeyOptions::default(),
+        &config,
+    )?)
 }
 
 fn save(
