@@ -18,6 +18,8 @@ const SHORT_PASS: Duration = Duration::from_millis(500);
 pub struct Capture {
     pub(super) volumes: Vec<Volume>,
     pub(super) copies: Vec<(Draft, Mirror)>,
+    /// Whether the copies have been taken before, so that a pass mostly reads.
+    is_filled: bool,
 }
 
 /// The instant that copies show.
@@ -40,6 +42,7 @@ impl Capture {
         Ok(Capture {
             copies: copies.collect::<Result<_>>()?,
             volumes,
+            is_filled: false,
         })
     }
 
@@ -55,8 +58,12 @@ impl Capture {
             .iter()
             .map(|it| volume::reserve(&engine.layout.volumes(), &it.name));
         let _reserved = reserved.collect::<Result<Vec<_>>>()?;
-        let began = Instant::now();
+        let mut began = Instant::now();
         self.pass(engine, Pass::Early)?;
+        if std::mem::replace(&mut self.is_filled, true) {
+            // Another pass would take as long as this one, so only a slow hook is a reason for it.
+            began = Instant::now();
+        }
         Writers::with(engine, &volumes, |writers| {
             if !writers.is_empty() && began.elapsed() > SHORT_PASS {
                 self.pass(engine, Pass::Early)?;
