@@ -124,10 +124,7 @@ fn sources(args: &Args, engine: &Engine) -> Result<Vec<(Volume, RestoreSource)>,
     let sources = found.into_iter().map(|copy| {
         let (name, labels) = (&copy.volume.name, copy.volume.labels.clone());
         let volume = existing(engine.volume(name))?.unwrap_or_else(|| new(name, labels));
-        Ok((
-            volume,
-            RestoreSource::Snapshot(copy.volume, snapshot.clone()),
-        ))
+        Ok((volume, RestoreSource::Copy(copy.volume, copy.place)))
     });
     sources.collect()
 }

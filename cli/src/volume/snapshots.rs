@@ -112,17 +112,25 @@ fn name_of(copy: &StoredCopy) -> Option<&str> {
     }
 }
 
-/// A snapshot on this host, and after it those of other volumes that show the same instant.
+/// A snapshot on this host, and after it those of other volumes that show the same instant. If
+/// several volumes have had the same name, `NAME@TIME` chooses among their snapshots.
 pub(super) fn find(engine: &Engine, volume: &str, name: &str) -> Result<Vec<StoredCopy>, Failure> {
+    let exact = |it: &StoredCopy| Some(format!("{}@{}", name_of(it)?, time(it.info.taken_ms)));
     let named = engine
         .volume_copies()?
         .into_iter()
-        .filter(|it| name_of(it) == Some(name));
+        .filter(|it| [name_of(it), exact(it).as_deref()].contains(&Some(name)));
     let (mut found, others): (Vec<_>, Vec<_>) = named.partition(|it| it.volume.name == volume);
     let group = match &found[..] {
         [one] => one.info.group.clone(),
-        [] => return Err(format!("volume {volume} has no snapshot {name:?} on this host; see `minictl volume snapshots`").into()),
-        _ => return Err(format!("several volumes named {volume} have left a snapshot {name:?}; `minictl volume snapshots --local` shows their files").into()),
+        [] => return Err(format!(
+            "volume {volume} has no snapshot {name:?} on this host; see `minictl volume snapshots`"
+        )
+        .into()),
+        several => {
+            let choices = Vec::from_iter(several.iter().filter_map(exact)).join(" or ");
+            return Err(format!("several volumes were named {volume}; choose {choices}").into());
+        }
     };
     found.extend(
         others

@@ -170,7 +170,7 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
             let sources = volumes.iter().map(|it| {
                 (
                     it.clone(),
-                    RestoreSource::Snapshot(it.clone(), request.snapshot.clone()),
+                    RestoreSource::Copy(it.clone(), snapshot.clone()),
                 )
             });
             engine

@@ -5,7 +5,6 @@ use std::path::Path;
 use mirror::{Mirror, Pass};
 use rustix::fs::RenameFlags;
 use spec::backup::Destination;
-use spec::volume::REPLICA;
 use sys::files::Durable;
 
 use super::backup::SCHEDULE;
@@ -25,8 +24,8 @@ const BEFORE_RESTORE: &str = "before-restore-";
 
 /// Where the files of a volume are restored from.
 pub enum RestoreSource {
-    /// The snapshot of this volume with this name, or its replica under the name [`REPLICA`].
-    Snapshot(Volume, String),
+    /// A snapshot or the replica of this volume.
+    Copy(Volume, Place),
     /// The last backup until this time, in milliseconds since 1970 (UTC).
     Backup(Destination, i64),
 }
@@ -81,7 +80,7 @@ impl Engine {
         for (volume, source) in sources {
             let draft = Draft::new(self, volume)?;
             let taken_ms = match source {
-                RestoreSource::Snapshot(of, name) => self.copy_snapshot(of, name, &draft)?,
+                RestoreSource::Copy(of, place) => self.copy_snapshot(of, place, &draft)?,
                 RestoreSource::Backup(destination, at_ms) => {
                     self.download(volume, destination, instant.unwrap_or(*at_ms), &draft)?
                 }
@@ -105,14 +104,9 @@ impl Engine {
         Ok((drafts, instant.unwrap_or_default()))
     }
 
-    fn copy_snapshot(&self, volume: &Volume, name: &str, to: &Draft) -> Result<i64> {
-        let place = if name == REPLICA {
-            Place::Replica
-        } else {
-            Place::Snapshot(name.to_owned())
-        };
+    fn copy_snapshot(&self, volume: &Volume, place: &Place, to: &Draft) -> Result<i64> {
         let mut snapshot = self
-            .open_copies(std::slice::from_ref(volume), &place)?
+            .open_copies(std::slice::from_ref(volume), place)?
             .remove(0);
         snapshot.require_intact(volume)?;
         let copied = Mirror::new(to.data()).update(&snapshot.directory.join(DATA), Pass::Last);
