@@ -21,7 +21,7 @@ use crate::{key, restore, warnings};
 
 /// Databases change scattered pages in place. With restic's chunks of 1 MiB, a few thousand changed
 /// rows would upload a whole table again.
-const CHUNK_SIZE: &str = "64KiB";
+const CHUNK_SIZE: &str = "32KiB";
 
 /// Several packs are in memory at once.
 const PACK_SIZE: &str = "4MiB";
