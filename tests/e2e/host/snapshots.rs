@@ -101,6 +101,27 @@ memory[:] = open('/tmp/ask', 'rb').read(); open('/tmp/done', 'w').close(); time.
 }
 
 #[test]
+fn copies_of_volumes_that_had_the_same_name_are_told_apart_by_their_time() {
+    let host = tests::host!();
+    let make = "for it in old new; do minictl volume create v; echo $it >data/volumes/v/_data/file; minictl volume snapshot --name s v; minictl volume rm v
+        (cd data/volumes; mv _snapshot-* _replica-$(echo _snapshot-* | cut -d- -f2)); sleep 1; done";
+    host.script(make).ok();
+    let refused = host.minictl("volume restore v replica").code(1).stderr;
+    let mut choices = Vec::from_iter(refused.split_whitespace().filter(|it| it.contains('@')));
+    choices.sort_unstable();
+    host.script(&format!(
+        "minictl volume restore v {} >&2; cat data/volumes/v/_data/file",
+        choices[0]
+    ))
+    .prints("old");
+    host.script(&format!(
+        "minictl volume rm-snapshot v {}; minictl volume rm v",
+        choices.join(" ")
+    ))
+    .ok();
+}
+
+#[test]
 fn a_restore_brings_everything_back_and_keeps_what_it_replaces() {
     let host = tests::host!();
     for (file_system, has_reflinks) in [("ext4", false), ("xfs", true), ("btrfs", true)] {
