@@ -20,9 +20,11 @@ use crate::source::{Names, Stamp, attributes, pin, reflinks_incrementally, reope
 /// The purpose of a pass over a tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pass {
-    /// It leaves as little as possible to the next one. The tree may change meanwhile.
+    /// It leaves as little as possible to the next one. The tree may change meanwhile. If it
+    /// doesn't, a copy without reflinks is exact too.
     Early,
-    /// It makes the copy exact, if nothing writes to the tree meanwhile.
+    /// It makes the copy exact, if nothing writes to the tree meanwhile. Writers are waiting, so it
+    /// does nothing for the next pass.
     Last,
 }
 
@@ -263,7 +265,7 @@ impl Walk<'_> {
         }
 
         let file = reopen(pinned)?;
-        let is_reliable = self.pass.is_some() && stamp.is_reliable(&file)?;
+        let is_reliable = self.pass == Some(Pass::Early) && stamp.is_reliable(&file)?;
         let reflinks = self.sink.can_reflink(&file);
         // A store to a mapped page only changes the times of its file if the page was clean. A
         // reflink has to write the pages out too, and had better not do that in the last pass.

@@ -49,7 +49,7 @@ fn encode(source: &Path, index: &mut Option<Index>) -> Vec<u8> {
             source,
             index.take(),
             source,
-            Pass::Last,
+            Pass::Early,
             &mut Encoder(&mut bytes),
         )
         .unwrap(),

@@ -107,7 +107,13 @@ impl Sender {
             files: draft.data(),
             checksum: mirror.checksum(),
         });
-        self.send(engine, &Vec::from_iter(sources), taken.at_ms, wire)
+        self.send(
+            engine,
+            &Vec::from_iter(sources),
+            taken.at_ms,
+            Pass::Early,
+            wire,
+        )
     }
 
     /// Sends volumes that are in use, so that [`Sender::hand_over`] has little left to do.
@@ -117,7 +123,7 @@ impl Sender {
         volumes: &[Volume],
         wire: Wire<'_>,
     ) -> Result<()> {
-        self.send(engine, &movable(engine, volumes)?, 0, wire)
+        self.send(engine, &movable(engine, volumes)?, 0, Pass::Early, wire)
     }
 
     /// Sends the rest of volumes whose containers have stopped, and returns the instant that the
@@ -136,7 +142,13 @@ impl Sender {
             engine.require_stopped("move", volumes)?,
         );
         let taken_ms = now_ms();
-        self.send(engine, &movable(engine, volumes)?, taken_ms, wire)?;
+        self.send(
+            engine,
+            &movable(engine, volumes)?,
+            taken_ms,
+            Pass::Last,
+            wire,
+        )?;
         for volume in volumes {
             let info = CopyInfo {
                 taken_ms,
@@ -162,6 +174,7 @@ impl Sender {
         engine: &Engine,
         sources: &[Source<'_>],
         taken_ms: i64,
+        pass: Pass,
         mut wire: Wire<'_>,
     ) -> Result<()> {
         let scratch = engine.layout.volumes();
@@ -185,14 +198,8 @@ impl Sender {
         } in sources
         {
             let known = self.sent.remove(&volume.id());
-            let index = mirror::compare(
-                files,
-                known,
-                &scratch,
-                Pass::Last,
-                &mut Encoder(wire.output),
-            )
-            .map_err(Error::io("send volume", &volume.name))?;
+            let index = mirror::compare(files, known, &scratch, pass, &mut Encoder(wire.output))
+                .map_err(Error::io("send volume", &volume.name))?;
             if checksum.is_some() && *checksum != index.checksum() {
                 return Err(refusal(
                     "send",
