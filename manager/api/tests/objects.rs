@@ -87,6 +87,14 @@ fn proto_files_and_model_say_the_same() {
     check::<model::DataClaim>(&pool, "DataClaim");
     check::<model::Volume>(&pool, "Volume");
     check::<model::VolumeOperation>(&pool, "VolumeOperation");
+    check::<model::site::SiteKeys>(&pool, "SiteKeys");
+    check::<model::site::CertificateSummary>(&pool, "CertificateSummary");
+    check::<model::site::SiteCertificate>(&pool, "SiteCertificate");
+    check::<model::site::DnsRecord>(&pool, "DnsRecord");
+    check::<model::site::AcmeOrder>(&pool, "AcmeOrder");
+    check::<model::site::Issuer>(&pool, "Issuer");
+    check::<model::site::AcmeSettings>(&pool, "AcmeSettings");
+    check::<model::site::KeyPair>(&pool, "KeyPair");
     check::<model::VolumeOrders>(&pool, "VolumeOrders");
     let known = |kind: &str, number: i32| match kind {
         "NodeRole" => model::NodeRole::is_valid(number),

@@ -47,6 +47,9 @@ pub struct Cluster {
     /// comes into use.
     #[prost(bool, tag = "13")]
     pub replace_next_gossip_key: bool,
+    /// How the certificates of sites are obtained.
+    #[prost(message, optional, boxed, tag = "14")]
+    pub issuer: Option<Box<crate::site::Issuer>>,
 }
 
 /// Settings of a cluster.

@@ -60,6 +60,9 @@ pub struct ServiceEndpoints {
     /// 10 s.
     #[prost(uint64, optional, tag = "10")]
     pub drain_ms: Option<u64>,
+    /// Its automatic certificates. Nodes keep them in memory only.
+    #[prost(message, optional, tag = "11")]
+    pub site_keys: Option<crate::site::SiteKeys>,
 }
 
 /// A service on a network.

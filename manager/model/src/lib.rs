@@ -23,6 +23,7 @@ pub mod reason;
 pub mod rollout;
 pub mod secret;
 pub mod service;
+pub mod site;
 pub mod stack;
 pub mod storage;
 pub mod task;
@@ -59,6 +60,7 @@ pub use service::{
     RestartPolicy, Revision, Service, ServiceAllocation, ServiceMode, ServiceSpec,
     SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder, VirtualAddress,
 };
+pub use site::{AcmeSettings, CertificateSummary, SiteCertificate};
 pub use stack::{Deployment, STACK_LABEL, Stack, StackSpec};
 pub use storage::NodeStorage;
 pub use task::{Cause, Health, Task, TaskAddress, TaskState, TaskStatus};
@@ -71,6 +73,7 @@ spec::into_message!(
     ContainerError,
     FileError,
     HostIpError,
+    http::RouteError,
     http::RulesError,
     notation::NotationError,
     notation::SettingError
@@ -79,5 +82,6 @@ spec::into_message!(
 /// The feature level of this program. The cluster's level is raised when every manager supports it,
 /// and a manager refuses to start if the cluster's level is higher than its own.
 ///
-/// Level 9 has added [volumes](volume::VOLUMES_LEVEL). Nothing depends on the lower ones.
-pub const FEATURE_LEVEL: u32 = 9;
+/// Level 9 has added [volumes](volume::VOLUMES_LEVEL), and level 10 [HTTPS](site::HTTPS_LEVEL).
+/// Nothing depends on the lower ones.
+pub const FEATURE_LEVEL: u32 = 10;

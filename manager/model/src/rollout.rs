@@ -36,6 +36,9 @@ pub struct Rollout {
     /// What `message` is about.
     #[prost(enumeration = "RolloutWait", tag = "11")]
     pub waits_for: i32,
+    /// How the new tasks answer requests worse than the old ones, for people; empty if they don't.
+    #[prost(string, tag = "12")]
+    pub regression: String,
 }
 
 /// What a rollout waits for.

@@ -4,14 +4,17 @@ use std::sync::Arc;
 
 use model::{
     Cluster, ClusterImage, Config, DataClaim, Deployment, Network, Node, Revision, Secret, Service,
-    Stack, Task, Volume, VolumeOperation,
+    SiteCertificate, Stack, Task, Volume, VolumeOperation,
 };
 
 /// An object of any kind.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Object {
     /// Which.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
+    #[prost(
+        oneof = "Kind",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15"
+    )]
     pub kind: Option<Kind>,
 }
 
@@ -60,6 +63,9 @@ pub enum Kind {
     /// An operation on volumes.
     #[prost(message, boxed, tag = "14")]
     VolumeOperation(Box<VolumeOperation>),
+    /// The certificate of a site.
+    #[prost(message, tag = "15")]
+    SiteCertificate(Box<SiteCertificate>),
 }
 
 /// A change of an object.
@@ -159,4 +165,4 @@ macro_rules! kinds {
 }
 
 // Large objects are boxed, because every change is as large as the largest variant.
-kinds!(Cluster, Task, Config, Stack, Secret, Network, ClusterImage, DataClaim; boxed Node, Service, Revision, Deployment, Volume, VolumeOperation);
+kinds!(Cluster, Task, Config, Stack, Secret, Network, ClusterImage, DataClaim; boxed Node, Service, Revision, Deployment, Volume, VolumeOperation, SiteCertificate);

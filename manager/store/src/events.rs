@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use model::{
     Cluster, ClusterImage, Config, DataClaim, Deployment, Network, Node, Revision, Secret, Service,
-    Stack, Task, Volume, VolumeOperation,
+    SiteCertificate, Stack, Task, Volume, VolumeOperation,
 };
 
 /// The kind of an event.
@@ -62,6 +62,8 @@ pub enum EventObject {
     Volume(Arc<Volume>),
     /// An operation on volumes.
     VolumeOperation(Arc<VolumeOperation>),
+    /// The certificate of a site.
+    SiteCertificate(Arc<SiteCertificate>),
 }
 
 macro_rules! event_objects {
@@ -90,7 +92,8 @@ event_objects!(
     ClusterImage,
     DataClaim,
     Volume,
-    VolumeOperation
+    VolumeOperation,
+    SiteCertificate
 );
 
 /// The requested events are not kept any more. List the objects, and watch from the version of the

@@ -2,7 +2,7 @@
 
 use model::{
     Cluster, ClusterImage, Config, DataClaim, Deployment, Meta, Network, Node, Revision, Secret,
-    Service, Stack, Task, Volume, VolumeOperation,
+    Service, SiteCertificate, Stack, Task, Volume, VolumeOperation,
 };
 
 /// The index by owner: the service of tasks, revisions and claims, the stack of services and other
@@ -169,3 +169,4 @@ stored!(
     }
 );
 stored!(VolumeOperation, 14, "operation");
+stored!(SiteCertificate, 15, "certificate");

@@ -95,7 +95,8 @@ impl State {
             .chain(objects(&self.images))
             .chain(objects(&self.claims))
             .chain(objects(&self.volumes))
-            .chain(objects(&self.operations));
+            .chain(objects(&self.operations))
+            .chain(objects(&self.certificates));
         let answers = self.requests.clone();
         let requests = self.request_order.into_iter().filter_map(move |id| {
             let reply = answers.get(&id)?.clone();
@@ -166,6 +167,7 @@ impl State {
             Kind::DataClaim(claim) => drop(self.claims.put(claim)),
             Kind::Volume(volume) => drop(self.volumes.put(*volume)),
             Kind::VolumeOperation(operation) => drop(self.operations.put(*operation)),
+            Kind::SiteCertificate(certificate) => drop(self.certificates.put(*certificate)),
         }
     }
 }

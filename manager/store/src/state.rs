@@ -5,7 +5,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, Vector};
 use model::{
     Cluster, ClusterImage, Config, DataClaim, Deployment, FEATURE_LEVEL, Network, Node, Revision,
-    Secret, Service, Stack, Task, Volume, VolumeOperation,
+    Secret, Service, SiteCertificate, Stack, Task, Volume, VolumeOperation,
 };
 
 use crate::change::{Action, Change, Kind, Object, Removal};
@@ -37,6 +37,7 @@ pub struct State {
     pub(crate) claims: Table<DataClaim>,
     pub(crate) volumes: Table<Volume>,
     pub(crate) operations: Table<VolumeOperation>,
+    pub(crate) certificates: Table<SiteCertificate>,
     pub(crate) requests: OrdMap<Arc<str>, TransactionReply>,
     pub(crate) request_order: Vector<Arc<str>>,
 }
@@ -172,6 +173,11 @@ impl State {
     /// The volumes with a name, on all nodes.
     pub fn volumes_named(&self, name: &str) -> impl Iterator<Item = &Arc<Volume>> {
         self.volumes.in_group(BY_NAME, name)
+    }
+
+    /// The automatic certificates of sites, by name.
+    pub fn certificates(&self) -> &Table<SiteCertificate> {
+        &self.certificates
     }
 
     /// The operations on volumes.
@@ -313,6 +319,9 @@ impl State {
             Kind::VolumeOperation(operation) => {
                 create(&mut self.operations, *operation, version, at_ms)
             }
+            Kind::SiteCertificate(certificate) => {
+                create(&mut self.certificates, *certificate, version, at_ms)
+            }
             Kind::Network(network) => create(&mut self.networks, network, version, at_ms),
         }
     }
@@ -336,6 +345,9 @@ impl State {
             Kind::VolumeOperation(operation) => {
                 update(&mut self.operations, *operation, version, at_ms)
             }
+            Kind::SiteCertificate(certificate) => {
+                update(&mut self.certificates, *certificate, version, at_ms)
+            }
             Kind::Network(network) => update(&mut self.networks, network, version, at_ms),
         }
     }
@@ -356,6 +368,7 @@ impl State {
             DataClaim::TABLE => Some(remove(&mut self.claims, removal)),
             Volume::TABLE => Some(remove(&mut self.volumes, removal)),
             VolumeOperation::TABLE => Some(remove(&mut self.operations, removal)),
+            SiteCertificate::TABLE => Some(remove(&mut self.certificates, removal)),
             Network::TABLE => Some(remove(&mut self.networks, removal)),
             _ => None,
         }

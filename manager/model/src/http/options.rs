@@ -1,0 +1,187 @@
+//! What the ingress does with the requests of a route, besides forwarding them.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
+use spec::size::ByteSize;
+
+use super::{PLAIN_PORT, TLS_PORT, check_host, hosts, milliseconds, path, time_limit};
+
+const DEFAULT_WAIT_MS: u64 = 30_000;
+
+/// Each field is the label with the same name. All are off by default, except `wait`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RouteOptions {
+    /// Names that are redirected to the first host.
+    pub redirect_from: Vec<String>,
+    /// The `max-age` of `Strict-Transport-Security` (RFC 6797), in seconds.
+    pub hsts: Option<u64>,
+    /// Response headers, in lower case. An empty value removes the header.
+    pub headers: BTreeMap<String, String>,
+    /// Whether text is compressed with gzip.
+    pub compress: bool,
+    /// Who is asked about each request.
+    pub forward_auth: Option<ForwardAuth>,
+    /// The headers of its approval that tasks get, in lower case.
+    pub forward_auth_headers: Vec<String>,
+    /// The only clients that are served; empty for all.
+    pub allow: Vec<IpNet>,
+    /// The [path keys](super::path::key) to which `allow` and authentication apply; empty for all.
+    pub protect: Vec<String>,
+    /// For each client, on each node.
+    pub rate_limit: Option<RateLimit>,
+    /// The largest request body, in bytes.
+    pub max_body: Option<u64>,
+    /// Whether tasks get the path without the route's prefix.
+    pub strip_prefix: bool,
+    /// Whether a cookie keeps a client with its task.
+    pub sticky: bool,
+    /// A page that answers all requests with status 503; empty for none.
+    pub maintenance: String,
+    /// Proxies whose statements about the client are believed.
+    pub trusted_proxies: Vec<IpNet>,
+    /// Whether these name the client with the PROXY protocol.
+    pub proxy_protocol: bool,
+    /// See [`RouteOptions::wait_ms`].
+    pub wait: Option<u64>,
+}
+
+/// A URL that the same ingress serves.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForwardAuth {
+    /// In lower case.
+    pub host: String,
+    /// The published port.
+    pub port: u16,
+    /// With the query.
+    pub path: String,
+}
+
+/// So many requests at once, and on average in each period.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RateLimit {
+    /// At least 1.
+    pub requests: u32,
+    /// In milliseconds.
+    pub period_ms: u64,
+}
+
+impl RouteOptions {
+    /// How long a request waits while no task can take it, in milliseconds.
+    pub fn wait_ms(&self) -> u64 {
+        self.wait.unwrap_or(DEFAULT_WAIT_MS)
+    }
+
+    /// Returns whether the key is known.
+    pub(super) fn set(&mut self, key: &str, value: &str) -> Result<bool, String> {
+        let flag = || {
+            value
+                .parse()
+                .map_err(|_| format!("{value:?} is not true or false"))
+        };
+        match key {
+            "redirect-from" => self.redirect_from = hosts(value)?,
+            "hsts" => {
+                self.hsts =
+                    Some(milliseconds(value).ok_or("must be a duration such as 365d")? / 1000)
+            }
+            "compress" => self.compress = flag()?,
+            "forward-auth" => {
+                self.forward_auth = Some(url(value).ok_or_else(|| {
+                    format!("{value:?} is not a URL such as https://auth.example.org/verify")
+                })?)
+            }
+            "forward-auth-headers" => self.forward_auth_headers = list(value, header_name)?,
+            "allow" => self.allow = list(value, range)?,
+            "protect" => self.protect = list(value, |it| Ok(path::key(&path(it)?)))?,
+            "rate-limit" => {
+                self.rate_limit = Some(
+                    rate(value)
+                        .ok_or_else(|| format!("{value:?} is not a rate such as 20/s or 100/5m"))?,
+                )
+            }
+            "max-body" => match value.parse()? {
+                ByteSize(0) => return Err("must be above 0; remove it for no limit".to_owned()),
+                ByteSize(bytes) => self.max_body = Some(bytes),
+            },
+            "strip-prefix" => self.strip_prefix = flag()?,
+            "sticky" => self.sticky = flag()?,
+            "maintenance" => {
+                self.maintenance = match value {
+                    "false" => "",
+                    "true" => "This site is down for maintenance.",
+                    page => page,
+                }
+                .to_owned()
+            }
+            "trusted-proxies" => self.trusted_proxies = list(value, range)?,
+            "proxy-protocol" => self.proxy_protocol = flag()?,
+            "wait" => self.wait = Some(time_limit(0, value)?),
+            _ => {
+                let Some(name) = key.strip_prefix("headers.") else {
+                    return Ok(false);
+                };
+                if value.contains(char::is_control) {
+                    return Err("must be one line of text".to_owned());
+                }
+                self.headers.insert(header_name(name)?, value.to_owned());
+            }
+        }
+        Ok(true)
+    }
+}
+
+fn list<T>(value: &str, item: fn(&str) -> Result<T, String>) -> Result<Vec<T>, String> {
+    value.split(',').map(str::trim).map(item).collect()
+}
+
+fn range(text: &str) -> Result<IpNet, String> {
+    text.parse()
+        .or_else(|_| text.parse::<IpAddr>().map(IpNet::from))
+        .map_err(|_| format!("{text:?} is not an address or a range such as 192.0.2.0/24"))
+}
+
+fn header_name(text: &str) -> Result<String, String> {
+    let name = text.to_ascii_lowercase();
+    let is_token = name
+        .bytes()
+        .all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it));
+    match &*name {
+        "connection" | "content-length" | "host" | "keep-alive" | "te" | "transfer-encoding"
+        | "upgrade" => Err(format!("the header {text} belongs to the proxy")),
+        _ if is_token && (1..256).contains(&name.len()) => Ok(name),
+        _ => Err(format!("{text:?} is not the name of a header")),
+    }
+}
+
+fn rate(text: &str) -> Option<RateLimit> {
+    let (count, period) = text.split_once('/')?;
+    let one = if period.starts_with(char::is_alphabetic) {
+        "1"
+    } else {
+        ""
+    };
+    Some(RateLimit {
+        requests: count.parse().ok().filter(|it| *it > 0)?,
+        period_ms: time_limit(1, &format!("{one}{period}")).ok()?,
+    })
+}
+
+fn url(text: &str) -> Option<ForwardAuth> {
+    let (usual, rest) = match text.split_once("://")? {
+        ("http", rest) => (PLAIN_PORT, rest),
+        ("https", rest) => (TLS_PORT, rest),
+        _ => return None,
+    };
+    let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
+    let (host, port) = match authority.split_once(':') {
+        Some((host, port)) => (host, port.parse().ok()?),
+        None => (authority, usual),
+    };
+    let (host, path) = (host.to_ascii_lowercase(), format!("/{path}"));
+    (check_host(&host).is_ok() && path.bytes().all(|it| it.is_ascii_graphic()))
+        .then_some(ForwardAuth { host, port, path })
+}
