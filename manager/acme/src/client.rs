@@ -1,0 +1,97 @@
+//! HTTP for `instant_acme`, whose own client has no time limit and hides `Retry-After`.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use http::header::RETRY_AFTER;
+use http_body_util::{BodyExt, Limited};
+use instant_acme::{Account, AccountBuilder, BodyWrapper, BytesResponse, HttpClient};
+use model::AcmeSettings;
+
+use crate::error::{Error, Result};
+use crate::settings;
+use crate::store::now_ms;
+
+const TIMEOUT: Duration = Duration::from_secs(20);
+const MAX_RESPONSE: usize = 256 << 10;
+
+pub(crate) fn builder() -> reqwest::ClientBuilder {
+    // This only fails if it was done before.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    reqwest::Client::builder().timeout(TIMEOUT)
+}
+
+/// The `Retry-After` of the last response, in milliseconds since 1970 (UTC); 0 without one.
+#[derive(Clone, Default)]
+pub(crate) struct RetryAfter(Arc<AtomicI64>);
+
+impl RetryAfter {
+    pub(crate) fn get(&self) -> i64 {
+        self.0.load(Relaxed)
+    }
+
+    fn set(&self, header: &str) {
+        let date =
+            || jiff::fmt::rfc2822::parse(header).map_or(0, |it| it.timestamp().as_millisecond());
+        self.0.store(
+            header
+                .parse::<u32>()
+                .map_or_else(|_| date(), |seconds| now_ms() + i64::from(seconds) * 1000),
+            Relaxed,
+        );
+    }
+}
+
+pub(crate) fn account(settings: &AcmeSettings, retry_after: RetryAfter) -> Result<AccountBuilder> {
+    let builder = match settings::roots(settings)? {
+        Some(roots) => builder().tls_certs_only(roots),
+        None => builder(),
+    };
+    let http = builder
+        .build()
+        .map_err(Error::temporary("load the trusted certificates"))?;
+    Ok(Account::builder_with_http(Box::new(Client {
+        http,
+        retry_after,
+    })))
+}
+
+#[derive(Clone)]
+struct Client {
+    http: reqwest::Client,
+    retry_after: RetryAfter,
+}
+
+impl HttpClient for Client {
+    fn request(
+        &self,
+        request: http::Request<BodyWrapper<Bytes>>,
+    ) -> BoxFuture<'static, Result<BytesResponse, instant_acme::Error>> {
+        let Client { http, retry_after } = self.clone();
+        let exchange = async move {
+            let response = http
+                .execute(request.map(reqwest::Body::wrap).try_into()?)
+                .await?;
+            let (parts, body) = http::Response::from(response).into_parts();
+            retry_after.set(
+                parts
+                    .headers
+                    .get(RETRY_AFTER)
+                    .and_then(|it| it.to_str().ok())
+                    .unwrap_or_default(),
+            );
+            let body = Limited::new(body, MAX_RESPONSE).collect().await?.to_bytes();
+            if !parts.status.is_success() && !body.trim_ascii_start().starts_with(b"{") {
+                return Err(format!("it answers {}", parts.status).into());
+            }
+            Ok(BytesResponse {
+                parts,
+                body: Box::new(body),
+            })
+        };
+        Box::pin(async { exchange.await.map_err(instant_acme::Error::Other) })
+    }
+}

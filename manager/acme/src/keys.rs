@@ -1,0 +1,69 @@
+//! Keys, certificate requests, and the internal authority.
+
+use model::site::KeyPair;
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyUsagePurpose,
+};
+use time::{Duration, OffsetDateTime};
+
+use crate::error::Result;
+
+const ROOT_LIFE: Duration = Duration::days(30 * 365);
+const LEAF_LIFE: Duration = Duration::days(90);
+/// For clients whose clock is behind.
+const BACKDATE: Duration = Duration::HOUR;
+
+/// An ECDSA key on P-256, in PEM format.
+pub(crate) fn generate() -> Result<String> {
+    Ok(rcgen::KeyPair::generate()?.serialize_pem())
+}
+
+/// A request in DER format. It has no subject, because authorities refuse rcgen's default.
+pub(crate) fn request(name: &str, key_pem: &str) -> Result<Vec<u8>> {
+    let mut params = CertificateParams::new([name.to_owned()])?;
+    params.distinguished_name = DistinguishedName::new();
+    Ok(params
+        .serialize_request(&rcgen::KeyPair::from_pem(key_pem)?)?
+        .der()
+        .to_vec())
+}
+
+pub(crate) fn new_root() -> Result<KeyPair> {
+    let subject = format!("mini internal CA {:.8}", identity::new_id());
+    let (mut params, key) = (
+        params(Vec::new(), &subject, ROOT_LIFE)?,
+        rcgen::KeyPair::generate()?,
+    );
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    Ok(KeyPair {
+        certificate_pem: params.self_signed(&key)?.pem(),
+        key_pem: key.serialize_pem(),
+    })
+}
+
+pub(crate) fn sign(root: &KeyPair, name: &str) -> Result<KeyPair> {
+    let issuer = Issuer::from_ca_cert_pem(
+        &root.certificate_pem,
+        rcgen::KeyPair::from_pem(&root.key_pem)?,
+    )?;
+    let (mut params, key) = (
+        params(vec![name.to_owned()], &format!("{name:.64}"), LEAF_LIFE)?,
+        rcgen::KeyPair::generate()?,
+    );
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    params.use_authority_key_identifier_extension = true;
+    Ok(KeyPair {
+        certificate_pem: params.signed_by(&key, &issuer)?.pem(),
+        key_pem: key.serialize_pem(),
+    })
+}
+
+fn params(names: Vec<String>, subject: &str, life: Duration) -> Result<CertificateParams> {
+    let (mut params, now) = (CertificateParams::new(names)?, OffsetDateTime::now_utc());
+    params.distinguished_name.push(DnType::CommonName, subject);
+    (params.not_before, params.not_after) = (now - BACKDATE, now + life);
+    Ok(params)
+}
