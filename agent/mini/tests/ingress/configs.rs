@@ -18,6 +18,7 @@ async fn what_cant_be_served_is_told_and_the_rest_is_served() {
     bad.hosts = vec!["NOT a host".to_owned()];
     let mut tls = listener(free_port(), vec![route(vec![a.backend(true)])]);
     tls.certificates = vec![Certificate {
+        only_by_name: false,
         hosts: vec!["a.org".to_owned()],
         certificate_pem: "nonsense".to_owned(),
         key_pem: "nonsense".to_owned(),

@@ -8,5 +8,6 @@ mod floods;
 mod ports;
 mod protocols;
 mod rig;
+mod sites;
 mod takeover;
 mod updates;

@@ -348,6 +348,7 @@ fn certificate(hosts: &[&str]) -> (Certificate, CertificateDer<'static>) {
     let names: Vec<String> = hosts.iter().map(|host| (*host).to_owned()).collect();
     let made = rcgen::generate_simple_self_signed(names.clone()).expect("a certificate");
     let certificate = Certificate {
+        only_by_name: false,
         hosts: names,
         certificate_pem: made.cert.pem(),
         key_pem: made.signing_key.serialize_pem(),
@@ -427,6 +428,7 @@ async fn tls_with_names_and_a_certificate_that_is_renewed() {
     // A mismatched key is reported, and the old certificates stay.
     told.version = 3;
     told.listeners[0].certificates = vec![Certificate {
+        only_by_name: false,
         key_pem: b.key_pem,
         ..a
     }];

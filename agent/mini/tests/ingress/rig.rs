@@ -136,12 +136,14 @@ pub(crate) fn listener(port: u16, routes: Vec<Route>) -> Listener {
     Listener {
         port,
         routes,
-        certificates: Vec::new(),
+        ..Listener::default()
     }
 }
 
 pub(crate) fn route(backends: Vec<Backend>) -> Route {
-    Route::of(&HttpRules::default(), "web", backends)
+    let mut route = Route::of(&HttpRules::default(), "web", backends);
+    route.options.wait = Some(0);
+    route
 }
 
 /// A task: it answers with its name, or as the path says.
@@ -297,6 +299,20 @@ async fn answer_all(stream: TcpStream, name: &str, seen: &Seen) -> Option<()> {
                     seen.released().await;
                 }
                 wire.send(b"0\r\n\r\n").await?;
+                continue;
+            }
+            "/text" => {
+                wire.send(b"HTTP/1.1 200 OK\r\ncontent-type: text/plain\r\ntransfer-encoding: chunked\r\n\r\n5\r\nfirst\r\n").await?;
+                seen.released().await;
+                wire.send(b"4\r\nlast\r\n0\r\n\r\n").await?;
+                continue;
+            }
+            "/verify" if !head.contains("cookie: good") => {
+                let reply = format!(
+                    "HTTP/1.1 302 Found\r\ncontent-length: {}\r\n\r\n{head}",
+                    head.len()
+                );
+                wire.send(reply.as_bytes()).await?;
                 continue;
             }
             "/coded" => {

@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 
 use crate::clock;
 use crate::config::{self, Protocol};
+use crate::site::{Site, pseudonym};
 use crate::stats::{BackendStats, Counters};
 use crate::upload::Upload;
 
@@ -25,6 +26,8 @@ const LONGEST_IDLE_MS: u64 = 4_000;
 const FRESH_MS: u64 = 1_000;
 /// How long a task is tried last after a failed connect.
 const SUSPECT_MS: u64 = 1_000;
+/// For so long after a task has begun to drain, requests rather wait than keep it from stopping.
+const LEAVING_MS: u64 = 3_000;
 /// The maximum of idle connections per task and thread.
 const MOST_IDLE: usize = 256;
 
@@ -33,8 +36,14 @@ const MOST_IDLE: usize = 256;
 pub(crate) struct Backend {
     pub(crate) id: String,
     pub(crate) address: SocketAddr,
+
+    /// Its value in sticky cookies.
+    pub(crate) cookie: String,
     ready: AtomicBool,
     suspect_until: AtomicU64,
+    leaving_until: AtomicU64,
+    /// The requests that have succeeded here, and those that have failed.
+    outcomes: [AtomicU64; 2],
     in_flight: AtomicU32,
     requests: AtomicU64,
     rate: Mutex<Rate>,
@@ -90,6 +99,9 @@ impl Backend {
             address: config.address,
             ready: AtomicBool::new(config.ready),
             suspect_until: AtomicU64::new(0),
+            leaving_until: AtomicU64::new(0),
+            outcomes: Default::default(),
+            cookie: pseudonym(&config.id),
             in_flight: AtomicU32::new(0),
             requests: AtomicU64::new(0),
             rate: Mutex::default(),
@@ -105,10 +117,27 @@ impl Backend {
 
     /// If the task isn't ready, idle connections are closed now, and busy ones after their request.
     pub(crate) fn set_ready(&self, ready: bool) {
+        if self.is_ready() && !ready {
+            self.leaving_until.store(clock::now() + LEAVING_MS, Relaxed);
+        }
         self.ready.store(ready, Relaxed);
         if !ready {
             self.close_idle();
         }
+    }
+
+    /// Whether it is probably about to stop.
+    pub(crate) fn is_leaving(&self) -> bool {
+        !self.is_ready() && self.leaving_until.load(Relaxed) > clock::now()
+    }
+
+    /// Whether its sticky clients stay with it.
+    pub(crate) fn keeps_clients(&self) -> bool {
+        self.is_ready() && self.suspect_until.load(Relaxed) <= clock::now()
+    }
+
+    pub(crate) fn count(&self, has_failed: bool) {
+        self.outcomes[usize::from(has_failed)].fetch_add(1, Relaxed);
     }
 
     /// Marks the task as removed from the configuration.
@@ -244,6 +273,8 @@ impl Backend {
             ready: self.is_ready(),
             requests: self.requests.load(Relaxed),
             in_flight: self.in_flight.load(Relaxed),
+            successes: self.outcomes[0].load(Relaxed),
+            errors: self.outcomes[1].load(Relaxed),
             requests_per_second: lock(&self.rate).per_second,
         }
     }
@@ -258,6 +289,18 @@ pub(crate) struct Target {
     pub(crate) timeout: Duration,
     pub(crate) protocol: Protocol,
     pub(crate) counters: Arc<Counters>,
+    pub(crate) site: Arc<Site>,
+    /// As in [`config::Route`].
+    pub(crate) tls_port: Option<u16>,
+    pub(crate) thumbprint: String,
+}
+
+impl Target {
+    /// Whether it can take a request that was checked and built for an `earlier` one.
+    pub(crate) fn continues(&self, earlier: &Target) -> bool {
+        self.protocol == earlier.protocol
+            && (self.service == earlier.service || self.site.is_same(&earlier.site))
+    }
 }
 
 /// Picks the task for the next attempt. Prefers, in this order: untried, ready, no recent failed

@@ -1,10 +1,11 @@
 //! The configuration of an ingress.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 
 use model::HttpRules;
-use model::http::HttpProtocol;
+use model::http::{HttpProtocol, RouteOptions};
 use serde::{Deserialize, Serialize};
 
 /// The full configuration of an ingress. It replaces the previous one.
@@ -27,12 +28,15 @@ pub struct Listener {
     /// If there are any, the port accepts only TLS.
     #[serde(default)]
     pub certificates: Vec<Certificate>,
+    /// Whether it accepts only TLS even while it has no certificate.
+    #[serde(default)]
+    pub tls: bool,
 }
 
 /// The requests of a port that go to one service; see [`Route::of`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
-    /// Lower-case host names; `*.` matches subdomains. If empty, matches all names that no other
+    /// Lower-case host names; `*` matches one label. If empty, matches all names that no other
     /// route has.
     pub hosts: Vec<String>,
     /// The path, and all below it. Begins with `/`.
@@ -48,6 +52,18 @@ pub struct Route {
     /// The protocol of its tasks.
     #[serde(default)]
     pub protocol: Protocol,
+    /// What else is done with its requests.
+    #[serde(default)]
+    pub options: RouteOptions,
+    /// The bcrypt hash of each user; empty without basic authentication.
+    #[serde(default)]
+    pub users: BTreeMap<String, String>,
+    /// The port to which plain requests are redirected.
+    #[serde(default)]
+    pub tls_port: Option<u16>,
+    /// The thumbprint of the ACME account whose HTTP-01 challenges it answers; empty for none.
+    #[serde(default)]
+    pub thumbprint: String,
 }
 
 impl Route {
@@ -60,6 +76,10 @@ impl Route {
             backends,
             retries: rules.retries,
             timeout_ms: rules.timeout_ms,
+            options: rules.options.clone(),
+            users: BTreeMap::new(),
+            tls_port: None,
+            thumbprint: String::new(),
             protocol: match rules.protocol {
                 HttpProtocol::Http1 => Protocol::Http1,
                 HttpProtocol::H2c => Protocol::H2c,
@@ -131,13 +151,15 @@ impl Problem {
 /// A certificate and the host names that it is used for.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificate {
-    /// As in [`Route::hosts`]. The first certificate of a listener is the default when no name
-    /// matches.
+    /// As in [`Route::hosts`].
     pub hosts: Vec<String>,
     /// The certificate chain, leaf first.
     pub certificate_pem: String,
     /// Its private key.
     pub key_pem: String,
+    /// If no name matches, clients get the first certificate for which this is false.
+    #[serde(default)]
+    pub only_by_name: bool,
 }
 
 impl fmt::Debug for Certificate {

@@ -16,6 +16,8 @@ mod log;
 mod protocol;
 mod proxy;
 mod server;
+mod service;
+mod site;
 mod stats;
 mod table;
 mod tls;
@@ -26,4 +28,5 @@ pub use config::{Backend, Certificate, Config, Listener, Problem, Protocol, Rout
 pub use protocol::Applied;
 #[cfg(any(test, feature = "fuzz"))]
 pub use proxy::fuzz;
+pub use service::{Service, Task};
 pub use stats::{BackendStats, LATENCY_CLASSES, ServiceStats, Stats};

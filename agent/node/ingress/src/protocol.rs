@@ -62,6 +62,8 @@ pub(crate) struct Identity {
     pub(crate) pid: u32,
     /// Device and inode of its executable.
     pub(crate) executable: (u64, u64),
+    #[serde(default)]
+    pub(crate) feature_level: u32,
 }
 
 /// The answer to a configuration.

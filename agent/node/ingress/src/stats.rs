@@ -41,7 +41,8 @@ pub struct ServiceStats {
     pub service: String,
     /// Requests answered by a task or the ingress.
     pub requests: u64,
-    /// Responses with status 500 or above.
+    /// Responses with status 500 or above or that a task broke off, and clients that gave up
+    /// waiting for a task.
     pub errors: u64,
     /// The number of retries.
     pub retries: u64,
@@ -63,6 +64,12 @@ pub struct BackendStats {
     pub ready: bool,
     /// Requests that it was given.
     pub requests: u64,
+    /// Requests that it has answered well.
+    #[serde(default)]
+    pub successes: u64,
+    /// Requests that have failed after it was tried last.
+    #[serde(default)]
+    pub errors: u64,
     /// Requests in flight.
     pub in_flight: u32,
     /// Requests per second, smoothed over about 5 s.
@@ -80,9 +87,9 @@ pub(crate) struct Counters {
 }
 
 impl Counters {
-    pub(crate) fn count(&self, status: u16, retries: u32, latency: Duration) {
+    pub(crate) fn count(&self, has_failed: bool, retries: u32, latency: Duration) {
         self.requests.fetch_add(1, Relaxed);
-        if status >= 500 {
+        if has_failed {
             self.errors.fetch_add(1, Relaxed);
         }
         if retries > 0 {
@@ -144,11 +151,9 @@ impl Stats {
             ("requests_total", "Requests answered.", |service| {
                 service.requests
             }),
-            (
-                "errors_total",
-                "Requests answered with 500 or more.",
-                |service| service.errors,
-            ),
+            ("errors_total", "Requests that have failed.", |service| {
+                service.errors
+            }),
             (
                 "retries_total",
                 "Times that a request was tried again.",
@@ -244,7 +249,7 @@ mod tests {
             (502, 2, 10_001),
             (500, 0, 99),
         ] {
-            counters.count(status, retries, Duration::from_millis(ms));
+            counters.count(status >= 500, retries, Duration::from_millis(ms));
         }
         let stats = counters.stats("web", Vec::new());
         assert_eq!((stats.requests, stats.errors, stats.retries), (5, 2, 3));
@@ -255,7 +260,7 @@ mod tests {
     #[test]
     fn what_prometheus_reads() {
         let counters = Counters::default();
-        counters.count(200, 0, Duration::from_millis(7));
+        counters.count(false, 0, Duration::from_millis(7));
         let backend = BackendStats {
             id: "t1".to_owned(),
             requests: 1,

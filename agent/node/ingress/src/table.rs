@@ -1,14 +1,19 @@
 //! Which route a request takes: the most specific name first, then the longest path.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
+
+use model::http::path;
+
+/// The path of HTTP-01 challenges (RFC 8555, section 8.3).
+pub(crate) const CHALLENGES: &str = "/.well-known/acme-challenge";
 
 /// The routes of a port.
 #[derive(Debug)]
 pub(crate) struct Table<T> {
-    exact: BTreeMap<String, Paths<T>>,
+    exact: HashMap<String, Paths<T>>,
     /// Keyed by the suffix after `*.`.
-    below: BTreeMap<String, Paths<T>>,
+    below: HashMap<String, Paths<T>>,
     any: Paths<T>,
 }
 
@@ -18,8 +23,8 @@ type Paths<T> = Vec<(String, T)>;
 impl<T> Default for Table<T> {
     fn default() -> Self {
         Self {
-            exact: BTreeMap::new(),
-            below: BTreeMap::new(),
+            exact: HashMap::new(),
+            below: HashMap::new(),
             any: Vec::new(),
         }
     }
@@ -50,47 +55,41 @@ impl<T: Clone> Table<T> {
         taken
     }
 
-    /// The route of a request. The host is in lower case and without port.
+    /// The route of a request. The host is in lower case and without port, and the path is
+    /// [decoded](path::decode).
     pub(crate) fn find(&self, host: &str, path: &str) -> Option<&T> {
         if !self.exact.is_empty()
             && let Some(target) = self.exact.get(host).and_then(|paths| longest(paths, path))
         {
             return Some(target);
         }
-        if !self.below.is_empty() {
-            let mut rest = host;
-            while let Some((_, suffix)) = rest.split_once('.') {
-                if let Some(target) = self
-                    .below
-                    .get(suffix)
-                    .and_then(|paths| longest(paths, path))
-                {
-                    return Some(target);
-                }
-                rest = suffix;
-            }
+        if !self.below.is_empty()
+            && let Some((_, parent)) = host.split_once('.')
+            && let Some(target) = self
+                .below
+                .get(parent)
+                .and_then(|paths| longest(paths, path))
+        {
+            return Some(target);
         }
         longest(&self.any, path)
     }
 }
 
 fn insert<T: Clone>(paths: &mut Paths<T>, prefix: &str, target: &T) -> bool {
-    let prefix = prefix.trim_end_matches('/');
-    if paths.iter().any(|(other, _)| other == prefix) {
+    let prefix = path::key(prefix);
+    if paths.iter().any(|(other, _)| *other == prefix) {
         return false;
     }
     let at = paths.partition_point(|(other, _)| other.len() >= prefix.len());
-    paths.insert(at, (prefix.to_owned(), target.clone()));
+    paths.insert(at, (prefix, target.clone()));
     true
 }
 
 fn longest<'a, T>(paths: &'a Paths<T>, path: &str) -> Option<&'a T> {
     paths
         .iter()
-        .find(|(prefix, _)| {
-            path.strip_prefix(prefix.as_str())
-                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/') || prefix.is_empty())
-        })
+        .find(|(prefix, _)| path::is_below(path, prefix))
         .map(|(_, target)| target)
 }
 
@@ -174,7 +173,7 @@ mod tests {
         check("a.org", "/shared", "a");
         check("x.b.org", "/only/this", "x only");
         check("x.b.org", "/", "below b");
-        check("y.x.b.org", "/", "below b");
+        check("y.x.b.org", "/", "any");
         check("y.c.b.org", "/", "below c");
         check("b.org", "/", "any");
         check("10.0.0.1", "/shared/x", "any shared");

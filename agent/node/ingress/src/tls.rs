@@ -1,6 +1,6 @@
 //! Selects the certificate for a client.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use rustls::ServerConfig;
@@ -19,7 +19,7 @@ pub(crate) fn server(certificates: &[Certificate]) -> (Option<Arc<ServerConfig>>
     let mut errors = Vec::new();
     for certificate in certificates {
         match read(certificate) {
-            Ok(key) => usable.add(&certificate.hosts, key),
+            Ok(key) => usable.add(certificate, key),
             Err(reason) => errors.push(format!(
                 "certificate of {}: {reason}",
                 if certificate.hosts.is_empty() {
@@ -30,7 +30,7 @@ pub(crate) fn server(certificates: &[Certificate]) -> (Option<Arc<ServerConfig>>
             )),
         }
     }
-    if usable.first.is_none() {
+    if errors.len() == certificates.len() {
         return (None, errors);
     }
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
@@ -43,6 +43,8 @@ pub(crate) fn server(certificates: &[Certificate]) -> (Option<Arc<ServerConfig>>
     match config {
         Ok(mut config) => {
             config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+            config.ignore_client_order = true;
+            config.send_tls13_tickets = 1;
             match ring::Ticketer::new() {
                 Ok(ticketer) => config.ticketer = ticketer,
                 Err(error) => errors.push(format!("resume TLS sessions: {error}")),
@@ -76,33 +78,31 @@ fn read(certificate: &Certificate) -> Result<Arc<CertifiedKey>, String> {
 
 #[derive(Debug, Default)]
 struct Certificates {
-    exact: BTreeMap<String, Arc<CertifiedKey>>,
+    exact: HashMap<String, Arc<CertifiedKey>>,
     /// Keyed by the suffix after `*.`.
-    below: BTreeMap<String, Arc<CertifiedKey>>,
+    below: HashMap<String, Arc<CertifiedKey>>,
     first: Option<Arc<CertifiedKey>>,
 }
 
 impl Certificates {
-    fn add(&mut self, hosts: &[String], key: Arc<CertifiedKey>) {
-        for host in hosts {
+    fn add(&mut self, certificate: &Certificate, key: Arc<CertifiedKey>) {
+        for host in &certificate.hosts {
             match host.strip_prefix("*.") {
                 Some(suffix) => self.below.entry(suffix.to_owned()),
                 None => self.exact.entry(host.clone()),
             }
             .or_insert_with(|| key.clone());
         }
-        self.first.get_or_insert(key);
+        if !certificate.only_by_name {
+            self.first.get_or_insert(key);
+        }
     }
 
     fn find(&self, name: &str) -> Option<&Arc<CertifiedKey>> {
         let name = name.to_ascii_lowercase();
-        let mut found = self.exact.get(&name);
-        let mut rest = name.as_str();
-        while let (None, Some((_, suffix))) = (found, rest.split_once('.')) {
-            found = self.below.get(suffix);
-            rest = suffix;
-        }
-        found
+        self.exact
+            .get(&name)
+            .or_else(|| self.below.get(name.split_once('.')?.1))
     }
 }
 

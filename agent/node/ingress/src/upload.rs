@@ -2,8 +2,8 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
@@ -15,6 +15,15 @@ use crate::clock;
 const KEPT: u64 = 64 << 10;
 /// No more is read of a body that has this many bytes before a task takes it.
 const READ_AHEAD: usize = 16 << 10;
+
+/// What is wrong with the body of a request.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub(crate) enum BodyError {
+    #[error("the body of the request is incomplete or malformed")]
+    Broken,
+    #[error("the body of the request is too large")]
+    TooLarge,
+}
 
 /// The body of a request.
 #[derive(Debug)]
@@ -35,6 +44,8 @@ pub(crate) struct Stream {
     rest: Option<Incoming>,
     /// The length that the client has announced, if any.
     size_hint: SizeHint,
+    /// How many more bytes it may have.
+    allowance: u64,
     progress: Arc<Progress>,
 }
 
@@ -45,7 +56,7 @@ pub(crate) struct Progress {
     /// Since when the task has been waiting for more data; 0 if it is not.
     waiting_since: AtomicU64,
     done: AtomicBool,
-    broken: AtomicBool,
+    error: OnceLock<BodyError>,
 }
 
 impl Progress {
@@ -64,20 +75,25 @@ impl Progress {
         self.done.load(Relaxed)
     }
 
-    /// Whether the body was truncated or wrongly framed.
-    pub(crate) fn broken(&self) -> bool {
-        self.broken.load(Relaxed)
+    /// Why the body has ended early.
+    pub(crate) fn error(&self) -> Option<BodyError> {
+        self.error.get().copied()
     }
 }
 
 impl Upload {
     /// Takes what has already arrived of a body, without waiting for more. Fails if that is
-    /// malformed.
-    pub(crate) async fn new(body: Incoming) -> Result<Self, hyper::Error> {
+    /// malformed, or if the body has more bytes than `limit`.
+    pub(crate) async fn new(body: Incoming, limit: Option<u64>) -> Result<Self, BodyError> {
         if body.is_end_stream() {
             return Ok(Self::Empty);
         }
+        let allowance = limit.unwrap_or(u64::MAX);
+        if body.size_hint().lower() > allowance {
+            return Err(BodyError::TooLarge);
+        }
         let mut stream = Stream {
+            allowance,
             start: Vec::new(),
             size_hint: body.size_hint(),
             rest: Some(body),
@@ -99,7 +115,7 @@ impl Upload {
     }
 
     /// Buffers the body if it is short and may be resent. A truncated body is the client's fault.
-    pub(crate) async fn buffered(mut self, is_repeatable: bool) -> Result<Self, hyper::Error> {
+    pub(crate) async fn buffered(mut self, is_repeatable: bool) -> Result<Self, BodyError> {
         let is_short = self
             .size_hint()
             .exact()
@@ -135,12 +151,12 @@ impl Upload {
 
 impl Body for Upload {
     type Data = Bytes;
-    type Error = hyper::Error;
+    type Error = BodyError;
 
     fn poll_frame(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         match self.get_mut() {
             Self::Empty => Poll::Ready(None),
             Self::Whole(whole) => Poll::Ready(whole.take().map(|whole| Ok(Frame::data(whole)))),
@@ -166,7 +182,7 @@ impl Body for Upload {
 }
 
 impl Stream {
-    fn read_ahead(&mut self, context: &mut Context<'_>) -> Result<(), hyper::Error> {
+    fn read_ahead(&mut self, context: &mut Context<'_>) -> Result<(), BodyError> {
         while self.start.len() < READ_AHEAD
             && let Poll::Ready(Some(data)) = self.poll_rest(context)
         {
@@ -175,10 +191,7 @@ impl Stream {
         Ok(())
     }
 
-    fn poll_rest(
-        &mut self,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Bytes, hyper::Error>>> {
+    fn poll_rest(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
         let Some(rest) = &mut self.rest else {
             return Poll::Ready(None);
         };
@@ -186,8 +199,16 @@ impl Stream {
         // into the headers.
         let data = ready!(Pin::new(&mut *rest).poll_frame(context))
             .and_then(|frame| frame.map(|frame| frame.into_data().ok()).transpose());
-        if matches!(data, Some(Err(_))) {
-            self.progress.broken.store(true, Relaxed);
+        let data = data.map(|data| {
+            let data = data.map_err(|_| BodyError::Broken)?;
+            self.allowance = self
+                .allowance
+                .checked_sub(data.len() as u64)
+                .ok_or(BodyError::TooLarge)?;
+            Ok(data)
+        });
+        if let Some(Err(error)) = data {
+            self.progress.error.get_or_init(|| error);
         } else if data.is_none() || rest.is_end_stream() {
             self.rest = None;
         }
@@ -197,7 +218,7 @@ impl Stream {
     fn poll_frame(
         &mut self,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         let polled = match std::mem::take(&mut self.start) {
             start if start.is_empty() => self.poll_rest(context),
             start => Poll::Ready(Some(Ok(start.into()))),

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use hyper::client::conn::http1;
 
+use super::compress::Compressor;
 use super::record::Record;
 use crate::upload::{Progress, Upload};
 
@@ -17,6 +18,7 @@ use crate::upload::{Progress, Upload};
 pub(crate) struct Download {
     content: Content,
     record: Option<Box<Record>>,
+    compressor: Option<Box<Compressor>>,
 }
 
 #[derive(Debug)]
@@ -45,6 +47,7 @@ impl Download {
         Self {
             content: Content::Text(Some(text.into())),
             record: None,
+            compressor: None,
         }
     }
 
@@ -57,6 +60,7 @@ impl Download {
                 ended: false,
             },
             record: None,
+            compressor: None,
         }
     }
 
@@ -65,11 +69,17 @@ impl Download {
         Self {
             content: Content::Text(None),
             record: None,
+            compressor: None,
         }
     }
 
+    pub(crate) fn compress(&mut self) {
+        self.compressor = Some(Box::new(Compressor::new()));
+    }
+
     pub(crate) fn record(&mut self, record: Box<Record>) {
-        self.record = Some(record);
+        // The refusal of an authentication service stays with the request that has fetched it.
+        self.record.get_or_insert(record);
     }
 }
 
@@ -85,7 +95,10 @@ impl Body for Download {
         let frame = match &mut this.content {
             Content::Text(text) => text.take().map(|text| Ok(Frame::data(text))),
             Content::Backend { body, ended, .. } => {
-                let frame = ready!(Pin::new(&mut *body).poll_frame(context));
+                let frame = ready!(match &mut this.compressor {
+                    Some(compressor) => compressor.poll(body, context),
+                    None => Pin::new(&mut *body).poll_frame(context),
+                });
                 *ended |= frame.is_none();
                 frame
             }
@@ -95,7 +108,7 @@ impl Body for Download {
                 Some(Ok(frame)) => {
                     record.bytes += frame.data_ref().map_or(0, Bytes::len) as u64;
                 }
-                Some(Err(_)) => record.broken = true,
+                Some(Err(_)) => (record.broken, record.at_fault) = (true, true),
                 None => {}
             }
         }
@@ -105,13 +118,14 @@ impl Body for Download {
     fn is_end_stream(&self) -> bool {
         match &self.content {
             Content::Text(text) => text.is_none(),
-            Content::Backend { body, .. } => body.is_end_stream(),
+            Content::Backend { body, .. } => self.compressor.is_none() && body.is_end_stream(),
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match &self.content {
             Content::Text(text) => SizeHint::with_exact(text.as_ref().map_or(0, Bytes::len) as u64),
+            Content::Backend { .. } if self.compressor.is_some() => SizeHint::new(),
             Content::Backend { body, .. } => body.size_hint(),
         }
     }

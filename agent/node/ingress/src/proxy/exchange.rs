@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use http::{Request, Response};
@@ -10,12 +11,15 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::headers::{is_coded, is_idempotent};
+use super::headers::{cookie, is_coded, is_idempotent};
 use super::record::Record;
 use super::upstream::{self, Sender};
 use crate::backend::{Backend, Target, pick};
 use crate::clock;
-use crate::upload::{Progress, Upload};
+use crate::upload::{BodyError, Progress, Upload};
+
+/// How often a waiting request looks for a task.
+const WAIT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A response, and its connection unless other requests share it.
 pub(crate) struct Answer {
@@ -40,8 +44,8 @@ pub(crate) enum Failure {
     Stalled,
     /// The client has its share of uploads, and no room to queue this one.
     TooManyUploads,
-    /// The request body is incomplete or wrongly chunked.
-    BadBody,
+    /// The request body is refused.
+    BadBody(BodyError),
     /// The response has an unsupported transfer coding.
     Coded,
 }
@@ -63,7 +67,8 @@ pub(crate) async fn exchange(
     let started = Instant::now();
     let allowed = target.timeout;
     let mut end = pin!(sleep_until(started + allowed));
-    let mut answer = pin!(attempts(target, next_target, request, record));
+    let waits_until = AtomicU64::new(0);
+    let mut answer = pin!(attempts(target, next_target, request, record, &waits_until));
     loop {
         tokio::select! {
             biased;
@@ -71,8 +76,10 @@ pub(crate) async fn exchange(
                 return answer.map(|(response, sender)| Answer { response, sender, upload });
             }
             () = &mut end => {
-                // The timeout restarts with each part of the body, so long uploads can finish.
+                // The timeout restarts with each part of the body, so long uploads can finish,
+                // and after a wait for a task.
                 let moved = upload.as_ref().and_then(|upload| upload.moved());
+                let moved = moved.max(Some(waits_until.load(Relaxed)).filter(|at| *at > 0));
                 let quiet = moved.map(|moved| Duration::from_millis(clock::now().saturating_sub(moved)));
                 match quiet {
                     Some(quiet) if quiet < allowed => end.as_mut().reset(Instant::now() + (allowed - quiet)),
@@ -84,99 +91,140 @@ pub(crate) async fn exchange(
     }
 }
 
+/// `waits_until` gets the end of each pause in which the request waits for a task.
 async fn attempts(
     target: &Arc<Target>,
     next_target: impl Fn(&mut Record) -> Arc<Target>,
     mut request: Request<Upload>,
     record: &mut Record,
-) -> Result<(Response<Incoming>, Option<http1::SendRequest<Upload>>), Failure> {
-    let thread = record.client.thread;
-    let upload = request.body().progress();
-    let is_repeatable = is_idempotent(request.method());
-    let mut retries_left = target.retries;
-    let mut target = target.clone();
-    let mut tried: Vec<Arc<Backend>> = Vec::new();
+    waits_until: &AtomicU64,
+) -> Result<Delivered, Failure> {
+    let (mut retries_left, mut current, mut tried, mut deadline) =
+        (target.retries, None, Vec::new(), None);
     loop {
-        let turn = TURN.replace(TURN.get().wrapping_add(1));
-        let backend = pick(&target.backends, &tried, turn).ok_or(Failure::NoTask)?;
-        record.tries += 1;
-        record.lease = Some(backend.lease());
-        let only_fresh = !is_repeatable || request.body().again().is_none();
-        let reason = match upstream::open(backend, thread, target.protocol, only_fresh).await {
-            Err(_) => {
-                backend.close_idle_of(thread);
-                Failure::Unreachable
+        let target = current.as_ref().unwrap_or(target);
+        let mut may_wait = || {
+            clock::now()
+                < *deadline.get_or_insert_with(|| {
+                    clock::now()
+                        .saturating_add(target.site.options.wait_ms())
+                        .saturating_sub(1)
+                })
+        };
+        let chosen = choose(target, &request, &tried).filter(|it| !(it.is_leaving() && may_wait()));
+        let mut reason = Failure::NoTask;
+        if let Some(backend) = chosen {
+            (record.tries, record.lease, record.at_fault) =
+                (record.tries + 1, Some(backend.lease()), false);
+            match deliver(
+                backend,
+                target,
+                request,
+                record.client.thread,
+                retries_left > 0,
+            )
+            .await
+            {
+                Ok(delivered) => return Ok(delivered),
+                Err((failure, None)) => return Err(failure),
+                Err((failure, Some(again))) => (reason, request) = (failure, *again),
             }
-            Ok((mut sender, used)) => {
-                let spare = if is_repeatable && retries_left > 0 {
-                    copy(&request)
-                } else {
-                    None
-                };
-                let answer = if spare.is_some() {
-                    tokio::select! {
-                        biased;
-                        answer = sender.send(request) => Some(answer),
-                        () = backend.removed() => None,
-                    }
-                } else {
-                    Some(sender.send(request).await)
-                };
-                match answer {
-                    Some(Ok(response)) if is_coded(response.headers()) => {
-                        return Err(Failure::Coded);
-                    }
-                    Some(Ok(response)) => {
-                        let own = match sender {
-                            Sender::Http1(sender) => Some(sender),
-                            Sender::Http2(_) => None,
-                        };
-                        return Ok((response, own));
-                    }
-                    Some(Err(_)) if upload.as_ref().is_some_and(|upload| upload.broken()) => {
-                        return Err(Failure::BadBody);
-                    }
-                    Some(Err(mut failure)) => {
-                        backend.close_idle_of(thread);
-                        match (failure.take_message(), spare) {
-                            (Some(unsent), _) => {
-                                request = unsent;
-                                if used {
-                                    // The connection was closed while idle, so this try doesn't
-                                    // count.
-                                    record.tries -= 1;
-                                    continue;
-                                }
-                                Failure::Unreachable
-                            }
-                            (None, Some(spare)) => {
-                                request = spare;
-                                Failure::Broken
-                            }
-                            (None, None) => return Err(Failure::Broken),
-                        }
-                    }
-                    None => match spare {
-                        Some(spare) => {
-                            request = spare;
-                            Failure::Broken
-                        }
-                        None => return Err(Failure::Broken),
-                    },
-                }
+            tried.push(backend.clone());
+        }
+        let has_tried_all = target
+            .backends
+            .iter()
+            .all(|it| tried.iter().any(|other| Arc::ptr_eq(it, other)));
+        // A request that no task has seen waits without using up its retries.
+        let is_waiting = !matches!(reason, Failure::Broken) && may_wait();
+        if !is_waiting {
+            retries_left = retries_left
+                .checked_sub(1)
+                .filter(|_| chosen.is_some())
+                .ok_or(reason)?;
+        }
+        if has_tried_all || chosen.is_none() {
+            tried.clear();
+            record.at_fault = true;
+            if is_waiting {
+                waits_until.store(clock::now() + WAIT_INTERVAL.as_millis() as u64, Relaxed);
+            }
+            Box::pin(sleep(WAIT_INTERVAL)).await;
+        }
+        current = Some(next_target(record));
+    }
+}
+
+/// The task that a sticky cookie names, or else the best one.
+fn choose<'a>(
+    target: &'a Target,
+    request: &Request<Upload>,
+    tried: &[Arc<Backend>],
+) -> Option<&'a Arc<Backend>> {
+    if target.site.options.sticky
+        && tried.is_empty()
+        && let Some(value) = cookie(request.headers(), &target.site.cookie)
+        && let Some(own) = target
+            .backends
+            .iter()
+            .find(|it| it.cookie.as_bytes() == value && it.keeps_clients())
+    {
+        return Some(own);
+    }
+    pick(
+        &target.backends,
+        tried,
+        TURN.replace(TURN.get().wrapping_add(1)),
+    )
+}
+
+type Delivered = (Response<Incoming>, Option<http1::SendRequest<Upload>>);
+
+/// Sends a request to one task. After a failure, it returns the request if that may be sent again.
+async fn deliver(
+    backend: &Arc<Backend>,
+    target: &Target,
+    mut request: Request<Upload>,
+    thread: usize,
+    may_repeat: bool,
+) -> Result<Delivered, (Failure, Option<Box<Request<Upload>>>)> {
+    let (upload, is_repeatable) = (request.body().progress(), is_idempotent(request.method()));
+    loop {
+        let only_fresh = !is_repeatable || upload.is_some();
+        let Ok((mut sender, used)) =
+            upstream::open(backend, thread, target.protocol, only_fresh).await
+        else {
+            backend.close_idle_of(thread);
+            return Err((Failure::Unreachable, Some(request.into())));
+        };
+        let spare = (is_repeatable && may_repeat)
+            .then(|| copy(&request))
+            .flatten();
+        let answer = tokio::select! {
+            biased;
+            answer = sender.send(request) => answer,
+            () = backend.removed(), if spare.is_some() => {
+                return Err((Failure::Broken, spare.map(Box::new)));
             }
         };
-        if retries_left == 0 {
-            return Err(reason);
+        let mut failure = match (answer, sender) {
+            (Ok(response), _) if is_coded(response.headers()) => {
+                return Err((Failure::Coded, None));
+            }
+            (Ok(response), Sender::Http1(sender)) => return Ok((response, Some(sender))),
+            (Ok(response), Sender::Http2(_)) => return Ok((response, None)),
+            (Err(failure), _) => failure,
+        };
+        if let Some(error) = upload.as_ref().and_then(|it| it.error()) {
+            return Err((Failure::BadBody(error), None));
         }
-        retries_left -= 1;
-        tried.push(backend.clone());
-        if tried.len() >= target.backends.len() {
-            // All tasks were tried, but one may recover soon, or a new one may start.
-            let round = u32::try_from(tried.len() / target.backends.len()).unwrap_or(1);
-            sleep(Duration::from_millis(20) * round).await;
+        backend.close_idle_of(thread);
+        match failure.take_message() {
+            // The connection was closed while it was idle.
+            Some(unsent) if used => request = unsent,
+            Some(unsent) => return Err((Failure::Unreachable, Some(unsent.into()))),
+            None => return Err((Failure::Broken, spare.map(Box::new))),
         }
-        target = next_target(record);
     }
 }
 

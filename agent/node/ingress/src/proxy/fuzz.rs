@@ -18,7 +18,7 @@ use tokio::runtime::Builder;
 
 use super::download::Download;
 use super::headers::{self, Origin, to_backend};
-use super::{name_of, requested, uri};
+use super::request::{name_of, requested, uri};
 use crate::config::Protocol;
 use crate::server::connection::reader;
 
@@ -114,6 +114,7 @@ fn check(told: &HeaderMap, host: &HeaderValue) {
     }
     for (name, value) in [
         ("host", host.as_bytes()),
+        ("x-forwarded-for", CLIENT.as_bytes()),
         ("x-forwarded-host", host.as_bytes()),
         ("x-forwarded-proto", &b"http"[..]),
     ] {
@@ -121,10 +122,6 @@ fn check(told: &HeaderMap, host: &HeaderValue) {
         let all: Vec<&[u8]> = all.map(HeaderValue::as_bytes).collect();
         assert_eq!(all, [value], "{told:?}");
     }
-    let chain: Vec<&HeaderValue> = told.get_all("x-forwarded-for").iter().collect();
-    let ends_well = |chain: &HeaderValue| chain.as_bytes().ends_with(CLIENT.as_bytes());
-    assert!(chain.len() == 1 && ends_well(chain[0]), "{told:?}");
-
     for name in told.keys() {
         // The header's CGI variable.
         let variable = name

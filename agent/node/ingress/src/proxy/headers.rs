@@ -1,7 +1,12 @@
 //! Decides which headers are forwarded.
 
+use std::net::{Ipv4Addr, SocketAddr};
+
 use http::header::{CONNECTION, CONTENT_LENGTH, COOKIE, HOST, TE, TRANSFER_ENCODING, UPGRADE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Version};
+
+use crate::server::client_connection::{ClientConnection, Visitor};
+use crate::site::Site;
 
 const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
 const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
@@ -69,12 +74,7 @@ fn strip_hop(headers: &mut HeaderMap) {
                 .filter_map(|value| value.to_str().ok())
                 .flat_map(|value| value.split(','))
                 .filter_map(|name| name.trim().parse().ok())
-                .filter(|name: &HeaderName| {
-                    *name != HOST
-                        && *name != CONTENT_LENGTH
-                        && *name != TE
-                        && !name.as_str().starts_with("x-forwarded-")
-                })
+                .filter(|name: &HeaderName| *name != HOST && *name != CONTENT_LENGTH && *name != TE)
                 .collect();
             for name in names {
                 headers.remove(name);
@@ -119,11 +119,7 @@ pub(crate) fn to_backend(headers: &mut HeaderMap, origin: &Origin<'_>, trailers:
         headers.remove(name);
     }
     join_cookies(headers);
-    let chain = match headers.get(&FORWARDED_FOR) {
-        None => origin.client.clone(),
-        Some(_) => chained(headers, origin.client),
-    };
-    headers.insert(FORWARDED_FOR, chain);
+    headers.insert(FORWARDED_FOR, origin.client.clone());
     headers.insert(
         FORWARDED_PROTO,
         HeaderValue::from_static(if origin.secure { "https" } else { "http" }),
@@ -140,13 +136,11 @@ fn may_pass(name: &str) -> bool {
         let name = name.replace(is_odd, "-");
         let is_ours = matches!(
             name.as_str(),
-            "content-length" | "content-type" | "transfer-encoding" | "x-forwarded-for"
+            "content-length" | "content-type" | "transfer-encoding"
         );
         return !is_ours && may_pass(&name);
     }
     match name {
-        // The ingress adds the client to it.
-        "x-forwarded-for" => true,
         // Meant for the ingress. `expect` is answered when the task asks for the body, and trailers
         // are not passed on.
         "expect" | "http2-settings" | "proxy-authorization" | "trailer" => false,
@@ -178,15 +172,72 @@ fn may_pass(name: &str) -> bool {
     }
 }
 
-/// The addresses that a client sent, then its own.
-fn chained(headers: &HeaderMap, client: &HeaderValue) -> HeaderValue {
-    let mut chain = Vec::new();
-    for before in headers.get_all(&FORWARDED_FOR) {
-        chain.extend_from_slice(before.as_bytes());
-        chain.extend_from_slice(b", ");
+/// The real client, if the peer is a proxy that the site trusts. It is the last address in
+/// `X-Forwarded-For` that is not trusted: those before it are the client's own words.
+pub(crate) fn visitor(
+    site: &Site,
+    connection: &ClientConnection,
+    headers: &HeaderMap,
+) -> Option<Visitor> {
+    let Visitor {
+        mut ip, mut secure, ..
+    } = connection.peer;
+    if !site.trusts(ip) {
+        return None;
     }
-    chain.extend_from_slice(client.as_bytes());
-    HeaderValue::from_bytes(&chain).unwrap_or_else(|_| client.clone())
+    ip = connection
+        .announced
+        .filter(|_| site.options.proxy_protocol)
+        .unwrap_or(ip);
+    let from_the_end = |name| {
+        headers
+            .get_all(name)
+            .into_iter()
+            .rev()
+            .flat_map(|line| line.as_bytes().rsplit(|it| *it == b','))
+            .map(<[u8]>::trim_ascii)
+    };
+    if site.trusts(ip)
+        && let Some(scheme) = from_the_end(FORWARDED_PROTO).next()
+    {
+        secure = scheme.eq_ignore_ascii_case(b"https");
+    }
+    let mut hops = from_the_end(FORWARDED_FOR).map(String::from_utf8_lossy);
+    while site.trusts(ip)
+        && let Some(hop) = hops.next()
+    {
+        let parsed = hop
+            .parse()
+            .or_else(|_| hop.parse().map(|it: SocketAddr| it.ip()));
+        // An unknown client must not pass for its proxy.
+        ip = parsed
+            .unwrap_or(Ipv4Addr::UNSPECIFIED.into())
+            .to_canonical();
+    }
+    Some(Visitor::new(ip, secure))
+}
+
+/// The value of a cookie, once [`to_backend`] has joined them.
+pub(crate) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a [u8]> {
+    let mut cookies = headers.get(COOKIE)?.as_bytes().split(|it| *it == b';');
+    cookies.find_map(|it| {
+        it.trim_ascii()
+            .strip_prefix(name.as_bytes())?
+            .strip_prefix(b"=")
+    })
+}
+
+/// Removes a header in all spellings that applications take for the same.
+pub(crate) fn remove_spellings(headers: &mut HeaderMap, name: &str) {
+    let plain = |name: &str| name.replace(|it: char| !it.is_ascii_alphanumeric(), "-");
+    for found in Vec::from_iter(
+        headers
+            .keys()
+            .filter(|it| plain(it.as_str()) == plain(name))
+            .cloned(),
+    ) {
+        headers.remove(found);
+    }
 }
 
 /// HTTP/2 may send cookies one by one, HTTP/1 has one line for all.
@@ -280,7 +331,7 @@ mod tests {
                 ("x-forwarded-proto", "http"),
                 ("x-forwarded-host", "b.org"),
             ],
-            &[("x-forwarded-for", "10.1.1.1, 192.0.2.7")],
+            &[("x-forwarded-for", "192.0.2.7")],
         );
         check(
             &[
@@ -288,7 +339,7 @@ mod tests {
                 ("x-forwarded-for", "b, c"),
                 ("forwarded", "for=x"),
             ],
-            &[("x-forwarded-for", "a, b, c, 192.0.2.7")],
+            &[("x-forwarded-for", "192.0.2.7")],
         );
         check(
             &[
@@ -309,7 +360,7 @@ mod tests {
                 ("content-length", "3"),
                 ("x-forwarded-for", "a"),
             ],
-            &[("content-length", "3"), ("x-forwarded-for", "a, 192.0.2.7")],
+            &[("content-length", "3"), ("x-forwarded-for", "192.0.2.7")],
         );
         check(
             &[

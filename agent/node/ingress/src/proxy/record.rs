@@ -4,12 +4,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use http::{HeaderValue, Method, Request, Uri, Version};
-use hyper::body::Incoming;
 use hyper::client::conn::http1;
 
 use crate::backend::{Lease, Target};
 use crate::log::{self, Fields};
-use crate::server::client_connection::ClientConnection;
+use crate::server::client_connection::{ClientConnection, Visitor};
 use crate::server::permits::Permit;
 use crate::upload::Upload;
 
@@ -33,10 +32,14 @@ pub(crate) struct Record {
     pub(crate) bytes: u64,
     /// The response was truncated.
     pub(crate) broken: bool,
+    /// If the request ended now, that would be the service's fault, whatever its status.
+    pub(crate) at_fault: bool,
+    /// The client, if a trusted proxy has named it.
+    pub(crate) forwarded: Option<Visitor>,
 }
 
 impl Record {
-    pub(crate) fn new(client: Arc<ClientConnection>, request: &Request<Incoming>) -> Self {
+    pub(crate) fn new<B>(client: Arc<ClientConnection>, request: &Request<B>) -> Self {
         client.begin_request(request.version());
         Self {
             client,
@@ -53,7 +56,13 @@ impl Record {
             head: Duration::ZERO,
             bytes: 0,
             broken: false,
+            at_fault: false,
+            forwarded: None,
         }
+    }
+
+    pub(crate) fn visitor(&self) -> &Visitor {
+        self.forwarded.as_ref().unwrap_or(&self.client.peer)
     }
 
     /// Records the response head.
@@ -82,7 +91,7 @@ impl Record {
     fn write(&self, line: &mut Vec<u8>) {
         let mut fields = Fields::new(line);
         fields.now("time");
-        fields.text("client", self.client.address.as_bytes());
+        fields.text("client", self.visitor().address.as_bytes());
         fields.text("method", self.method.as_str().as_bytes());
         if let Some(host) = &self.host {
             fields.text("host", host.as_bytes());
@@ -126,10 +135,14 @@ impl Drop for Record {
             self.answered(499);
             self.broken = true;
         }
+        let has_failed = self.status >= 500 || self.at_fault;
+        if let Some(lease) = &self.lease {
+            lease.backend().count(has_failed);
+        }
         if let Some(target) = &self.target {
             target
                 .counters
-                .count(self.status, self.tries.saturating_sub(1), self.head);
+                .count(has_failed, self.tries.saturating_sub(1), self.head);
         }
         log::line(|line| self.write(line));
     }

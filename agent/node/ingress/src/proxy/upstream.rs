@@ -33,40 +33,41 @@ pub(crate) async fn open(
     protocol: Protocol,
     only_fresh: bool,
 ) -> io::Result<(Sender, bool)> {
-    match protocol {
-        Protocol::Http1 => {
-            while let Some(mut sender) = backend.take_idle(thread, only_fresh) {
-                if sender.ready().await.is_ok() {
-                    return Ok((Sender::Http1(sender), true));
-                }
-            }
-            let stream = connect(backend).await?;
-            let (sender, connection) = http1::handshake(TokioIo::new(stream))
-                .await
-                .map_err(io::Error::other)?;
-            tokio::spawn(connection.with_upgrades());
-            Ok((Sender::Http1(sender), false))
-        }
-        Protocol::H2c => {
-            if let Some(mut sender) = backend.shared(thread)
-                && sender.ready().await.is_ok()
-            {
-                return Ok((Sender::Http2(sender), true));
-            }
-            let stream = connect(backend).await?;
-            let (mut sender, connection) = http2::Builder::new(TokioExecutor::new())
-                .timer(TokioTimer::new())
-                .keep_alive_interval(Duration::from_secs(10))
-                .keep_alive_timeout(Duration::from_secs(5))
-                .handshake(TokioIo::new(stream))
-                .await
-                .map_err(io::Error::other)?;
-            tokio::spawn(connection);
-            sender.ready().await.map_err(io::Error::other)?;
-            backend.share(thread, &sender);
-            Ok((Sender::Http2(sender), false))
+    while protocol == Protocol::Http1
+        && let Some(mut sender) = backend.take_idle(thread, only_fresh)
+    {
+        if sender.ready().await.is_ok() {
+            return Ok((Sender::Http1(sender), true));
         }
     }
+    if protocol == Protocol::H2c
+        && let Some(mut sender) = backend.shared(thread)
+        && sender.ready().await.is_ok()
+    {
+        return Ok((Sender::Http2(sender), true));
+    }
+    // Boxed, because it is large, and few requests need it.
+    Ok((Box::pin(open_new(backend, thread, protocol)).await?, false))
+}
+
+async fn open_new(backend: &Backend, thread: usize, protocol: Protocol) -> io::Result<Sender> {
+    let stream = TokioIo::new(connect(backend).await?);
+    if protocol == Protocol::Http1 {
+        let (sender, connection) = http1::handshake(stream).await.map_err(io::Error::other)?;
+        tokio::spawn(connection.with_upgrades());
+        return Ok(Sender::Http1(sender));
+    }
+    let (mut sender, connection) = http2::Builder::new(TokioExecutor::new())
+        .timer(TokioTimer::new())
+        .keep_alive_interval(Duration::from_secs(10))
+        .keep_alive_timeout(Duration::from_secs(5))
+        .handshake(stream)
+        .await
+        .map_err(io::Error::other)?;
+    tokio::spawn(connection);
+    sender.ready().await.map_err(io::Error::other)?;
+    backend.share(thread, &sender);
+    Ok(Sender::Http2(sender))
 }
 
 async fn connect(backend: &Backend) -> io::Result<TcpStream> {

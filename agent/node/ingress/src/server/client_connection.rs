@@ -1,5 +1,6 @@
 //! The connection of a client, as the requests on it see it.
 
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
@@ -16,15 +17,37 @@ const BYTES_PER_PERMIT: usize = 12 << 10;
 /// The buffers that each concurrent HTTP/2 request leaves behind in its connection, in bytes.
 const BYTES_PER_STREAM: usize = 2 << 10;
 
+/// Who has sent a request.
+#[derive(Debug)]
+pub(crate) struct Visitor {
+    pub(crate) ip: IpAddr,
+    /// The same as text.
+    pub(crate) address: HeaderValue,
+    /// Whether it uses TLS.
+    pub(crate) secure: bool,
+}
+
+impl Visitor {
+    pub(crate) fn new(ip: IpAddr, secure: bool) -> Self {
+        let address = ip.to_string().try_into().expect("an address is plain text");
+        Visitor {
+            ip,
+            address,
+            secure,
+        }
+    }
+}
+
 /// A client's connection.
 #[derive(Debug)]
 pub(crate) struct ClientConnection {
     port: Arc<PortContext>,
     /// The thread that serves it.
     pub(crate) thread: usize,
-    /// The client's address, as sent to tasks.
-    pub(crate) address: HeaderValue,
-    pub(crate) secure: bool,
+    /// The other end of the socket.
+    pub(crate) peer: Visitor,
+    /// The client that the peer has named with the PROXY protocol. It may have lied.
+    pub(crate) announced: Option<IpAddr>,
     /// The number of requests so far.
     begun: AtomicU64,
     /// It speaks HTTP/2.
@@ -56,16 +79,16 @@ impl ClientConnection {
     pub(crate) fn new(
         port: Arc<PortContext>,
         thread: usize,
-        address: HeaderValue,
-        secure: bool,
+        peer: Visitor,
+        announced: Option<IpAddr>,
         permit: Permit,
         counted: Counted,
     ) -> Self {
         Self {
             port,
             thread,
-            address,
-            secure,
+            peer,
+            announced,
             begun: AtomicU64::new(0),
             multiplexed: AtomicBool::new(false),
             permit,
@@ -77,6 +100,19 @@ impl ClientConnection {
     /// The routes as they are now.
     pub(crate) fn table(&self) -> Guard<Arc<Table<Arc<Target>>>> {
         self.port.table.load()
+    }
+
+    /// The routes of any port.
+    pub(crate) fn table_of(&self, port: u16) -> Option<Arc<Table<Arc<Target>>>> {
+        Some(
+            self.port
+                .all
+                .load()
+                .get(&port)?
+                .upgrade()?
+                .table
+                .load_full(),
+        )
     }
 
     /// What it is doing.

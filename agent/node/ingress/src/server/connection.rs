@@ -4,9 +4,10 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use http::{HeaderValue, Request, Version};
+use http::{Request, Version};
 use hyper::body::Incoming;
 use hyper::rt::{Read, Write};
 use hyper::service::service_fn;
@@ -18,10 +19,11 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use super::backlog::{Queued, paced};
-use super::client_connection::{ClientConnection, Counted};
+use super::client_connection::{ClientConnection, Counted, Visitor};
 use super::metered::Metered;
 use super::permits::Permit;
 use super::port::PortContext;
+use super::proxy_protocol;
 use crate::proxy::{self, upstream};
 
 /// The timeout for the TLS handshake and the first request.
@@ -57,21 +59,24 @@ pub(crate) async fn serve(thread: usize, accepted: Accepted, counted: Counted) {
         port,
         permit,
     } = accepted;
-    let Ok(stream) = TcpStream::from_std(stream) else {
+    let Ok(mut stream) = TcpStream::from_std(stream) else {
         return;
     };
     // On failure the connection still works, but a dead peer goes unnoticed.
     let _ = upstream::set_timeouts(&stream, SILENT);
-    let address = client.ip().to_canonical().to_string();
-    let Ok(address) = HeaderValue::try_from(address) else {
-        return;
-    };
+    let mut announced = None;
+    if port.proxy_protocol.load(Relaxed) {
+        match Box::pin(timeout(FIRST, proxy_protocol::read(&mut stream))).await {
+            Ok(Ok(client)) => announced = client,
+            _ => return,
+        }
+    }
     let secure = port.is_secure();
     let connection = Arc::new(ClientConnection::new(
         port.clone(),
         thread,
-        address,
-        secure,
+        Visitor::new(client.ip().to_canonical(), secure),
+        announced,
         permit,
         counted,
     ));

@@ -8,6 +8,7 @@ mod listener;
 mod metered;
 pub(crate) mod permits;
 mod port;
+mod proxy_protocol;
 mod state;
 mod takeover;
 pub(crate) mod uploads;
@@ -160,6 +161,7 @@ fn identity() -> io::Result<Identity> {
     let executable = std::fs::metadata("/proc/self/exe")?;
     Ok(Identity {
         pid: std::process::id(),
+        feature_level: model::FEATURE_LEVEL,
         executable: (executable.dev(), executable.ino()),
     })
 }

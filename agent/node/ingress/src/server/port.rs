@@ -1,10 +1,11 @@
 //! The shared state of a port: its routes, its certificates, and whether it is closing.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::sync::atomic::{
     AtomicBool,
     Ordering::{Relaxed, SeqCst},
 };
+use std::sync::{Arc, Weak};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use rustls::ServerConfig;
@@ -12,6 +13,9 @@ use tokio::sync::watch;
 
 use crate::backend::Target;
 use crate::table::Table;
+
+/// The ports of a process, by number.
+pub(crate) type Ports = Arc<ArcSwap<BTreeMap<u16, Weak<PortContext>>>>;
 
 /// The state that a port's connections share.
 #[derive(Debug)]
@@ -21,13 +25,20 @@ pub(crate) struct PortContext {
     /// Certificates are configured. If none is usable, the port refuses clients instead of using
     /// clear text.
     pub(crate) secure: AtomicBool,
+
+    /// Whether connections may begin with a header of the PROXY protocol.
+    pub(crate) proxy_protocol: AtomicBool,
+    /// All ports of the process, for forward authentication.
+    pub(crate) all: Ports,
     closed: AtomicBool,
     closing: watch::Sender<bool>,
 }
 
 impl PortContext {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(all: Ports) -> Self {
         Self {
+            all,
+            proxy_protocol: AtomicBool::new(false),
             table: ArcSwap::default(),
             tls: ArcSwapOption::empty(),
             secure: AtomicBool::new(false),

@@ -1,22 +1,25 @@
 //! The running configuration, and how a new one is applied.
 
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use model::http::{check_host, check_path};
 
 use super::listener::{OpenPort, bind};
-use super::port::PortContext;
+use super::port::{PortContext, Ports};
 use super::worker::Workers;
 use crate::backend::{Backend, Target};
+use crate::clock;
 use crate::config::{Certificate, Config, Listener, Problem, Protocol, Route};
 use crate::log;
 use crate::protocol::Applied;
+use crate::site::Site;
 use crate::stats::{Counters, Stats};
-use crate::table::Table;
+use crate::table::{CHALLENGES, Table};
 use crate::tls;
 
 /// Identifies a backend by service, task, address and protocol.
@@ -27,8 +30,11 @@ pub(crate) struct State {
     workers: Arc<Workers>,
     config: Config,
     ports: BTreeMap<u16, Port>,
+    contexts: Ports,
     backends: HashMap<Key, Arc<Backend>>,
     counters: BTreeMap<String, Arc<Counters>>,
+    /// By service.
+    sites: BTreeMap<String, Arc<Site>>,
     /// Sockets inherited from the previous process.
     inherited: BTreeMap<u16, TcpListener>,
     /// Errors in the configuration itself.
@@ -50,8 +56,10 @@ impl State {
             workers,
             config: Config::default(),
             ports: BTreeMap::new(),
+            contexts: Ports::default(),
             backends: HashMap::new(),
             counters: BTreeMap::new(),
+            sites: BTreeMap::new(),
             inherited: BTreeMap::new(),
             mistakes: Vec::new(),
         }
@@ -127,6 +135,11 @@ impl State {
             self.set(port, listener);
         }
         self.inherited.clear();
+        let contexts = self
+            .ports
+            .iter()
+            .map(|(number, port)| (*number, Arc::downgrade(&port.context)));
+        self.contexts.store(Arc::new(contexts.collect()));
 
         // Remove unused tasks; requests that wait for them go elsewhere.
         for (key, backend) in before {
@@ -134,13 +147,14 @@ impl State {
                 backend.remove();
             }
         }
-        let services: Vec<&String> = config
+        let services: HashSet<&String> = config
             .listeners
             .iter()
             .flat_map(|listener| &listener.routes)
             .map(|route| &route.service)
             .collect();
         self.counters.retain(|name, _| services.contains(&name));
+        self.sites.retain(|name, _| services.contains(&name));
         self.config = config;
         Applied {
             version: self.config.version,
@@ -150,22 +164,25 @@ impl State {
 
     fn set(&mut self, port: u16, listener: &Listener) {
         let table = Arc::new(self.table(listener));
+        let has_proxies = listener.routes.iter().any(|it| it.options.proxy_protocol);
         match self.ports.get_mut(&port) {
             Some(known) => {
                 // Don't reload unchanged certificates, so that clients can resume TLS sessions.
-                if known.certificates != listener.certificates {
-                    known.problems = show(&known.context, port, &listener.certificates);
+                if known.certificates != listener.certificates || listener.certificates.is_empty() {
+                    known.problems = show(&known.context, listener);
                     known.certificates.clone_from(&listener.certificates);
                 }
+                known.context.proxy_protocol.store(has_proxies, Relaxed);
                 known.context.table.store(table);
                 if known.open.is_err() {
                     self.retry(port);
                 }
             }
             None => {
-                let context = Arc::new(PortContext::new());
-                let problems = show(&context, port, &listener.certificates);
+                let context = Arc::new(PortContext::new(self.contexts.clone()));
+                let problems = show(&context, listener);
                 context.table.store(table);
+                context.proxy_protocol.store(has_proxies, Relaxed);
                 let open = self.open(port, &context);
                 let state = Port {
                     context,
@@ -194,6 +211,7 @@ impl State {
                     .push(Problem::of_route(listener.port, route, &reason.to_string()));
                 continue;
             }
+            let site = self.site(route);
             let counters = self.counters.entry(route.service.clone()).or_default();
             let backends = route
                 .backends
@@ -207,8 +225,16 @@ impl State {
                 timeout: Duration::from_millis(route.timeout_ms.max(1)),
                 protocol: route.protocol,
                 counters: counters.clone(),
+                site,
+                tls_port: route.tls_port,
+                thumbprint: route.thumbprint.clone(),
             });
-            for host in table.add(&route.hosts, &route.path_prefix, &target) {
+            let names = [&route.hosts[..], &route.options.redirect_from].concat();
+            if !route.thumbprint.is_empty() {
+                // Any of the services that share a name can answer.
+                table.add(&names, CHALLENGES, &target);
+            }
+            for host in table.add(&names, &route.path_prefix, &target) {
                 let path = &route.path_prefix;
                 let reason = format!("another service already has {host} and {path}");
                 self.mistakes
@@ -216,6 +242,18 @@ impl State {
             }
         }
         table
+    }
+
+    fn site(&mut self, route: &Route) -> Arc<Site> {
+        let new = Arc::new(Site::new(route));
+        let known = self
+            .sites
+            .entry(route.service.clone())
+            .or_insert_with(|| new.clone());
+        if !known.is_same(&new) {
+            *known = new;
+        }
+        known.clone()
     }
 
     fn open(&mut self, port: u16, context: &Arc<PortContext>) -> Result<OpenPort, Problem> {
@@ -257,6 +295,9 @@ impl State {
     /// To be called every second.
     pub(crate) fn tick(&mut self) {
         self.backends.values().for_each(|backend| backend.tick());
+        for limiter in self.sites.values().flat_map(|site| &site.limiter) {
+            limiter.forget_rested(clock::now());
+        }
         let closed: Vec<u16> = self
             .ports
             .iter()
@@ -296,7 +337,8 @@ impl State {
 
 /// Sets a port's certificates and returns their problems. If none is valid, the port keeps its old
 /// ones.
-fn show(context: &PortContext, port: u16, certificates: &[Certificate]) -> Vec<Problem> {
+fn show(context: &PortContext, listener: &Listener) -> Vec<Problem> {
+    let (port, certificates) = (listener.port, &listener.certificates);
     let (tls, errors) = tls::server(certificates);
     let mut problems: Vec<Problem> = errors
         .into_iter()
@@ -307,7 +349,7 @@ fn show(context: &PortContext, port: u16, certificates: &[Certificate]) -> Vec<P
         let text = format!("port {port}: the old certificates stay in use");
         problems.push(Problem::of_port(port, text));
     } else {
-        context.set_tls(wanted, tls);
+        context.set_tls(wanted || listener.tls, tls);
     }
     problems
 }

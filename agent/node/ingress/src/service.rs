@@ -1,0 +1,122 @@
+//! From a service to its routes and certificates, for a cluster and for one host. Pure.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+
+use model::HttpRules;
+use model::http::{PLAIN_PORT, Site, users};
+use model::site::SiteKeys;
+
+use crate::config::{Backend, Certificate, Config, Listener, Route};
+
+/// A service with ports of mode `http`.
+#[derive(Debug)]
+pub struct Service<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// Its labels.
+    pub rules: HttpRules,
+    /// For each published port, that of the tasks.
+    pub ports: BTreeMap<u16, u16>,
+    /// Its tasks.
+    pub tasks: Vec<Task>,
+    /// Its automatic certificates.
+    pub keys: SiteKeys,
+}
+
+/// A task, or a container of one host.
+#[derive(Debug)]
+pub struct Task {
+    /// Its ID.
+    pub id: String,
+    /// Where it is reached.
+    pub address: IpAddr,
+    /// See [`Backend::ready`].
+    pub ready: bool,
+}
+
+impl Config {
+    /// Adds a service, whose secrets `read` returns by name. Returns the reason if it can't be
+    /// served. It then keeps its routes and answers 503, so that no less protected service gets its
+    /// requests.
+    pub fn add(
+        &mut self,
+        service: Service<'_>,
+        read: impl Fn(&str) -> Option<String>,
+    ) -> Option<String> {
+        let site = Site {
+            rules: service.rules,
+            ports: service.ports.keys().copied().collect(),
+        };
+        let mut route = Route::of(&site.rules, service.name, Vec::new());
+        let pairs = service.keys.pairs.into_iter();
+        let mut certificates = Vec::from_iter(pairs.map(|(name, pair)| Certificate {
+            // Clients don't name an address in their handshake.
+            only_by_name: name.parse::<IpAddr>().is_err(),
+            hosts: vec![name],
+            certificate_pem: pair.certificate_pem,
+            key_pem: pair.key_pem,
+        }));
+        let read = |name: &str| {
+            read(name).ok_or_else(|| format!("its secret {name} has not arrived on this node"))
+        };
+        let mut complete = || {
+            if let Some(tls) = &site.rules.tls {
+                certificates.push(Certificate {
+                    hosts: site.rules.names().cloned().collect(),
+                    certificate_pem: read(&tls.certificate)?,
+                    key_pem: read(&tls.key)?,
+                    only_by_name: false,
+                });
+            }
+            if let Some(name) = &site.rules.basic_auth {
+                route.users =
+                    users(&read(name)?).map_err(|error| format!("secret {name}: {error}"))?;
+            }
+            site.missing_port()
+                .map_or(Ok(()), |why| Err(why.to_owned()))
+        };
+        let problem = complete().err();
+        let tasks = if problem.is_none() {
+            &service.tasks[..]
+        } else {
+            route.options.wait = Some(0);
+            &[]
+        };
+        for (port, target) in service.ports {
+            let backend = |task: &Task| Backend {
+                id: task.id.clone(),
+                address: SocketAddr::new(task.address, target),
+                ready: task.ready,
+            };
+            let mut route = Route {
+                backends: tasks.iter().map(backend).collect(),
+                ..route.clone()
+            };
+            let listener = self.listener(port);
+            if port == PLAIN_PORT {
+                (route.tls_port, route.thumbprint) =
+                    (site.tls_port(), service.keys.thumbprint.clone());
+            } else {
+                listener.tls |= site.rules.has_tls();
+                listener.certificates.extend_from_slice(&certificates);
+            }
+            listener.routes.push(route);
+        }
+        problem
+    }
+
+    fn listener(&mut self, port: u16) -> &mut Listener {
+        let at = self.listeners.partition_point(|it| it.port < port);
+        if self.listeners.get(at).is_none_or(|it| it.port != port) {
+            self.listeners.insert(
+                at,
+                Listener {
+                    port,
+                    ..Listener::default()
+                },
+            );
+        }
+        &mut self.listeners[at]
+    }
+}

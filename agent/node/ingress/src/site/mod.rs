@@ -1,0 +1,106 @@
+//! The options of a route, prepared for its requests. They are kept from one configuration to the
+//! next, so that a new task resets no rate limit.
+
+mod passwords;
+mod rate;
+
+use std::net::IpAddr;
+
+use http::header::STRICT_TRANSPORT_SECURITY;
+use http::{HeaderMap, HeaderName, HeaderValue};
+use model::http::{RouteOptions, path};
+
+use crate::config::Route;
+use passwords::Passwords;
+use rate::RateLimiter;
+
+#[derive(Debug)]
+pub(crate) struct Site {
+    pub(crate) options: RouteOptions,
+    /// The [`path::key`] of its prefix.
+    pub(crate) prefix: String,
+    pub(crate) hosts: Vec<String>,
+    pub(crate) passwords: Passwords,
+    pub(crate) limiter: Option<RateLimiter>,
+    /// The name of its sticky cookie.
+    pub(crate) cookie: String,
+    hsts: Option<HeaderValue>,
+    headers: Vec<(HeaderName, HeaderValue)>,
+}
+
+impl Site {
+    pub(crate) fn new(route: &Route) -> Site {
+        let options = &route.options;
+        let header = |(name, value): (&String, &String)| name.parse().ok().zip(value.parse().ok());
+        Site {
+            options: options.clone(),
+            prefix: path::key(&route.path_prefix),
+            hosts: route.hosts.clone(),
+            passwords: Passwords::new(route.users.clone()),
+            limiter: options.rate_limit.map(RateLimiter::new),
+            cookie: format!("mini_{:.8}", pseudonym(&route.service)),
+            hsts: options
+                .hsts
+                .and_then(|seconds| format!("max-age={seconds}").parse().ok()),
+            headers: options.headers.iter().filter_map(header).collect(),
+        }
+    }
+
+    pub(crate) fn is_same(&self, other: &Site) -> bool {
+        (
+            &self.options,
+            &self.prefix,
+            &self.hosts,
+            &self.passwords.users,
+        ) == (
+            &other.options,
+            &other.prefix,
+            &other.hosts,
+            &other.passwords.users,
+        )
+    }
+
+    pub(crate) fn trusts(&self, proxy: IpAddr) -> bool {
+        self.options
+            .trusted_proxies
+            .iter()
+            .any(|it| it.contains(&proxy))
+    }
+
+    pub(crate) fn allows(&self, client: IpAddr) -> bool {
+        self.options.allow.is_empty() || self.options.allow.iter().any(|it| it.contains(&client))
+    }
+
+    /// Whether `allow` and authentication apply to a decoded path.
+    pub(crate) fn protects(&self, path: &str) -> bool {
+        self.options.protect.is_empty()
+            || self
+                .options
+                .protect
+                .iter()
+                .any(|it| path::is_below(path, it))
+    }
+
+    /// Sets its headers on a response.
+    pub(crate) fn decorate(&self, headers: &mut HeaderMap, is_secure: bool) {
+        if let Some(hsts) = self.hsts.as_ref().filter(|_| is_secure) {
+            headers.insert(STRICT_TRANSPORT_SECURITY, hsts.clone());
+        }
+        for (name, value) in &self.headers {
+            if value.is_empty() {
+                headers.remove(name);
+            } else {
+                headers.insert(name, value.clone());
+            }
+        }
+    }
+}
+
+/// Stands for a name in a cookie. It is the same on every node.
+pub(crate) fn pseudonym(name: &str) -> String {
+    let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
+    digest.as_ref()[..8]
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
+}
