@@ -13,7 +13,8 @@
 //! | `mini_tasks_pending` | gauge | | tasks that are wanted and have no node |
 //! | `mini_tasks_waiting_for_data` | gauge | | tasks that wait because the node with their data can't run them |
 //! | `mini_alerts` | gauge | `kind`, `name` | on the leader: the problems of each node and service that `doctor` shows |
-//! | `mini_certificate_end_seconds` | gauge | `service` | when the certificate that the ingress serves for it ends: seconds since 1970 (UTC) |
+//! | `mini_certificate_problem` | gauge | `service`, `names`, `issuer` | 1 if the certificate of a site needs a person; `certificate ls` says why |
+//! | `mini_certificate_end_seconds` | gauge | `service`, `names`, `issuer` | when it expires, or 0 before it is issued: seconds since 1970 (UTC) |
 //! | `mini_scheduler_placements_total` | counter | | tasks that were given a node |
 //! | `mini_scheduler_seconds_total` | counter | | time spent on that |
 //! | `mini_dispatcher_sessions` | gauge | | nodes that have a session with this manager |
@@ -97,18 +98,29 @@ impl Manager {
                 float(count as u64),
             )
         }));
-        for service in view.services().iter() {
-            metrics.extend(
-                certificates::validity(&view, &service.spec).map(|valid| Metric {
-                    labels: vec![("service", service.spec.name.clone())],
-                    ..plain(
-                        "mini_certificate_end_seconds",
-                        "When the certificate of a service ends.",
-                        MetricKind::Gauge,
-                        float(valid.end.unsigned_abs()),
-                    )
-                }),
-            );
+        for it in certificates::summaries(&view) {
+            let labels = vec![
+                ("service", it.services.join(",")),
+                ("names", it.names.join(",")),
+                ("issuer", it.issuer),
+            ];
+            for (name, help, value) in [
+                (
+                    "mini_certificate_end_seconds",
+                    "When a certificate ends; 0 before it is issued.",
+                    it.end_ms.unsigned_abs() / 1000,
+                ),
+                (
+                    "mini_certificate_problem",
+                    "Whether a certificate needs a person.",
+                    (!it.problem.is_empty()).into(),
+                ),
+            ] {
+                metrics.push(Metric {
+                    labels: labels.clone(),
+                    ..plain(name, help, MetricKind::Gauge, float(value))
+                });
+            }
         }
     }
 

@@ -13,7 +13,7 @@ const MAX_UPDATE_BOXES = 40;
 /** Colour is never the only sign of a phase. */
 const SYMBOLS = { running: "●", starting: "◐", waiting: "‖", draining: "▽", failed: "✕", done: "✓", stopped: "■", unknown: "?" };
 
-const nodes = new Map(), services = new Map(), tasks = new Map(), volumes = new Map();
+const nodes = new Map(), services = new Map(), tasks = new Map(), volumes = new Map(), certificates = new Map();
 /** The IDs of the tasks of each node and of each service. Tasks without a node are under "". */
 const tasksOf = new Map();
 /** Elements by the ID of their object. */
@@ -45,7 +45,7 @@ function forgetTask(id) {
 
 function remove(id) {
   forgetTask(id);
-  for (const table of [nodes, services, volumes, boxes, columns, serviceRows, updateRows]) table.delete(id);
+  for (const table of [nodes, services, volumes, certificates, boxes, columns, serviceRows, updateRows]) table.delete(id);
   // Nothing is drawn in a background tab, so nothing else would empty the set.
   dirty.delete(id);
 }
@@ -55,13 +55,14 @@ on("board", (reply) => {
   clockOffsetMs = overview.now_ms - Date.now();
   if (overview.complete) {
     // The elements stay until everything has arrived.
-    for (const table of [nodes, services, tasks, volumes, tasksOf]) table.clear();
+    for (const table of [nodes, services, tasks, volumes, certificates, tasksOf]) table.clear();
     isLoading = true;
   }
   overview.removed.forEach(remove);
   for (const node of overview.nodes) nodes.set(node.id, node), dirty.add(node.id);
   for (const service of overview.services) services.set(service.id, service), dirty.add(service.id);
   for (const volume of overview.volumes) volumes.set(volume.id, volume);
+  for (const it of overview.certificates) certificates.set(it.id, { ...it, name: it.names.join(", ") });
   for (const task of overview.tasks) {
     forgetTask(task.id);
     tasks.set(task.id, task);
@@ -114,6 +115,7 @@ function draw() {
   fill($("#services"), listed.flatMap((it, index) => (beginsStack(it, index) ? [stackRow(it.stack), serviceRow(it)] : [serviceRow(it)])));
   $("#skip").hidden = $("#services").hidden;
   drawVolumes();
+  drawCertificates();
   dirty.clear();
   for (const { id } of postponed) dirty.add(id);
   if (dirty.size) frame = requestAnimationFrame(draw);
@@ -144,8 +146,20 @@ function drawVolumes() {
       it.status,
     ],
   }));
-  $("#volumes").hidden = !rows.length;
-  redraw($("#volumes tbody"), rows, () => rows.map((row) => el(`tr${row.tone}`, {}, ...row.cells.map((text) => el("td", {}, text || "–")))));
+  drawTable("#volumes", rows);
+}
+
+function drawCertificates() {
+  const listed = [...certificates.values()].filter((it) => matches(it.name, ...it.services)).sort(byName);
+  drawTable("#certificates", listed.map((it) => ({
+    tone: it.problem ? ".failed" : "",
+    cells: [it.name, it.services.join(", "), it.issuer, it.end_ms && new Date(it.end_ms).toLocaleString(), it.problem || (it.is_pending ? "ordering" : "valid")],
+  })));
+}
+
+function drawTable(section, rows) {
+  $(section).hidden = !rows.length;
+  redraw($(`${section} tbody`), rows, () => rows.map((row) => el(`tr${row.tone}`, {}, ...row.cells.map((text) => el("td", {}, text || "–")))));
 }
 
 function drawHeadline() {

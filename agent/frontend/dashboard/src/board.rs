@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
 use api::v1::{NodeSummary, Overview, RequestCount, ServiceSummary, TaskSummary, VolumeSummary};
+use model::CertificateSummary;
 
 use crate::text::make_printable;
 
@@ -26,6 +27,8 @@ pub struct Objects {
     pub tasks: BTreeMap<String, Box<TaskSummary>>,
     /// The volumes of a cluster.
     pub volumes: BTreeMap<String, VolumeSummary>,
+    /// The certificates of its sites.
+    pub certificates: BTreeMap<String, CertificateSummary>,
     /// The requests of the last minutes, if a proxy counts them.
     pub requests: Option<RequestCount>,
 }
@@ -39,6 +42,7 @@ impl Objects {
             services,
             tasks,
             volumes,
+            certificates,
             removed,
             requests,
             ..
@@ -59,6 +63,14 @@ impl Objects {
         merge(&mut self.tasks, tasks, complete, &removed, &mut changed);
         let volumes = volumes.into_iter().map(|it| (it.id.clone(), it));
         merge(&mut self.volumes, volumes, complete, &removed, &mut changed);
+        let certificates = certificates.into_iter().map(|it| (it.id.clone(), it));
+        merge(
+            &mut self.certificates,
+            certificates,
+            complete,
+            &removed,
+            &mut changed,
+        );
         changed
     }
 
@@ -77,6 +89,8 @@ impl Objects {
             message.nodes.push(node.clone());
         } else if let Some(volume) = self.volumes.get(id) {
             message.volumes.push(volume.clone());
+        } else if let Some(certificate) = self.certificates.get(id) {
+            message.certificates.push(certificate.clone());
         } else {
             message.removed.push(id.to_owned());
         }
@@ -87,6 +101,7 @@ impl Objects {
             || self.services.contains_key(id)
             || self.nodes.contains_key(id)
             || self.volumes.contains_key(id)
+            || self.certificates.contains_key(id)
     }
 }
 

@@ -209,6 +209,7 @@ async fn run_one(
     let mut streams = WorkerStreams::default();
     let addresses = AddressChanges::watch();
     let mut host_meter = dashboard::HostMeter::default();
+    let mut count_round = 0;
     let mut storage_report = None;
     loop {
         if renewal.serial != member.peer().serial {
@@ -246,6 +247,9 @@ async fn run_one(
                         return Status::unavailable("the cluster's feature level was raised");
                     }
                     storage.ask(message.storage_query.clone());
+                    if std::mem::replace(&mut count_round, message.count_round) < count_round {
+                        heartbeats.reset_immediately();
+                    }
                     if message.speak {
                         // Others cannot reach this node: the leader wants a heartbeat now.
                         heartbeats.reset_immediately();
@@ -268,11 +272,12 @@ async fn run_one(
                     return address_changed();
                 }
                 let has_changed = now.has_changed_since(&reported);
-                let measured = member.worker().usage();
+                let requests = member.worker().requests(heartbeat.unwrap_or_default() / 10).await;
                 let request = HeartbeatRequest {
                     session_id: session_id.clone(),
-                    usage: measured.tasks,
-                    requests: measured.requests,
+                    usage: member.worker().usage(),
+                    count_round: requests.as_ref().map_or(0, |_| count_round),
+                    requests: requests.unwrap_or_default(),
                     host: host_meter.read(&daemon.options().data_root),
                     changed: has_changed.then(|| now.to_request()),
                     storage: storage_report.take(),

@@ -63,6 +63,6 @@ pub use executor::{
 pub use failure::Failure;
 pub use local::{AddressChanges, EngineExecutor, NodeInfo, Tunnel, running_tasks, used_ranges};
 pub use unavailable::UnavailableExecutor;
-pub use usage::Measurement;
+
 pub use volumes::Volumes;
 pub use worker::{Worker, WorkerStats};

@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use api::v1::TaskUsage;
 use api::v1::{NodeProblems, Problem};
 use model::TaskStatus;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
 use crate::outbox::Outbox;
-use crate::usage::Measurement;
 
 /// The shared state of a worker.
 pub(crate) struct WorkerState {
@@ -25,7 +25,7 @@ pub(crate) struct WorkerState {
     /// Container of each task, and whether it lives.
     containers: Mutex<BTreeMap<String, (String, bool)>>,
     /// Task usage that was not reported yet.
-    measured: Mutex<Measurement>,
+    measured: Mutex<Vec<TaskUsage>>,
     network: NetworkStatus,
 }
 
@@ -173,14 +173,14 @@ impl WorkerState {
     }
 
     /// Replaces the last measurement.
-    pub(crate) fn measured(&self, usage: Measurement) {
-        if !usage.tasks.is_empty() || !usage.requests.is_empty() {
+    pub(crate) fn measured(&self, usage: Vec<TaskUsage>) {
+        if !usage.is_empty() {
             *self.measured.lock().unwrap_or_else(PoisonError::into_inner) = usage;
         }
     }
 
     /// Takes the last measurement.
-    pub(crate) fn take_measured(&self) -> Measurement {
+    pub(crate) fn take_measured(&self) -> Vec<TaskUsage> {
         let mut measured = self.measured.lock().unwrap_or_else(PoisonError::into_inner);
         std::mem::take(&mut measured)
     }

@@ -3,21 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::v1::{ServiceRequests, TaskUsage};
+use api::v1::TaskUsage;
 
 use crate::executor::Reading;
 
 /// Readings closer to each other than this say little.
 const LEAST_NANOSECONDS: u64 = 500_000_000;
-
-/// The usage that a node reports with a heartbeat.
-#[derive(Debug, Default)]
-pub struct Measurement {
-    /// The usage of tasks.
-    pub tasks: Vec<TaskUsage>,
-    /// The proxy's request counters, for each service.
-    pub requests: Vec<ServiceRequests>,
-}
 
 /// The last reading of each task.
 #[derive(Debug, Default)]

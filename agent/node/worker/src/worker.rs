@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::v1::{AssignmentsMessage, ServiceRequests};
+use api::v1::{AssignmentsMessage, ServiceRequests, TaskRequests, TaskUsage};
 use model::TaskState;
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -15,7 +15,7 @@ use crate::event::Event;
 use crate::executor::{Executor, Pulled};
 use crate::fabric::AvoidedNodes;
 use crate::state::WorkerState;
-use crate::usage::{Measurement, Meter};
+use crate::usage::Meter;
 use crate::volumes::Volumes;
 
 /// The timeout for counting tasks.
@@ -64,7 +64,7 @@ impl Worker {
 
     /// Returns the last measured usage of running tasks, and starts a new measurement. Never
     /// blocks.
-    pub fn usage(&self) -> Measurement {
+    pub fn usage(&self) -> Vec<TaskUsage> {
         let (executor, state) = (self.0.executor.clone(), self.0.state.clone());
         if let Ok(mut meter) = self.0.meter.clone().try_lock_owned() {
             tokio::spawn(async move {
@@ -81,18 +81,33 @@ impl Worker {
                         None => drop(requests.remove(&task)),
                     }
                 }
-                let counts = served.services.into_iter().map(|stats| ServiceRequests {
-                    service: stats.service,
-                    total: stats.requests,
-                    failed: stats.errors,
-                });
-                state.measured(Measurement {
-                    tasks: meter.read(&by_task, &requests),
-                    requests: counts.collect(),
-                });
+                state.measured(meter.read(&by_task, &requests));
             });
         }
         self.0.state.take_measured()
+    }
+
+    /// The current counters of the HTTP proxy; `None` if they take longer than `limit`.
+    pub async fn requests(&self, limit: Duration) -> Option<Vec<ServiceRequests>> {
+        let executor = self.0.executor.clone();
+        // A request to the proxy must not be dropped half-way.
+        let served =
+            tokio::time::timeout(limit, tokio::spawn(async move { executor.served().await }))
+                .await
+                .ok()?
+                .ok()?;
+        let of_task = |it: ingress::BackendStats| TaskRequests {
+            task_id: it.id,
+            total: it.successes + it.errors,
+            failed: it.errors,
+        };
+        let services = served.unwrap_or_default().services.into_iter();
+        Some(Vec::from_iter(services.map(|it| ServiceRequests {
+            service: it.service,
+            total: it.requests,
+            failed: it.errors,
+            tasks: it.backends.into_iter().map(of_task).collect(),
+        })))
     }
 
     /// The worker's statistics. They show no tasks until it has found its containers.

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use model::site::SiteKeys;
 use model::{
     Endpoint, EndpointAddress, EndpointState, Network, Service, ServiceEndpoints, ServiceNetwork,
-    Task, TaskState,
+    Task, TaskState, http,
 };
 use store::View;
 
@@ -14,9 +15,6 @@ use crate::allocator::{self, INGRESS};
 
 /// Nodes receive the labels of a service that begin with this.
 const OPTION_PREFIX: &str = "mini.";
-/// Labels that name secrets with certificates.
-pub const SECRET_PREFIX: &str = "mini.http.tls.";
-
 /// How a service is reached; `None` if it is on no network of the cluster.
 pub fn of(view: &View, service: &Service) -> Option<ServiceEndpoints> {
     let networks: Vec<ServiceNetwork> = networks(view, service);
@@ -46,10 +44,12 @@ pub fn of(view: &View, service: &Service) -> Option<ServiceEndpoints> {
     };
     let labels = service.spec.labels.iter();
     let options = labels.filter(|(name, _)| name.starts_with(OPTION_PREFIX));
-    let options = options.map(|(name, value)| match name.starts_with(SECRET_PREFIX) {
-        true => (name.clone(), secret(view, service, value)),
-        false => (name.clone(), value.clone()),
-    });
+    let options = options.map(
+        |(name, value)| match http::SECRETS.contains(&name.as_str()) {
+            true => (name.clone(), secret(view, service, value)),
+            false => (name.clone(), value.clone()),
+        },
+    );
     Some(ServiceEndpoints {
         service_id: service.id.clone(),
         name: service.spec.name.clone(),
@@ -61,7 +61,19 @@ pub fn of(view: &View, service: &Service) -> Option<ServiceEndpoints> {
         prefer_local: service.spec.endpoint.prefer_local,
         drain_ms: service.spec.endpoint.drain_ms,
         options: options.collect(),
+        site_keys: site_keys(view, service),
     })
+}
+
+fn site_keys(view: &View, service: &Service) -> Option<SiteKeys> {
+    let rules = http::Site::served(&service.spec)
+        .filter(|it| !it.rules.automatic.is_empty())?
+        .rules;
+    Some(SiteKeys::of(
+        &rules,
+        view.cluster()?.issuer.as_ref()?,
+        |name| view.certificates().get(name)?.pair.clone(),
+    ))
 }
 
 /// The full name of a secret. A service of a stack may omit the stack's name.

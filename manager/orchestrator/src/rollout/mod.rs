@@ -12,6 +12,7 @@
 //! the change, no other slot is updated. Canaries are the first slots. The others wait until the
 //! canaries have run for the requested time, or until a person promotes them.
 
+pub mod errors;
 #[cfg(test)]
 mod tests;
 
@@ -114,6 +115,14 @@ pub enum RolloutStep {
 
 /// Decides what a rollout that moves does next.
 pub fn advance(context: &RolloutContext<'_>) -> RolloutStep {
+    let regression = &context.rollout.regression;
+    // A pause would leave these tasks serving, unlike tasks that fail to start.
+    if !regression.is_empty()
+        && context.rollout.state() == RolloutState::Updating
+        && context.config.failure_action() != FailureAction::Continue
+    {
+        return RolloutStep::RollBack(regression.clone());
+    }
     if let Some(reason) = failure(context) {
         match context.config.failure_action() {
             FailureAction::Continue => {}

@@ -242,10 +242,9 @@ impl UsedObjects {
                 .iter()
                 .filter_map(|it| Some(it.backup.as_ref()?.secret.clone())),
         );
-        let tls = model::http::rules(&service.labels).ok();
-        let tls = tls.and_then(|rules| rules.tls).into_iter();
+        let rules = model::http::rules(&service.labels);
         self.secrets
-            .extend(tls.flat_map(|secrets| [secrets.certificate, secrets.key]));
+            .extend(rules.iter().flat_map(|it| it.secrets()).cloned());
     }
 
     fn add(&mut self, task: &model::TaskSpec) {

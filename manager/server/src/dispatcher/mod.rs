@@ -10,6 +10,7 @@ mod laggards;
 mod notify;
 mod progress;
 mod requests;
+mod revisions;
 mod session_streams;
 mod statuses;
 mod storage;
@@ -43,6 +44,7 @@ pub(crate) struct DispatcherState {
     usages: Mutex<Usages>,
     histories: Mutex<Histories>,
     requests: Mutex<RequestCounts>,
+    count_round: watch::Sender<u64>,
     storage: StorageQueries,
     topology: RwLock<Topology>,
     /// All events up to this version have been processed, and the affected streams are awake.
@@ -120,6 +122,11 @@ impl DispatcherState {
     /// What the HTTP proxies have answered.
     pub(crate) fn requests(&self) -> std::sync::MutexGuard<'_, RequestCounts> {
         self.requests.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// When this grows, all nodes send their request counters.
+    pub(crate) fn count_round(&self) -> &watch::Sender<u64> {
+        &self.count_round
     }
 
     /// What nodes are asked about their volumes and paths.

@@ -7,6 +7,8 @@ use api::v1::{RequestCount, ServiceRequests};
 use model::Service;
 use store::View;
 
+use super::revisions::RevisionCounts;
+
 const WINDOW_MS: i64 = 300_000;
 /// Counts of the window are added up in steps of this length.
 const STEP_MS: i64 = 5_000;
@@ -25,6 +27,11 @@ pub(crate) struct RequestCounts {
     began_ms: Option<i64>,
     /// By service ID: when its update started, and the count.
     updates: BTreeMap<String, (i64, RequestCount)>,
+    /// By service ID.
+    pub(crate) totals: BTreeMap<String, RequestCount>,
+    /// The last round of counting that each node has answered.
+    pub(crate) rounds: BTreeMap<String, u64>,
+    pub(crate) revisions: RevisionCounts,
 }
 
 impl RequestCounts {
@@ -42,6 +49,8 @@ impl RequestCounts {
             let Some(service) = view.services().named(&now.service) else {
                 continue;
             };
+            self.revisions
+                .put(view, node_id, &now.tasks, began_ms, now_ms);
             let known = self.reported.entry(node_id.to_owned()).or_default();
             let (total, failed) = match known.insert(now.service.clone(), (now.total, now.failed)) {
                 Some((total, failed)) if total <= now.total => {
@@ -75,7 +84,8 @@ impl RequestCounts {
             }
             &mut update.1
         });
-        for count in self.steps.back_mut().into_iter().chain(update) {
+        let all = self.totals.entry(service.id.clone()).or_insert(zero);
+        for count in self.steps.back_mut().into_iter().chain(update).chain([all]) {
             count.total = count.total.saturating_add(total);
             count.failed = count.failed.saturating_add(failed);
         }
@@ -87,6 +97,10 @@ impl RequestCounts {
             .retain(|step| (now_ms - step.since_ms).abs() < WINDOW_MS);
         self.updates
             .retain(|id, _| view.services().get(id).is_some());
+        self.totals
+            .retain(|id, _| view.services().get(id).is_some());
+        self.rounds.retain(|id, _| view.nodes().get(id).is_some());
+        self.revisions.prune(view, now_ms);
         self.reported.retain(|id, services| {
             services.retain(|name, _| view.services().named(name).is_some());
             view.nodes().get(id).is_some()
@@ -145,6 +159,7 @@ mod tests {
                     service,
                     total,
                     failed,
+                    tasks: Vec::new(),
                 }],
                 at_s * 1000,
             );

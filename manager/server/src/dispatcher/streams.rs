@@ -29,6 +29,7 @@ pub(crate) async fn send_session(
     // Read only once: a new node should not cause a message to all others.
     let round = manager.sessions().round();
     let round_ms = u32::try_from(round.as_millis()).unwrap_or(u32::MAX);
+    let mut count_round = manager.dispatcher().count_round().subscribe();
     let mut last = None;
     loop {
         let now = *leadership.borrow_and_update();
@@ -52,6 +53,7 @@ pub(crate) async fn send_session(
             return;
         };
         message.heartbeat_ms = message.heartbeat_ms.max(round_ms);
+        message.count_round = *count_round.borrow_and_update();
         let query = storage.borrow_and_update().clone();
         message.storage_query = (!message.pending).then_some(query);
         // While a cluster is being created, a node may register before this is known.
@@ -65,6 +67,7 @@ pub(crate) async fn send_session(
         tokio::select! {
             changed = common.changed() => if changed.is_err() { return },
             changed = storage.changed() => if changed.is_err() { return },
+            changed = count_round.changed() => if changed.is_err() { return },
             changed = leadership.changed() => if changed.is_err() { return },
             () = streams.session_changed() => {}
             () = streams.ended() => {}
@@ -160,6 +163,7 @@ fn message(
         speak,
         pending: node.pending,
         storage_query: None,
+        count_round: 0,
     })
 }
 

@@ -2,12 +2,14 @@
 //! committed before, and end when it no longer leads. Proposals carry the term, so that late ones
 //! are void.
 
+pub(crate) mod certificates;
 mod gossip;
 mod history;
 mod images;
 mod membership;
 mod nodes;
 mod orchestrate;
+pub(crate) mod requests;
 mod root;
 mod silence;
 mod suspicion;
@@ -46,6 +48,8 @@ pub(crate) async fn lead(manager: Manager) {
                 works.spawn(dispatcher::write(manager.clone(), now.term));
                 works.spawn(orchestrate::orchestrate(manager.clone(), now.term));
                 works.spawn(images::keep(manager.clone()));
+                works.spawn(certificates::maintain(manager.clone()));
+                works.spawn(requests::judge_updates(manager.clone()));
                 works.spawn(history::record(manager.clone()));
                 works.spawn(volumes::follow(manager.clone()));
                 works.spawn(volumes::fence(manager.clone(), now.term));

@@ -1,69 +1,98 @@
-//! Checks the certificates that the ingress serves for services.
+//! The certificates that the ingress serves for services.
 
-use std::ops::Range;
+use std::collections::BTreeSet;
 
-use identity::site;
-use jiff::Timestamp;
-use model::http::TlsSecrets;
-use model::{STACK_LABEL, SecretSpec, ServiceSpec};
-use store::View;
+use api::v1::{CertificatesReply, CertificatesRequest};
+use model::{CertificateSummary, STACK_LABEL, SecretSpec, ServiceSpec, http};
+use store::{Change, View};
 use tonic::Status;
 
-/// A certificate needs a person this many seconds before its end, or in the last sixth of its life
-/// if that is shorter.
-const RENEWAL_TIME: i64 = 14 * 24 * 3600;
+use crate::clock::now_ms;
+use crate::leader::certificates::{cluster, published, state};
+use crate::manager::Manager;
 
-/// Refuses a new certificate that can't be served. Returns a warning if it is not valid now, or not
-/// for long. `new` are the secrets that the same request creates.
+pub(super) async fn manage(
+    manager: &Manager,
+    request_id: &str,
+    request: CertificatesRequest,
+) -> Result<CertificatesReply, Status> {
+    let invalid = |error: acme::Error| Status::invalid_argument(error.to_string());
+    let build = |view: &View| {
+        let mut changes = Vec::new();
+        if let Some(settings) = request.settings.clone() {
+            let mut cluster = cluster(view)?;
+            acme::settings::update(cluster.issuer.get_or_insert_default(), settings)
+                .map_err(invalid)?;
+            changes.push(Change::update(cluster));
+        }
+        for name in BTreeSet::from_iter(&request.renew) {
+            changes.push(Change::update(state(view).renewed(name).map_err(invalid)?));
+        }
+        super::request::check_size("the request", &changes).map(|()| changes)
+    };
+    manager.change(request_id, build).await?;
+    let view = manager.read().await?;
+    published(
+        manager,
+        view.certificates()
+            .iter()
+            .map(|it| it.meta.version)
+            .max()
+            .unwrap_or(0),
+    )
+    .await;
+    let issuer = state(&view).issuer;
+    Ok(CertificatesReply {
+        certificates: summaries(&view),
+        settings: Some(acme::settings::shown(&issuer.settings)),
+        root_pem: issuer.root.unwrap_or_default().certificate_pem,
+    })
+}
+
+/// The automatic certificates, and those from secrets.
+pub(crate) fn summaries(view: &View) -> Vec<CertificateSummary> {
+    let mut all = state(view).summaries(now_ms());
+    all.extend(
+        view.services()
+            .iter()
+            .filter_map(|it| of_secret(view, &it.spec, &[], now_ms())),
+    );
+    all
+}
+
+/// Refuses new secrets that can't be served. Returns a warning if a certificate is not valid yet,
+/// or not for long. `new` are the secrets that the same request creates.
 pub(super) fn check(
     view: &View,
     spec: &ServiceSpec,
     new: &[SecretSpec],
     now_ms: i64,
 ) -> Result<Option<String>, Status> {
-    let name = &spec.name;
+    let (name, rules) = (&spec.name, http::rules(&spec.labels).unwrap_or_default());
     let known = view
         .services()
         .named(name)
-        .and_then(|known| secrets(&known.spec));
-    let Some(tls) = secrets(spec).filter(|tls| Some(tls) != known.as_ref()) else {
-        return Ok(None);
-    };
-    let read = |secret| content(view, spec, new, secret);
-    let Some((certificate, key)) = read(&tls.certificate).zip(read(&tls.key)) else {
-        return Ok(None);
-    };
-    let valid = site::check(certificate, key).and_then(|()| site::validity(certificate));
-    let valid = valid.map_err(|error| {
-        Status::invalid_argument(format!(
-            "service `{name}` can't use the secrets `{}` and `{}` for TLS: {error}",
-            tls.certificate, tls.key
-        ))
-    })?;
-    Ok(problem(&valid, now_ms).map(|problem| format!("service `{name}`: {problem}")))
+        .and_then(|it| http::rules(&it.spec.labels).ok());
+    if known.is_none_or(|it| it.secrets().ne(rules.secrets()) || it.names().ne(rules.names())) {
+        acme::check_secrets(&rules, |secret| content(view, spec, new, secret), now_ms)
+            .map_err(|error| Status::invalid_argument(format!("service `{name}` {error}")))?;
+    }
+    let found = of_secret(view, spec, new, now_ms).filter(|it| !it.problem.is_empty());
+    Ok(found.map(|it| format!("service `{name}`: {}", it.problem)))
 }
 
-/// The time in which the certificate of a service is valid, in seconds since 1970 (UTC).
-pub(crate) fn validity(view: &View, spec: &ServiceSpec) -> Option<Range<i64>> {
-    site::validity(content(view, spec, &[], &secrets(spec)?.certificate)?).ok()
-}
-
-/// The problem with a certificate that clients refuse, or soon will.
-pub(super) fn problem(valid: &Range<i64>, now_ms: i64) -> Option<String> {
-    let (what, time) = match now_ms / 1000 {
-        now if now >= valid.end => ("expired at", valid.end),
-        now if now < valid.start => ("is not valid before", valid.start),
-        now if valid.end - now < RENEWAL_TIME.min((valid.end - valid.start) / 6) => {
-            ("expires at", valid.end)
-        }
-        _ => return None,
-    };
-    let time = Timestamp::from_second(time).unwrap_or(Timestamp::MAX);
-    Some(format!("its certificate {what} {time}: deploy a new one"))
-}
-
-fn secrets(spec: &ServiceSpec) -> Option<TlsSecrets> {
-    model::http::rules(&spec.labels).ok()?.tls
+fn of_secret(
+    view: &View,
+    spec: &ServiceSpec,
+    new: &[SecretSpec],
+    now_ms: i64,
+) -> Option<CertificateSummary> {
+    let secret = http::rules(&spec.labels).ok()?.tls?.certificate;
+    Some(acme::of_secret(
+        &spec.name,
+        content(view, spec, new, &secret)?,
+        now_ms,
+    ))
 }
 
 /// The content of a secret, whose name may lack the prefix of the service's stack.
@@ -79,29 +108,4 @@ fn content<'a>(
     };
     let in_stack = || find(&format!("{}_{name}", spec.labels.get(STACK_LABEL)?));
     find(name).or_else(in_stack).map(|secret| &secret.data[..])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_certificate_is_a_problem_shortly_before_its_end_and_outside_its_time() {
-        const DAY: i64 = 86_400;
-        for (days, today, expected) in [
-            (90, 70, None),
-            (90, 80, Some("expires at")),
-            (90, 90, Some("expired at")),
-            (90, -1, Some("not valid before")),
-            (6, 4, None),
-        ] {
-            let found = problem(&(0..days * DAY), today * DAY * 1000);
-            assert_eq!(found.is_some(), expected.is_some(), "{found:?}");
-            assert!(
-                found
-                    .unwrap_or_default()
-                    .contains(expected.unwrap_or_default())
-            );
-        }
-    }
 }

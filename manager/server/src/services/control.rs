@@ -10,10 +10,11 @@ use tonic::{Request, Response, Status, Streaming};
 use super::request::request_id;
 use super::while_leading::while_leading;
 use super::{
-    cluster, configs, images, networks, nodes, overview, secrets, services, stacks, tasks, volumes,
-    watch,
+    certificates, cluster, configs, images, networks, nodes, overview, secrets, services, stacks,
+    tasks, volumes, watch,
 };
 use crate::errands::{exec, logs};
+use crate::leader::requests;
 use crate::manager::Manager;
 
 pub(crate) struct Control(pub(crate) Manager);
@@ -70,6 +71,25 @@ impl Service for Control {
     async fn backup(&self, _: Request<BackupRequest>) -> Answer<Self::BackupStream> {
         let stream = crate::backup::stream(&self.0).await?;
         Ok(Response::new(Box::pin(stream)))
+    }
+
+    async fn certificates(
+        &self,
+        request: Request<CertificatesRequest>,
+    ) -> Answer<CertificatesReply> {
+        let id = request_id(&request)?;
+        certificates::manage(&self.0, &id, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
+    async fn count_requests(
+        &self,
+        request: Request<CountRequestsRequest>,
+    ) -> Answer<CountRequestsReply> {
+        requests::count(&self.0, &request.get_ref().stack)
+            .await
+            .map(Response::new)
     }
 
     async fn list_volumes(&self, _: Request<ListVolumesRequest>) -> Answer<ListVolumesReply> {

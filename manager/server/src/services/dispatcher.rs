@@ -100,6 +100,10 @@ impl Service for Dispatcher {
         state
             .requests()
             .put(&view, &node_id, &info.requests, crate::clock::now_ms());
+        state
+            .requests()
+            .rounds
+            .insert(node_id.clone(), info.count_round);
         if let Some(changed) = info.changed.clone() {
             self.note(&node_id, &from, changed, false).await?;
         }

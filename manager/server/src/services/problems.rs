@@ -91,10 +91,13 @@ impl Problems {
                     },
                 })
         });
+        let mut certificates = certificates::summaries(view);
+        certificates.retain(|it| !it.problem.is_empty());
         let of_services = view.services().iter().filter_map(|service| {
-            let valid = certificates::validity(view, &service.spec);
-            let mut found =
-                Vec::from_iter(valid.and_then(|it| certificates::problem(&it, now_ms())));
+            let own = certificates
+                .iter()
+                .filter(|it| it.services.contains(&service.spec.name));
+            let mut found = Vec::from_iter(own.map(|it| it.problem.clone()));
             found.extend(volumes::service_problems(
                 view,
                 &policies,

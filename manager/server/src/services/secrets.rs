@@ -103,12 +103,10 @@ fn is_used(task: &TaskSpec, secret: &Secret) -> bool {
     files.any(|file| file.source == secret.spec.name || file.source == secret.id)
 }
 
-/// Whether a service uses the secret as a TLS certificate or key, or for backups.
+/// Whether a service uses the secret for its ingress, or for backups.
 fn is_shown(service: &ServiceSpec, secret: &Secret) -> bool {
-    let tls = http::rules(&service.labels)
-        .ok()
-        .and_then(|rules| rules.tls);
-    tls.is_some_and(|tls| [tls.certificate, tls.key].contains(&secret.spec.name))
+    http::rules(&service.labels)
+        .is_ok_and(|rules| rules.secrets().any(|it| *it == secret.spec.name))
         || service
             .volumes
             .iter()

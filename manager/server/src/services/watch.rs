@@ -75,6 +75,7 @@ fn show(manager: &Manager, event: Event) -> Option<WatchEvent> {
         EventObject::Network(network) => Object::Network(Arc::unwrap_or_clone(network)),
         EventObject::ClusterImage(_)
         | EventObject::DataClaim(_)
+        | EventObject::SiteCertificate(_)
         | EventObject::Volume(_)
         | EventObject::VolumeOperation(_) => return None,
         // Parts of the history of services and stacks, which are not watched separately.

@@ -1,106 +1,70 @@
 //! The proxy's configuration: the published ports of HTTP services.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
 
 use api::v1::Problem;
-use ingress::{Backend, Certificate, Config, Listener, Route};
-use model::http::{self, TlsSecrets};
-use model::{EndpointState, HttpRules, PortSpec, PublishMode, ServiceEndpoints};
+use ingress::{Config, Service, Task};
+use model::{EndpointState, PublishMode, ServiceEndpoints, http};
 
 use super::AssignedState;
 
 impl AssignedState {
-    /// The proxy's configuration. A service with invalid labels or a missing certificate is left
-    /// out and reported, so that it is never served in clear text by mistake.
+    /// The proxy's configuration. A service with invalid labels or a missing secret is reported and
+    /// gets no requests, so that it is never served without its protection.
     pub(super) fn proxy(&self, problems: &mut Vec<Problem>) -> Config {
-        let mut listeners = BTreeMap::new();
+        let mut config = Config::default();
+        let secret = |name: &str| {
+            let found = self.secrets.values().find(|it| it.spec.name == name)?;
+            Some(String::from_utf8_lossy(&found.spec.data).into_owned())
+        };
         for service in self.endpoints.values() {
-            for port in service
+            let number = |number: u32| u16::try_from(number).ok().filter(|it| *it != 0);
+            let ports = service
                 .ports
                 .iter()
-                .filter(|port| port.mode() == PublishMode::Http)
-            {
-                if let Err(reason) = self.add(&mut listeners, service, port) {
-                    let (name, port) = (&service.name, port.published);
-                    problems.push(Problem {
-                        about: vec![service.service_id.clone()],
-                        text: format!(
-                            "service {name} is not served over HTTP on port {port}: {reason}"
-                        ),
-                        ..Problem::default()
-                    });
-                }
-            }
+                .filter(|it| it.mode() == PublishMode::Http);
+            let ports = BTreeMap::from_iter(
+                ports.filter_map(|it| number(it.published).zip(number(it.target))),
+            );
+            let (name, Some(&port)) = (&service.name, ports.keys().last()) else {
+                continue;
+            };
+            let reason = match http::rules(&service.options) {
+                Ok(rules) => config.add(
+                    Service {
+                        name,
+                        rules,
+                        ports,
+                        tasks: self.tasks(service),
+                        keys: service.site_keys.clone().unwrap_or_default(),
+                    },
+                    secret,
+                ),
+                Err(error) => Some(error.to_string()),
+            };
+            problems.extend(reason.map(|reason| Problem {
+                about: vec![service.service_id.clone()],
+                text: format!("service {name} is not served over HTTP on port {port}: {reason}"),
+                ..Problem::default()
+            }));
         }
-        Config {
-            listeners: listeners.into_values().collect(),
-            ..Config::default()
-        }
+        config
     }
 
-    fn add(
-        &self,
-        listeners: &mut BTreeMap<u16, Listener>,
-        service: &ServiceEndpoints,
-        port: &PortSpec,
-    ) -> Result<(), String> {
-        let is_port = |number: u32| u16::try_from(number).ok().filter(|number| *number != 0);
-        let (Some(published), Some(target)) = (is_port(port.published), is_port(port.target))
-        else {
-            return Err("it has no port yet".to_owned());
-        };
-        let rules = http::rules(&service.options)?;
-        let certificate = rules
-            .tls
-            .as_ref()
-            .map(|secrets| self.certificate(&rules, secrets));
-        let certificate = certificate.transpose()?;
-        let listener = listeners.entry(published).or_default();
-        listener.port = published;
-        listener.certificates.extend(certificate);
+    fn tasks(&self, service: &ServiceEndpoints) -> Vec<Task> {
         let has_choice = self.reaches(service);
-        let is_avoided = |node: &str| has_choice && self.silent.unreachable.contains(node);
-        listener.routes.push(Route::of(
-            &rules,
-            &service.name,
-            backends(service, target, is_avoided),
-        ));
-        Ok(())
+        let reached = service.endpoints.iter().filter_map(|endpoint| {
+            let address = endpoint
+                .addresses
+                .iter()
+                .find(|on| on.network_id == service.published_by)?;
+            let is_avoided = has_choice && self.silent.unreachable.contains(&endpoint.node_id);
+            Some(Task {
+                id: endpoint.task_id.clone(),
+                address: address.address.parse().ok()?,
+                ready: endpoint.state() == EndpointState::Ready && !is_avoided,
+            })
+        });
+        reached.collect()
     }
-
-    fn certificate(&self, rules: &HttpRules, secrets: &TlsSecrets) -> Result<Certificate, String> {
-        let text = |name: &str| {
-            let mut secrets = self.secrets.values();
-            let secret = secrets.find(|secret| secret.spec.name == name);
-            let secret =
-                secret.ok_or_else(|| format!("its secret {name} has not arrived on this node"))?;
-            String::from_utf8(secret.spec.data.to_vec())
-                .map_err(|_| format!("its secret {name} is not PEM text"))
-        };
-        Ok(Certificate {
-            hosts: rules.hosts.clone(),
-            certificate_pem: text(&secrets.certificate)?,
-            key_pem: text(&secrets.key)?,
-        })
-    }
-}
-
-fn backends(
-    service: &ServiceEndpoints,
-    target: u16,
-    is_avoided: impl Fn(&str) -> bool,
-) -> Vec<Backend> {
-    let endpoints = service.endpoints.iter();
-    let reached = endpoints.filter_map(|endpoint| {
-        let mut addresses = endpoint.addresses.iter();
-        let address = addresses.find(|on| on.network_id == service.published_by)?;
-        let address: IpAddr = address.address.parse().ok()?;
-        Some(Backend {
-            id: endpoint.task_id.clone(),
-            address: SocketAddr::new(address, target),
-            ready: endpoint.state() == EndpointState::Ready && !is_avoided(&endpoint.node_id),
-        })
-    });
-    reached.collect()
 }

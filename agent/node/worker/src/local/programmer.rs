@@ -107,7 +107,7 @@ impl NetworkProgrammer {
             false => reservations::kept_from_proxy(networks, &ports),
         };
         ports.retain(|port| !holders.contains_key(port));
-        networks.open_ports(&ports)?;
+        networks.open_ports(network::Ingress::Cluster, &ports)?;
         Ok(holders)
     }
 

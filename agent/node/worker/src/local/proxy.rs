@@ -280,7 +280,7 @@ async fn restart(proxy: Weak<Inner>, pid: u32) {
 
 #[cfg(test)]
 mod tests {
-    use ingress::{Backend, Protocol, Route};
+    use ingress::{Backend, Route};
 
     use super::*;
 
@@ -290,20 +290,12 @@ mod tests {
             address: ([10, 9, 0, 2], 80).into(),
             ready: true,
         });
-        let route = Route {
-            hosts: Vec::new(),
-            path_prefix: "/".to_owned(),
-            service: "web".to_owned(),
-            backends: backends.collect(),
-            retries: 0,
-            timeout_ms: 1000,
-            protocol: Protocol::Http1,
-        };
+        let route = Route::of(&Default::default(), "web", backends.collect());
         Config {
             listeners: vec![Listener {
                 port: 80,
                 routes: vec![route],
-                certificates: Vec::new(),
+                ..Listener::default()
             }],
             ..Config::default()
         }

@@ -555,10 +555,10 @@ async fn use_is_measured_and_leaving_leaves_nothing() {
         bench.until_told(task, TaskState::Running).await;
     }
     for _ in 0..2 {
-        assert!(bench.worker.usage().tasks.is_empty(), "one reading is none");
+        assert!(bench.worker.usage().is_empty(), "one reading is none");
         tokio::time::sleep(Duration::from_millis(600)).await;
     }
-    let used = bench.worker.usage().tasks;
+    let used = bench.worker.usage();
     assert_eq!(used.len(), 2);
     assert!((used[0].cpus - 0.5).abs() < 0.01 && used[0].memory_bytes == 7);
     bench.worker.leave().await;

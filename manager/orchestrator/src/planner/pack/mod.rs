@@ -125,6 +125,7 @@ fn based(mut change: Change, view: &View) -> Change {
             Kind::DataClaim(claim) => base(view.claims(), claim),
             Kind::Volume(volume) => base(view.volumes(), volume),
             Kind::VolumeOperation(operation) => base(view.operations(), operation),
+            Kind::SiteCertificate(certificate) => base(view.certificates(), certificate),
         },
         Some(Action::Remove(removal)) => {
             removal.version = known_version(view, removal).unwrap_or(removal.version);
@@ -183,6 +184,7 @@ fn name(change: &Change) -> Option<(u32, String)> {
         Kind::DataClaim(claim) => of(claim),
         Kind::Volume(volume) => of(&**volume),
         Kind::VolumeOperation(operation) => of(&**operation),
+        Kind::SiteCertificate(certificate) => of(&**certificate),
     })
 }
 

@@ -117,8 +117,10 @@ impl Topology {
                     let names = [&secret.id, &secret.spec.name];
                     affected.all |= names.into_iter().any(|it| self.secrets.contains(it));
                 }
-                EventObject::Cluster(_)
-                | EventObject::Config(_)
+                EventObject::Cluster(_) | EventObject::SiteCertificate(_) => {
+                    dirty.services.extend(self.publishing.iter().cloned())
+                }
+                EventObject::Config(_)
                 | EventObject::Revision(_)
                 | EventObject::Stack(_)
                 | EventObject::Deployment(_)

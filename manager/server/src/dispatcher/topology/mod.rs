@@ -295,11 +295,11 @@ impl Topology {
     }
 }
 
-/// Names of the secrets with certificates that the HTTP ingress needs for a service.
+/// Names of the secrets that the HTTP ingress needs for a service.
 fn secrets_of(service: &ServiceEndpoints) -> impl Iterator<Item = String> {
     let options = service.options.iter();
     options
-        .filter(|(name, _)| name.starts_with(endpoints::SECRET_PREFIX))
+        .filter(|(name, _)| model::http::SECRETS.contains(&name.as_str()))
         .map(|(_, secret)| secret.clone())
 }
 

@@ -17,7 +17,7 @@ use tonic::Status;
 pub(super) use details::details;
 
 use super::problems::Problems;
-use super::{alerts, nodes, services, volumes};
+use super::{alerts, certificates, nodes, services, volumes};
 use crate::clock::now_ms;
 use crate::manager::Manager;
 
@@ -90,7 +90,7 @@ async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, 
         if changed.is_none() || refreshed.is_some_and(|at| at.elapsed() >= REFRESH) {
             refreshed = Some(started);
             let before = std::mem::replace(&mut problems, Problems::of(&view, manager));
-            sent.add_nodes_and_volumes(manager, &view, &problems, &mut message);
+            sent.add_nodes_and_lists(manager, &view, &problems, &mut message);
             changed = changed
                 .filter(|_| before.is_same(&problems))
                 .map(|ids| &ids | &sent.unsettled);
@@ -133,7 +133,7 @@ type Hashes = HashMap<String, u64>;
 #[derive(Default)]
 struct Sent {
     hasher: RandomState,
-    /// Also the volumes.
+    /// Also the volumes and the certificates.
     nodes: Hashes,
     /// By service ID: the service and its tasks.
     services: HashMap<String, Hashes>,
@@ -142,7 +142,7 @@ struct Sent {
 }
 
 impl Sent {
-    fn add_nodes_and_volumes(
+    fn add_nodes_and_lists(
         &mut self,
         manager: &Manager,
         view: &View,
@@ -162,6 +162,11 @@ impl Sent {
             message
                 .volumes
                 .extend(diff.changed(&volume.id.clone(), volume));
+        }
+        for it in certificates::summaries(view) {
+            message
+                .certificates
+                .extend(diff.changed(&it.id.clone(), it));
         }
         self.nodes = diff.finish(message);
     }

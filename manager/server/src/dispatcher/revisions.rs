@@ -1,0 +1,92 @@
+//! Counts the requests that the tasks of each revision have answered. Pure.
+
+use std::collections::BTreeMap;
+
+use api::v1::TaskRequests;
+use model::Rollout;
+use orchestrator::rollout::errors::{Comparison, Requests};
+use store::View;
+
+const WINDOW_MS: i64 = 600_000;
+const STEP_MS: i64 = 1000;
+
+#[derive(Default)]
+pub(crate) struct RevisionCounts {
+    /// The last counters, by task and node.
+    reported: BTreeMap<(String, String), Requests>,
+    /// By service ID and revision, then by time.
+    steps: BTreeMap<(String, u64), BTreeMap<i64, Requests>>,
+}
+
+impl RevisionCounts {
+    /// Stores a node's counters. The first ones of a task from before `began_ms` are only a
+    /// baseline.
+    pub(super) fn put(
+        &mut self,
+        view: &View,
+        node_id: &str,
+        counters: &[TaskRequests],
+        began_ms: i64,
+        now_ms: i64,
+    ) {
+        // A task has one counter for each of its ports.
+        let mut sums = BTreeMap::<_, Requests>::new();
+        for TaskRequests {
+            task_id,
+            total,
+            failed,
+        } in counters
+        {
+            let sum = sums.entry(task_id).or_default();
+            *sum = *sum
+                + Requests {
+                    total: *total,
+                    failed: *failed.min(total),
+                };
+        }
+        for (task, now) in sums
+            .into_iter()
+            .filter_map(|(id, now)| Some((view.tasks().get(id)?, now)))
+        {
+            let added = match self
+                .reported
+                .insert((task.id.clone(), node_id.to_owned()), now)
+            {
+                Some(last) if last.total <= now.total => Requests {
+                    total: now.total - last.total,
+                    failed: now.failed.saturating_sub(last.failed),
+                },
+                None if task.meta.created_ms < began_ms => continue,
+                _ => now,
+            };
+            if added.total > 0 {
+                let steps = self
+                    .steps
+                    .entry((task.service_id.clone(), task.revision))
+                    .or_default();
+                let step = steps.entry(now_ms / STEP_MS * STEP_MS).or_default();
+                *step = *step + added;
+            }
+        }
+    }
+
+    pub(super) fn prune(&mut self, view: &View, now_ms: i64) {
+        self.reported
+            .retain(|(task, _), _| view.tasks().get(task).is_some());
+        self.steps.retain(|_, steps| {
+            steps.retain(|at_ms, _| (now_ms - at_ms).abs() < WINDOW_MS);
+            !steps.is_empty()
+        });
+    }
+
+    /// The old tasks' recent requests are those since the new ones serve, or else their last ones.
+    pub(crate) fn compare(&self, service_id: &str, rollout: &Rollout) -> Option<Comparison> {
+        let [old, new] =
+            [rollout.from, rollout.to].map(|it| self.steps.get(&(service_id.to_owned(), it)));
+        let (old, new) = (old?, new?.range(rollout.started_ms - STEP_MS..));
+        let split = *new.clone().next()?.0.min(old.last_key_value()?.0);
+        let [before, old, new] = [old.range(..split), old.range(split..), new]
+            .map(|steps| steps.fold(Requests::default(), |sum, (_, it)| sum + *it));
+        Some(Comparison { before, old, new })
+    }
+}

@@ -1,0 +1,100 @@
+//! Asks the nodes for their request counters, and compares the old and new tasks of updates.
+
+use std::time::Duration;
+
+use api::v1::CountRequestsReply;
+use model::http::Site;
+use model::{Node, RolloutState, Service};
+use store::{Change, View};
+use tokio::time::{Instant, sleep};
+use tonic::Status;
+
+use crate::manager::Manager;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Notes in a rollout that its tasks answer worse. The orchestrator then rolls it back.
+pub(super) async fn judge_updates(manager: Manager) {
+    loop {
+        sleep(INTERVAL).await;
+        if watched(&manager.replica().view()).next().is_none() {
+            continue;
+        }
+        refresh(&manager).await;
+        let judge = |(service, margin): (&Service, u32)| {
+            let comparison = manager
+                .dispatcher()
+                .requests()
+                .revisions
+                .compare(&service.id, service.rollout.as_ref()?)?;
+            let (regression, mut judged) = (comparison.regression(margin)?, service.clone());
+            judged.rollout.as_mut()?.regression = regression;
+            Some(Change::update(judged))
+        };
+        if let Err(status) = manager
+            .change("", |view| Ok(watched(view).filter_map(judge).collect()))
+            .await
+        {
+            tracing::debug!(
+                error = status.message(),
+                "can't note that an update fails requests"
+            );
+        }
+    }
+}
+
+/// The sites that are being updated, each with its error margin.
+fn watched(view: &View) -> impl Iterator<Item = (&Service, u32)> {
+    view.services().iter().filter_map(|service| {
+        service
+            .rollout
+            .as_ref()
+            .filter(|it| it.state() == RolloutState::Updating && it.regression.is_empty())?;
+        Some((&**service, Site::served(&service.spec)?.rules.error_margin))
+    })
+}
+
+/// The requests that the services of a stack have had until now.
+pub(crate) async fn count(manager: &Manager, stack: &str) -> Result<CountRequestsReply, Status> {
+    let view = manager.read().await?;
+    let services = view
+        .stacks()
+        .named(stack)
+        .into_iter()
+        .flat_map(|it| view.services_of(&it.id));
+    let sites = Vec::from_iter(services.filter(|it| Site::served(&it.spec).is_some()));
+    let silent_nodes = if sites.is_empty() {
+        Vec::new()
+    } else {
+        refresh(manager).await
+    };
+    let counts = manager.dispatcher().requests();
+    let services = sites
+        .iter()
+        .filter_map(|it| Some((it.id.clone(), *counts.totals.get(&it.id)?)));
+    Ok(CountRequestsReply {
+        services: services.collect(),
+        silent_nodes,
+    })
+}
+
+/// Returns the names of the nodes that have not answered in time.
+async fn refresh(manager: &Manager) -> Vec<String> {
+    let (rounds, deadline) = (
+        manager.dispatcher().count_round(),
+        Instant::now() + INTERVAL,
+    );
+    rounds.send_modify(|round| *round += 1);
+    let (round, view) = (*rounds.borrow(), manager.replica().view());
+    let mut silent: Vec<&Node> = view.nodes().iter().map(AsRef::as_ref).collect();
+    while silent.iter().any(|it| it.status.gets_traffic()) && Instant::now() < deadline {
+        sleep(POLL_INTERVAL).await;
+        let counts = manager.dispatcher().requests();
+        silent.retain(|it| counts.rounds.get(&it.id) < Some(&round));
+    }
+    silent
+        .iter()
+        .map(|it| it.description.hostname.clone())
+        .collect()
+}
