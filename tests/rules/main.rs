@@ -52,6 +52,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("lab", &["network"]),
     ("model", &["spec"]),
     ("wal", &[]),
+    ("acme", &["identity", "model"]),
+    ("sites", &["acme", "engine", "ingress", "model"]),
     ("identity", &[]),
     ("base2histogram", &[]),
     ("chrono-tz", &[]),
@@ -62,6 +64,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "server",
         &[
+            "acme",
             "api",
             "connections",
             "consensus",
@@ -107,7 +110,14 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("compose", &["model", "spec"]),
     (
         "project",
-        &["compose", "engine", "model", "orchestrator", "spec"],
+        &[
+            "compose",
+            "engine",
+            "model",
+            "orchestrator",
+            "sites",
+            "spec",
+        ],
     ),
     (
         "cli",
@@ -124,6 +134,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "lab",
             "model",
             "project",
+            "sites",
             "spec",
         ],
     ),

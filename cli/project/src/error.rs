@@ -12,6 +12,9 @@ pub enum Error {
     /// The engine failed.
     #[error(transparent)]
     Engine(#[from] engine::Error),
+    /// Its site can't be served.
+    #[error(transparent)]
+    Site(#[from] sites::Error),
     /// Something failed for one service.
     #[error("service {name}")]
     Service {

@@ -22,6 +22,7 @@ mod resources;
 mod rollout;
 mod runner;
 mod scope;
+mod site;
 mod step;
 mod up;
 

@@ -291,6 +291,13 @@ impl<'a> Replica<'a> {
             old_ports: old.listeners().ports,
             published: tcp
                 .flat_map(|port| port.pairs().map(|(_, own)| own))
+                .chain(
+                    self.spec
+                        .http
+                        .iter()
+                        .flat_map(|it| &it.ports)
+                        .map(|(_, own)| *own),
+                )
                 .collect(),
             monitor: Duration::from_millis(monitor_ms.unsigned_abs()),
         };

@@ -9,6 +9,7 @@ use std::path::Path;
 use compose::{Project, Service};
 use engine::copies::BackupSchedule;
 use engine::{ErrorKind, MountKind, NetworkSpec};
+use model::MountedFile;
 use spec::volume::VolumeSpec;
 use sys::files::{Draft, Durable};
 
@@ -16,6 +17,7 @@ use crate::desired::{self, File};
 use crate::error::{Error, Result};
 use crate::labels;
 use crate::runner::Runner;
+use crate::site;
 
 /// The driver options that a bridge has.
 const NETWORK_OPTIONS: [&str; 2] = ["mtu", "com.docker.network.driver.mtu"];
@@ -50,6 +52,24 @@ impl Runner<'_> {
         }
         let directory = self.directory();
         for service in services {
+            for (name, path) in site::of(service, &directory)
+                .into_iter()
+                .flat_map(|it| it.secrets)
+            {
+                let mounted = MountedFile {
+                    target: path.clone(),
+                    uid: 0,
+                    gid: 0,
+                    mode: 0o400,
+                };
+                let file = File {
+                    data: site::secret(project, &name)?,
+                    name,
+                    mounted,
+                    original: None,
+                };
+                write(&directory, &path, &file).map_err(Error::io("write", &path))?;
+            }
             for file in desired::files(project, service)? {
                 let path = directory.join(&file.name);
                 write(&directory, &path, &file).map_err(Error::io("write", &path))?;
@@ -189,11 +209,17 @@ impl Runner<'_> {
         }
         let containers = self.containers()?;
         let mounts = containers.iter().flat_map(|one| &one.record.mounts);
+        let sites = containers.iter().flat_map(|one| &one.record.spec.http);
         let used: BTreeSet<&Path> = mounts
             .filter_map(|mount| match &mount.kind {
                 MountKind::Bind { source, .. } => Some(source.as_path()),
                 _ => None,
             })
+            .chain(
+                sites
+                    .flat_map(|it| it.secrets.values())
+                    .map(|it| it.as_path()),
+            )
             .collect();
         for name in sys::files::names(&directory).map_err(Error::io("list", &directory))? {
             let path = directory.join(name);

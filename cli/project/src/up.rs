@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use compose::{Owner, Project, Service};
 use engine::{Container, RunSpec, State, Status};
+use model::http::Site;
 use spec::network::NetworkAttach;
 use spec::restart::RestartPolicy;
 use sys::parallel::in_parallel;
@@ -17,7 +18,7 @@ use crate::error::{Error, Result};
 use crate::readiness;
 use crate::replica::{Replica, Rules};
 use crate::runner::{Runner, try_in_parallel};
-use crate::{labels, scope};
+use crate::{labels, scope, site};
 
 /// Options of [`Runner::up`].
 #[derive(Clone, Debug, Default)]
@@ -117,6 +118,12 @@ impl Runner<'_> {
         for service in services {
             let checked = desired::check_replicas(service, options.replicas(service));
             checked.map_err(|error| error.of_service(&service.name))?;
+            if let Some(wanted) = Site::served(&service.spec) {
+                sites::check(self.engine, self.name, &wanted, |name| {
+                    site::secret(project, name).ok()
+                })
+                .map_err(|error| Error::from(error).of_service(&service.name))?;
+            }
         }
         // This comes first, so that nothing is removed if an external volume is missing.
         self.prepare(project, services)?;
@@ -173,7 +180,7 @@ impl Runner<'_> {
             }
         }
         (spec.restart, spec.port_group) = (RestartPolicy::No, None);
-        spec.mac_address = None;
+        (spec.mac_address, spec.http) = (None, None);
         let labels = &mut spec.container.labels;
         labels.insert(labels::ONE_OFF.to_owned(), "True".to_owned());
         for label in [labels::NUMBER, labels::PRE_STOP] {
@@ -324,6 +331,15 @@ impl Run<'_> {
                 .find(|one| one.state.status == Status::Paused)
             {
                 return Err(Error::Paused(paused.name().to_owned()));
+            }
+            if Site::served(&service.spec).is_some()
+                && let Some(problem) = runner
+                    .engine
+                    .sync_sites("")?
+                    .into_iter()
+                    .find(|it| it.service == service.spec.name && !it.of_certificate)
+            {
+                return Err(Error::NotReady(problem.text));
             }
         }
         Ok(containers)

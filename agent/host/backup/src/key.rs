@@ -1,6 +1,7 @@
 //! The file that holds a repository's master key, encrypted with its password.
 //!
-//! `rustic_core` would choose scrypt parameters that take 128 MiB whenever the repository is opened.
+//! `rustic_core` would choose scrypt parameters that take 128 MiB whenever the repository is
+//! opened.
 
 use std::io;
 

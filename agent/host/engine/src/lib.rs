@@ -57,6 +57,7 @@
 //!   volumes/<name>/_data              empty for a volume with options: it is mounted in containers only
 //!   volumes/_*                        snapshots and replicas: see `copies`
 //!   projects/<name>/                  secrets and configs of `minictl up`
+//!   sites/certificates                the ACME account, and the certificates of this host's sites
 //!   ui-token-key                      signs the tokens of `minid --ui`
 //!   cluster/                          what `minid` keeps of its cluster: see docs/operations/cluster.md
 //! /run/mini/                          until the next boot  (--run-root, MINI_RUN_ROOT)
@@ -67,6 +68,7 @@
 //!   network/                          endpoints, leases; lingering: endpoints of ended containers whose connections still deliver data
 //!   projects/<name>.lock              held by the command that changes a project
 //!   secrets/<task>/                   secrets and configs of the node's tasks, in a tmpfs that exists while one needs it
+//!   sites/                            the sockets and the access log of this host's ingress
 //!   minid.sock                        where `minid` answers `minictl`
 //! ```
 //!
@@ -122,7 +124,7 @@ pub use container::exec::TrackedExec;
 pub use container::health::{Health, HealthLog, HealthStatus};
 pub use container::id::random_id;
 pub use container::logs::{LogCursor, LogEntry, LogProgress, LogStream};
-pub use container::request::{DockerOptions, ExecSpec, LogOptions, RunSpec, Stdio};
+pub use container::request::{DockerOptions, ExecSpec, HttpSite, LogOptions, RunSpec, Stdio};
 pub use container::stats::{InterfaceStats, ProcessTable, Stats};
 pub use container::terminal;
 pub use container::{
@@ -160,6 +162,7 @@ pub use network::{
     Driver, Endpoint, Listeners, Network, NetworkSpec, OverlaySpec, PortMapping, Protocol,
 };
 pub use networking::predefined;
+pub use networking::sites::SiteProblem;
 pub use prune::{PruneCondition, PruneReport, PruneSpec};
 pub use runtime::detach::reset_inherited;
 pub use runtime::monitor::attach as attach_packet;

@@ -62,8 +62,8 @@ pub use handover::{Handover, Listeners};
 pub use heal::HealReport;
 pub use ipnet::Ipv4Net;
 pub use model::{
-    Attachment, Driver, Endpoint, EndpointSpec, Network, NetworkSpec, OverlaySpec, PortMapping,
-    Problem, embed_ipv4,
+    Attachment, Driver, Endpoint, EndpointSpec, Ingress, Network, NetworkSpec, OverlaySpec,
+    PortMapping, Problem, embed_ipv4,
 };
 pub use names::{OUR_LINKS, overlay_bridge};
 pub use netns::Netns;

@@ -311,6 +311,15 @@ pub struct Attachment {
     pub warnings: Vec<String>,
 }
 
+/// A process that serves published ports itself.
+#[derive(Debug, Clone, Copy)]
+pub enum Ingress {
+    /// That of a node, for services.
+    Cluster,
+    /// That of this host, for its own containers.
+    Host,
+}
+
 /// A connected endpoint, as recorded until it is disconnected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Endpoint {

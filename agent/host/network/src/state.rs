@@ -14,6 +14,7 @@ use sys::lock::{self, Lock};
 
 use crate::error::{Error, Result};
 use crate::ipam;
+use crate::model::Ingress;
 use crate::model::{Driver, Endpoint, Network};
 use crate::resolver::SharedNames;
 use crate::reuse;
@@ -68,21 +69,24 @@ impl State {
     }
 
     /// Published TCP ports that a process of this host answers on.
-    pub(crate) fn open_ports(&self) -> Result<BTreeSet<u16>> {
-        Ok(read(&self.open_ports_file())?.unwrap_or_default())
+    pub(crate) fn open_ports(&self, of: Ingress) -> Result<BTreeSet<u16>> {
+        Ok(read(&self.open_ports_file(of))?.unwrap_or_default())
     }
 
     /// Writes them.
-    pub(crate) fn put_open_ports(&self, ports: &BTreeSet<u16>) -> Result<()> {
+    pub(crate) fn put_open_ports(&self, of: Ingress, ports: &BTreeSet<u16>) -> Result<()> {
         if ports.is_empty() {
-            return remove(&self.open_ports_file());
+            return remove(&self.open_ports_file(of));
         }
         make_dir(&self.run)?;
-        write_over(&self.open_ports_file(), ports)
+        write_over(&self.open_ports_file(of), ports)
     }
 
-    fn open_ports_file(&self) -> PathBuf {
-        self.run.join("open-ports.json")
+    fn open_ports_file(&self, of: Ingress) -> PathBuf {
+        self.run.join(match of {
+            Ingress::Cluster => "open-ports.json",
+            Ingress::Host => "site-ports.json",
+        })
     }
 
     /// Locked by the resolver while it runs. Contains its PID.

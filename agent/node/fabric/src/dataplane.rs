@@ -193,7 +193,8 @@ impl Dataplane {
         let removed = self.tables.remove();
         let unlinked = self.links.remove();
         Snapshot::remove(&self.snapshot_file)?;
-        self.networks.open_ports(&BTreeSet::new())?;
+        self.networks
+            .open_ports(network::Ingress::Cluster, &BTreeSet::new())?;
         removed.and(unlinked)?;
         self.networks.pass_firewalls().map(drop)
     }

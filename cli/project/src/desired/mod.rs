@@ -17,7 +17,7 @@ use spec::network::{DEFAULT_NETWORK, NetworkAttach};
 use spec::volume::VolumeSpec;
 
 use crate::error::{Error, Result};
-use crate::{hooks, labels};
+use crate::{hooks, labels, site};
 
 /// The services with these names, or all if there are no names. With `dependencies`, also those
 /// that they depend on.
@@ -295,6 +295,7 @@ impl Template<'_> {
             networks,
             volumes_from: volumes_from.collect(),
             ports: ports.clone(),
+            http: site::of(self.service, self.directory),
             port_group: Some(format!("{}/{}", self.project.name, self.service.name)),
             expose: match network_of {
                 Some(_) => Vec::new(),

@@ -1,5 +1,6 @@
 //! Requests to the engine. The record of a container contains its request.
 
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -61,6 +62,9 @@ pub struct RunSpec {
     pub ports: Vec<PortSpec>,
     /// Publish every exposed port on a free one.
     pub publish_all: bool,
+    /// How the HTTP ingress of this host serves it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub http: Option<HttpSite>,
     /// Containers of one group may publish the same ports, and share their clients. A successor
     /// must be in its predecessor's group.
     pub port_group: Option<String>,
@@ -91,6 +95,19 @@ pub struct RunSpec {
     /// Set if a client of the Docker Engine API has created it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub docker: Option<DockerOptions>,
+}
+
+/// A container's place behind the HTTP ingress.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HttpSite {
+    /// Containers with the same name here share their requests.
+    pub service: String,
+    /// Each port of the host, with that of the container.
+    pub ports: Vec<(u16, u16)>,
+    /// The labels `mini.http.*`.
+    pub labels: BTreeMap<String, String>,
+    /// The file of each secret that these name.
+    pub secrets: BTreeMap<String, PathBuf>,
 }
 
 /// Options that only the Docker Engine API uses. The engine stores them.

@@ -18,12 +18,20 @@ const LISTEN_SECONDS: i64 = 60;
 
 impl Engine {
     /// The alerts of the host itself, each with what to do: its disk, its networks, its backups,
-    /// damaged records.
+    /// its sites, damaged records.
     pub fn alerts(&self) -> Result<Vec<String>> {
         let mut alerts = Vec::from_iter(self.disk_problem());
         alerts.extend(self.network_problems());
         alerts.extend(crate::apparmor_problem());
         alerts.extend(self.backup_problems()?);
+        match self.site_problems() {
+            Ok(found) => alerts.extend(
+                found
+                    .iter()
+                    .map(|it| format!("service {}: {}", it.service, it.text)),
+            ),
+            Err(error) => alerts.push(chain(&error)),
+        }
         let damaged = [
             self.damaged_containers()?,
             self.damaged_volumes()?,

@@ -69,5 +69,6 @@ pub(crate) fn complete(engine: &Engine, mut record: Record, predecessor: &str) -
         })?;
         engine.record_event(Event::container(Event::TAKE_OVER, &record));
     }
-    change::end(engine, id)
+    change::end(engine, id)?;
+    engine.update_site(&record)
 }

@@ -59,6 +59,9 @@ pub(crate) fn heal(engine: &Engine) -> Result<HealReport> {
         }
     }
     restarts(engine, &mut report)?;
+    report
+        .problems
+        .extend(engine.revive_sites().err().map(|it| chain(&it)));
     Ok(report)
 }
 

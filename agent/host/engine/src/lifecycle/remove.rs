@@ -97,6 +97,8 @@ pub(crate) fn locked(engine: &Engine, record: &Record, volumes: bool) -> Result<
     records::drop_name(layout, &record.name, &record.id)?;
     json::remove_tree(&layout.container(&record.id))?;
     engine.record_event(Event::container("destroy", record));
+    // This frees its ports at once. Otherwise the controller does that when it sees the event.
+    let _ = engine.update_site(record);
     Ok(())
 }
 

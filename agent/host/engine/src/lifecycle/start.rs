@@ -278,6 +278,12 @@ fn run_once(
     let limits = &record.spec.container.resources;
     let ignored = run::ignored_limit(&engine.runtime, &record.id, limits);
     network.warnings.extend(ignored);
+    network.warnings.extend(
+        engine
+            .update_site(record)
+            .err()
+            .map(|it| sys::error::chain(&it)),
+    );
     Ok((attach, network.warnings))
 }
 

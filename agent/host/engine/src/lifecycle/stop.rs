@@ -100,6 +100,7 @@ fn terminate(
         .unwrap_or(TIMEOUT);
     let timeout = u64::try_from(timeout).ok().map(Duration::from_secs);
     let signal = spec::signal::parse(&record.process.stop_signal)?;
+    engine.leave_site(record);
     send(engine, record, signal)?;
     if process.paused && signal != libc::SIGKILL {
         // A frozen process can't heed the signal.

@@ -6,3 +6,4 @@ pub(crate) mod connect;
 pub(crate) mod etc_files;
 pub(crate) mod plan;
 pub mod predefined;
+pub(crate) mod sites;

@@ -17,6 +17,7 @@ mod plan;
 use std::collections::BTreeSet;
 
 use crate::error::{Error, Result};
+use crate::model::Ingress;
 use crate::netlink::Route;
 use crate::networks::Networks;
 use crate::nft::Nft;
@@ -150,17 +151,18 @@ impl Networks {
             endpoints: self.state.has_endpoints()? || !self.state.lingering()?.is_empty(),
             transport,
             ipv6: transport && self.nft(|nft| nft.has_table(Family::Ip6, CLUSTER_TABLE))?,
-            ports: self.state.open_ports()?,
+            ports: &self.state.open_ports(Ingress::Cluster)?
+                | &self.state.open_ports(Ingress::Host)?,
         })
     }
 
     /// Replaces the set of published TCP ports that a process of this host serves. Other firewalls
     /// are opened for them.
-    pub fn open_ports(&self, ports: &BTreeSet<u16>) -> Result<()> {
-        if self.state.open_ports()? == *ports {
+    pub fn open_ports(&self, of: Ingress, ports: &BTreeSet<u16>) -> Result<()> {
+        if self.state.open_ports(of)? == *ports {
             return Ok(());
         }
-        self.state.put_open_ports(ports)?;
+        self.state.put_open_ports(of, ports)?;
         self.pass_firewalls().map(drop)
     }
 }

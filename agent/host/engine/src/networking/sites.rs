@@ -1,0 +1,107 @@
+//! Containers behind the HTTP ingress of this host. `minictl internal sites` configures that from
+//! their records, and runs while it is needed: see the crate `sites`.
+
+use std::collections::BTreeSet;
+use std::io::{self, BufReader, Write};
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use sys::background::Starting;
+
+use crate::container::Record;
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+
+const TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Something that keeps a service from being served well.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct SiteProblem {
+    /// The [`HttpSite::service`](crate::HttpSite::service).
+    pub service: String,
+    /// What is wrong, and what to do.
+    pub text: String,
+    /// Whether it is only about a certificate, which may still come.
+    pub of_certificate: bool,
+}
+
+impl Engine {
+    /// Where the controller answers. It reads a line with the ID of a container that is about to
+    /// stop, or an empty one. It then updates the ingress, and replies with the [`SiteProblem`]s as
+    /// JSON. The socket stays if the controller is killed.
+    pub fn sites_socket(&self) -> PathBuf {
+        self.config.run_root.join("sites/control.sock")
+    }
+
+    /// Opens the ports of this host's ingress in other firewalls.
+    pub fn open_site_ports(&self, ports: &BTreeSet<u16>) -> Result<()> {
+        Ok(self.networks.open_ports(network::Ingress::Host, ports)?)
+    }
+
+    /// Brings the ingress up to date if one should run, and returns its problems.
+    pub fn site_problems(&self) -> Result<Vec<SiteProblem>> {
+        if self.sites_socket().exists() {
+            self.sync_sites("")
+        } else {
+            Ok(Vec::new())
+        }
+    }
+
+    /// Starts the controller again if it was killed.
+    pub(crate) fn revive_sites(&self) -> Result<()> {
+        let socket = self.sites_socket();
+        if socket.exists() && !sys::lock::is_held(&socket.with_extension("lock")).unwrap_or(true) {
+            self.sync_sites("")?;
+        }
+        Ok(())
+    }
+
+    /// Tells the ingress that a container has started, has taken over, or is gone.
+    pub(crate) fn update_site(&self, record: &Record) -> Result<()> {
+        record
+            .spec
+            .http
+            .as_ref()
+            .map_or(Ok(()), |_| self.sync_sites("").map(drop))
+    }
+
+    /// Lets the requests to a container end before it stops. It must stop even if that fails.
+    pub(crate) fn leave_site(&self, record: &Record) {
+        if record.spec.http.is_some() {
+            let _ = self.sync_sites(&record.id);
+        }
+    }
+
+    /// Starts the controller if none runs, and calls it: see [`Engine::sites_socket`].
+    pub fn sync_sites(&self, leaving: &str) -> Result<Vec<SiteProblem>> {
+        let ask = || -> io::Result<_> {
+            let mut stream = UnixStream::connect(self.sites_socket())?;
+            stream.set_read_timeout(Some(TIMEOUT))?;
+            writeln!(stream, "{leaving}")?;
+            Ok(serde_json::from_reader(BufReader::new(stream))?)
+        };
+        let (deadline, words) = (
+            Instant::now() + TIMEOUT,
+            [self.launcher(), self.internal_command("sites")].concat(),
+        );
+        loop {
+            match ask() {
+                Err(_) if Instant::now() < deadline => {}
+                answer => return answer.map_err(Error::io("configure", "the ingress")),
+            }
+            let starting = Starting::spawn(
+                Command::new(&words[0])
+                    .args(&words[1..])
+                    .stdin(Stdio::null()),
+            );
+            starting
+                .and_then(Starting::ready)
+                .map_err(Error::io("start", "the ingress"))?;
+            std::thread::sleep(RETRY_INTERVAL);
+        }
+    }
+}

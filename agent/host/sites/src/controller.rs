@@ -1,0 +1,330 @@
+//! Keeps the ingress in line with the containers and the certificates.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::os::fd::AsFd;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use engine::{Container, Engine, Event, EventKind, SiteProblem};
+use ingress::{Client, Config, Service};
+use model::site::{Issuer, SiteKeys};
+use model::{SiteCertificate, http};
+use sys::lock::Lock;
+use sys::{background, files};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::unix::pipe;
+use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::error::Error;
+use crate::services::{self, Run};
+use crate::store::{Certificates, summaries};
+
+/// How often the proxy and the certificates are looked at.
+const INTERVAL: Duration = Duration::from_millis(500);
+/// The ports are released when all containers have been stopped for so long.
+const IDLE: Duration = Duration::from_secs(60);
+/// How long a container that is about to stop gets for its requests. After that, it is up to the
+/// container to finish them.
+const DRAIN: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Runs the controller [in the background](sys::background), unless another one runs.
+///
+/// # Errors
+/// Its socket or the events of the host can't be used.
+pub fn serve(engine: &Engine) -> Result<(), Error> {
+    let socket = engine.sites_socket();
+    engine::private_directory(&socket.with_file_name(""))?;
+    let Some(_lock) = Lock::attempt(sys::lock::open(&socket.with_extension("lock"))?)? else {
+        return Ok(background::ready(background::nowhere()?)?);
+    };
+    let shared = Shared {
+        engine,
+        containers: watch::Sender::default(),
+        applied: watch::Sender::default(),
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let result = runtime.block_on(async {
+        files::remove(&socket)?;
+        let listener = UnixListener::bind(&socket)?;
+        let controller = Controller {
+            shared: &shared,
+            served: None,
+            leaving: BTreeSet::new(),
+            is_stale: true,
+            active: None,
+        };
+        tokio::select! {
+            result = controller.run(listener) => result,
+            () = acme::maintain(&shared) => Ok(()),
+        }
+    });
+    // A name may still be being looked up.
+    runtime.shutdown_background();
+    result
+}
+
+struct Shared<'a> {
+    engine: &'a Engine,
+    containers: watch::Sender<Vec<Container>>,
+    /// Changes after each look at the proxy.
+    applied: watch::Sender<()>,
+}
+
+impl acme::Store for Shared<'_> {
+    fn state(&self) -> io::Result<acme::State> {
+        Certificates(self.engine).state(&self.containers.borrow())
+    }
+
+    async fn edit_issuer(&self, edit: impl Fn(&mut Issuer) + Send + Sync) -> io::Result<()> {
+        Certificates(self.engine).edit(|it| edit(&mut it.issuer))
+    }
+
+    async fn edit(
+        &self,
+        name: &str,
+        edit: impl Fn(&mut SiteCertificate) + Send + Sync,
+    ) -> io::Result<()> {
+        Certificates(self.engine)
+            .edit(|it| edit(it.certificates.entry(name.to_owned()).or_default()))
+    }
+
+    async fn remove(&self, name: &str) -> io::Result<()> {
+        Certificates(self.engine).edit(|it| drop(it.certificates.remove(name)))
+    }
+
+    async fn published(&self) {
+        // The first look may have begun before this call.
+        for _ in 0..2 {
+            let _ = self.applied.subscribe().changed().await;
+        }
+    }
+}
+
+struct Controller<'a> {
+    shared: &'a Shared<'a>,
+    /// The proxy, and the configuration that it has.
+    served: Option<(Client, Config)>,
+    leaving: BTreeSet<Run>,
+    /// Whether the containers have to be read again.
+    is_stale: bool,
+    /// When one of them was last seen running.
+    active: Option<Instant>,
+}
+
+impl Controller<'_> {
+    async fn run(mut self, listener: UnixListener) -> Result<(), Error> {
+        let engine = self.shared.engine;
+        let mut events = engine.events(false)?;
+        let mut notifications = [0; 4096];
+        let mut news =
+            pipe::Receiver::from_owned_fd_unchecked(events.as_fd().try_clone_to_owned()?)?;
+        background::ready(background::nowhere()?)?;
+        loop {
+            let mut caller = tokio::select! {
+                accepted = listener.accept() => Some(accepted?.0),
+                read = news.read(&mut notifications) => read.map(|_| None)?,
+                () = sleep(INTERVAL) => None,
+            };
+            self.is_stale |= caller.is_some()
+                || events
+                    .read::<Event>()?
+                    .iter()
+                    .any(|it| matches!(it.kind, EventKind::Container | EventKind::Network));
+            let mut leaving = String::new();
+            if let Some(stream) = &mut caller {
+                // A caller that is gone needs no drain.
+                let _ = timeout(DRAIN, BufReader::new(stream).read_line(&mut leaving)).await;
+            }
+            let read = self.read_containers(leaving.trim());
+            if read.is_ok() && self.active.is_none_or(|at| at.elapsed() > IDLE) {
+                self.close().await?;
+                reply(caller, Vec::new()).await;
+                return Ok(());
+            }
+            let problems = async {
+                read?;
+                self.reconcile().await
+            }
+            .await
+            .unwrap_or_else(|error| self.of_all(&sys::error::chain(&error)));
+            self.shared.applied.send_replace(());
+            let socket = self.proxy_socket();
+            tokio::spawn(async move {
+                // A proxy that doesn't answer has no requests to wait for.
+                let _ = timeout(DRAIN, drain(&socket, leaving.trim())).await;
+                reply(caller, problems).await;
+            });
+        }
+    }
+
+    fn proxy_socket(&self) -> PathBuf {
+        self.shared
+            .engine
+            .sites_socket()
+            .with_file_name("ingress.sock")
+    }
+
+    fn read_containers(&mut self, leaving: &str) -> Result<(), Error> {
+        if self.is_stale {
+            self.shared
+                .containers
+                .send_replace(services::containers(self.shared.engine)?);
+            self.is_stale = false;
+        }
+        let containers = self.shared.containers.borrow();
+        self.leaving = containers
+            .iter()
+            .map(services::run_of)
+            .filter(|run| run.0 == leaving || self.leaving.contains(run))
+            .collect();
+        if containers.is_empty() {
+            self.active = None;
+        } else if containers.iter().any(Container::is_active) {
+            self.active = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    fn of_all(&self, text: &str) -> Vec<SiteProblem> {
+        services::sites(&self.shared.containers.borrow())
+            .map(|it| problem(&it.service, text))
+            .collect()
+    }
+
+    /// The configuration, and its problems.
+    fn plan(&self) -> Result<(Config, Vec<SiteProblem>), Error> {
+        let (containers, mut config, mut problems) = (
+            self.shared.containers.borrow(),
+            Config::default(),
+            Vec::new(),
+        );
+        let state = Certificates(self.shared.engine).state(&containers)?;
+        for site in services::sites(&containers) {
+            let reason = match http::rules(&site.labels) {
+                Ok(rules) => {
+                    let keys = SiteKeys::of(&rules, &state.issuer, |name| {
+                        state.certificates.get(name)?.pair.clone()
+                    });
+                    let service = Service {
+                        name: &site.service,
+                        rules,
+                        keys,
+                        ports: site.ports.iter().copied().collect(),
+                        tasks: services::tasks(&containers, site, &self.leaving),
+                    };
+                    config.add(service, |name| {
+                        std::fs::read_to_string(site.secrets.get(name)?).ok()
+                    })
+                }
+                Err(error) => Some(error.to_string()),
+            };
+            problems.extend(reason.map(|it| problem(&site.service, &it)));
+        }
+        for it in summaries(&state, &containers)
+            .iter()
+            .filter(|it| !it.problem.is_empty())
+        {
+            problems.extend(it.services.iter().map(|name| SiteProblem {
+                of_certificate: true,
+                ..problem(name, &it.problem)
+            }));
+        }
+        Ok((config, problems))
+    }
+
+    async fn reconcile(&mut self) -> Result<Vec<SiteProblem>, Error> {
+        let (config, mut problems) = self.plan()?;
+        let (unserved, mut open) = (self.apply(&config).await?, BTreeSet::new());
+        for listener in &config.listeners {
+            let own = unserved
+                .iter()
+                .filter(|it| it.port.is_none_or(|port| port == listener.port));
+            // The firewall must not be opened for another program that has the port.
+            open.extend(
+                own.clone()
+                    .all(|it| it.port.is_none() || it.service.is_some())
+                    .then_some(listener.port),
+            );
+            for it in own {
+                let routes = listener.routes.iter().filter(|route| {
+                    it.service
+                        .as_ref()
+                        .is_none_or(|name| *name == route.service)
+                });
+                problems.extend(routes.map(|route| problem(&route.service, &it.text)));
+            }
+        }
+        self.shared.engine.open_site_ports(&open)?;
+        Ok(problems)
+    }
+
+    /// With each change, a proxy that was upgraded is replaced.
+    async fn apply(&mut self, config: &Config) -> Result<Vec<ingress::Problem>, Error> {
+        if let Some((client, known)) = &mut self.served
+            && known == config
+            && let Ok(stats) = client.stats().await
+        {
+            return Ok(stats.problems);
+        }
+        self.served = None;
+        let program = sys::program::find("mini-ingress").unwrap_or_else(|| "mini-ingress".into());
+        let mut client = Client::ensure(
+            &self.shared.engine.launcher(),
+            &program,
+            &self.proxy_socket(),
+        )
+        .await?;
+        let problems = client.apply(config).await?.problems;
+        self.served = Some((client, config.clone()));
+        Ok(problems)
+    }
+
+    async fn close(&self) -> Result<(), Error> {
+        if let Ok(mut client) = Client::connect(&self.proxy_socket()).await {
+            client.apply(&Config::default()).await?;
+            client.stop().await?;
+        }
+        self.shared.engine.open_site_ports(&BTreeSet::new())?;
+        Ok(files::remove(&self.shared.engine.sites_socket())?)
+    }
+}
+
+/// Waits until a container has no requests.
+async fn drain(socket: &Path, id: &str) -> ingress::Result<()> {
+    if id.is_empty() {
+        return Ok(());
+    }
+    let mut client = Client::connect(socket).await?;
+    while client
+        .stats()
+        .await?
+        .services
+        .iter()
+        .flat_map(|it| &it.backends)
+        .any(|it| id.starts_with(&it.id) && it.in_flight > 0)
+    {
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
+}
+
+async fn reply(caller: Option<UnixStream>, problems: Vec<SiteProblem>) {
+    if let (Some(mut stream), Ok(text)) = (caller, serde_json::to_vec(&problems)) {
+        // The caller may be gone.
+        let _ = stream.write_all(&text).await;
+    }
+}
+
+fn problem(service: &str, text: &str) -> SiteProblem {
+    SiteProblem {
+        service: service.to_owned(),
+        text: text.to_owned(),
+        of_certificate: false,
+    }
+}

@@ -1,0 +1,21 @@
+#![forbid(unsafe_code)]
+
+//! The HTTP sites of one host, without a cluster.
+//!
+//! The engine starts a *controller* with the first container that has a site, also at boot. That
+//! computes the configuration of `mini-ingress` from the containers' records, keeps that process
+//! running, and renews certificates. Both end when no such container is left.
+
+mod controller;
+mod error;
+mod services;
+mod store;
+
+pub use controller::serve;
+pub use error::Error;
+pub use services::check;
+pub use store::Certificates;
+
+fn now_ms() -> i64 {
+    jiff::Timestamp::now().as_millisecond()
+}

@@ -1,0 +1,115 @@
+//! From containers to services.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engine::docker::REPLACES_LABEL;
+use engine::{COMPOSE_PROJECT_LABEL, Container, Engine, HealthStatus, HttpSite};
+use ingress::Task;
+use jiff::Timestamp;
+use model::http::{self, Site};
+
+use crate::error::Error;
+
+/// One run of a container: its ID and its start.
+pub(crate) type Run = (String, Option<Timestamp>);
+
+pub(crate) fn run_of(container: &Container) -> Run {
+    (container.id().to_owned(), container.state.started_at)
+}
+
+/// The containers that have a site.
+pub(crate) fn containers(engine: &Engine) -> engine::Result<Vec<Container>> {
+    let mut all = engine.containers(true)?;
+    all.retain(|it| it.record.spec.http.is_some());
+    Ok(all)
+}
+
+/// Each service, as its newest container has it that has served. A stopped one keeps its routes,
+/// so that its requests wait, and don't reach another service.
+pub(crate) fn sites(containers: &[Container]) -> impl Iterator<Item = &HttpSite> {
+    let mut ranked = Vec::from_iter(containers);
+    ranked.sort_by_key(|it| {
+        (
+            it.record.spec.replaces.is_none(),
+            it.state.started_at.is_some(),
+            it.record.created,
+        )
+    });
+    let sites = ranked.into_iter().flat_map(|it| &it.record.spec.http);
+    BTreeMap::from_iter(sites.map(|it| (&it.service, it))).into_values()
+}
+
+/// The containers of a service that may get requests. One that is `leaving` is not ready.
+pub(crate) fn tasks(
+    containers: &[Container],
+    site: &HttpSite,
+    leaving: &BTreeSet<Run>,
+) -> Vec<Task> {
+    let serving = containers.iter().filter(|it| {
+        it.is_alive()
+            && it.record.spec.replaces.is_none()
+            && it
+                .record
+                .spec
+                .http
+                .as_ref()
+                .is_some_and(|it| it.service == site.service)
+    });
+    let replaced = BTreeSet::from_iter(
+        serving
+            .clone()
+            .filter_map(|it| it.record.spec.container.labels.get(REPLACES_LABEL)),
+    );
+    let task = |it: &Container| {
+        Some(Task {
+            id: it.short_id().to_owned(),
+            address: it.endpoints.iter().min_by_key(|on| on.internal)?.ip.into(),
+            ready: !replaced.contains(&it.record.id)
+                && !leaving.contains(&run_of(it))
+                && it
+                    .state
+                    .health
+                    .as_ref()
+                    .is_none_or(|it| it.status == HealthStatus::Healthy),
+        })
+    };
+    serving.filter_map(task).collect()
+}
+
+/// Refuses a site of a project that can't be served beside those of other projects, or whose
+/// secrets, which `read` returns, are unusable.
+///
+/// # Errors
+/// Why, without the name of the service.
+pub fn check<'a>(
+    engine: &Engine,
+    project: &str,
+    site: &Site,
+    read: impl Fn(&str) -> Option<&'a [u8]>,
+) -> Result<(), Error> {
+    if sys::user_namespace::ordinary_user().is_some() {
+        return Err(Error::Refused(
+            "the HTTP ingress needs root; use sudo, or plain `ports`".to_owned(),
+        ));
+    }
+    acme::check_secrets(&site.rules, read, crate::now_ms())?;
+    let mut others = containers(engine)?;
+    others.retain(|it| {
+        it.record
+            .labels
+            .get(COMPOSE_PROJECT_LABEL)
+            .is_none_or(|it| it != project)
+    });
+    for other in sites(&others) {
+        let ports = other.ports.iter().map(|it| it.0).collect();
+        if let Ok(rules) = http::rules(&other.labels)
+            && let Some(why) = site.conflict(&Site { rules, ports })
+        {
+            return Err(Error::Refused(format!(
+                "service `{}` {why}; change one of the two",
+                other.service
+            )));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,130 @@
+//! The certificates of this host, in one file that only root can read.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::{fs, io};
+
+use engine::{Container, Engine};
+use model::site::Issuer;
+use model::{AcmeSettings, CertificateSummary, SiteCertificate, http};
+use prost::Message;
+use sys::files::{self, Durable};
+use sys::lock::Lock;
+
+use crate::error::Error;
+use crate::{now_ms, services};
+
+#[derive(Message)]
+pub(crate) struct Content {
+    #[prost(message, required, tag = "1")]
+    pub(crate) issuer: Issuer,
+    #[prost(btree_map = "string, message", tag = "2")]
+    pub(crate) certificates: BTreeMap<String, SiteCertificate>,
+}
+
+/// The certificates of this host. Several processes may use them at once.
+#[derive(Clone, Copy, Debug)]
+pub struct Certificates<'a>(pub &'a Engine);
+
+impl Certificates<'_> {
+    /// Applies the settings that are given, and makes the renewal of some names due.
+    ///
+    /// # Errors
+    /// One of them is invalid, or the disk fails. Nothing has changed then.
+    pub fn change(self, settings: Option<AcmeSettings>, renew: &[String]) -> Result<(), Error> {
+        if settings.is_none() && renew.is_empty() {
+            return Ok(());
+        }
+        let containers = services::containers(self.0)?;
+        let (_lock, mut content) = self.lock()?;
+        for name in renew {
+            content
+                .certificates
+                .insert(name.clone(), self.state(&containers)?.renewed(name)?);
+        }
+        acme::settings::update(&mut content.issuer, settings.unwrap_or_default())?;
+        Ok(self.write(&content)?)
+    }
+
+    /// The certificates that are served, the settings without keys, and the internal root in PEM
+    /// format.
+    pub fn show(self) -> Result<(Vec<CertificateSummary>, AcmeSettings, String), Error> {
+        let containers = services::containers(self.0)?;
+        let state = self.state(&containers)?;
+        // The ingress has them after this.
+        self.0.site_problems()?;
+        Ok((
+            summaries(&state, &containers),
+            acme::settings::shown(&state.issuer.settings),
+            state.issuer.root.unwrap_or_default().certificate_pem,
+        ))
+    }
+
+    pub(crate) fn state(self, containers: &[Container]) -> io::Result<acme::State> {
+        let Content {
+            issuer,
+            certificates,
+        } = self.read()?;
+        let certificates = certificates
+            .into_iter()
+            .map(|(name, it)| (name, it.into()))
+            .collect();
+        let mut state = acme::State {
+            issuer,
+            certificates,
+            ..acme::State::default()
+        };
+        for site in services::sites(containers) {
+            state.want(
+                &site.service,
+                &http::rules(&site.labels).unwrap_or_default(),
+            );
+        }
+        Ok(state)
+    }
+
+    pub(crate) fn edit(self, edit: impl FnOnce(&mut Content)) -> io::Result<()> {
+        let (_lock, mut content) = self.lock()?;
+        edit(&mut content);
+        self.write(&content)
+    }
+
+    fn path(self) -> PathBuf {
+        self.0.config().data_root.join("sites/certificates")
+    }
+
+    fn lock(self) -> io::Result<(Lock, Content)> {
+        let directory = self.path().with_file_name("");
+        files::create_private_directory(&directory)?;
+        Ok((Lock::wait(fs::File::open(directory)?)?, self.read()?))
+    }
+
+    fn read(self) -> io::Result<Content> {
+        let damaged = |_| io::Error::other("it is damaged; remove it, and all are ordered again");
+        let content = files::if_there(fs::read(self.path()))
+            .and_then(|bytes| Content::decode(&*bytes.unwrap_or_default()).map_err(damaged));
+        content.map_err(sys::error::at(&self.path()))
+    }
+
+    fn write(self, content: &Content) -> io::Result<()> {
+        files::replace(&self.path(), &content.encode_to_vec(), Durable::Yes)
+    }
+}
+
+pub(crate) fn summaries(state: &acme::State, containers: &[Container]) -> Vec<CertificateSummary> {
+    let of_secrets = services::sites(containers).filter_map(|site| {
+        let file = site
+            .secrets
+            .get(&http::rules(&site.labels).ok()?.tls?.certificate)?;
+        Some(acme::of_secret(
+            &site.service,
+            &fs::read(file).unwrap_or_default(),
+            now_ms(),
+        ))
+    });
+    state
+        .summaries(now_ms())
+        .into_iter()
+        .chain(of_secrets)
+        .collect()
+}

@@ -1,0 +1,41 @@
+//! Services that the HTTP ingress of this host serves.
+
+use std::path::Path;
+
+use compose::{Project, Service};
+use engine::HttpSite;
+use model::http::{PREFIX, Site};
+
+use crate::error::{Error, Result};
+
+/// What the containers of a service record for the ingress. Their secrets are in `directory`, under
+/// names that follow their content.
+pub(crate) fn of(service: &Service, directory: &Path) -> Option<HttpSite> {
+    let (spec, rules) = (&service.spec, Site::served(&service.spec)?.rules);
+    let ports = spec
+        .endpoint
+        .ports
+        .iter()
+        .filter_map(|it| it.published.try_into().ok().zip(it.target.try_into().ok()));
+    let mut labels = spec.labels.clone();
+    labels.retain(|name, _| name.starts_with(PREFIX));
+    let secrets = rules.secrets().map(|name| {
+        (
+            name.clone(),
+            directory.join(format!("site-{}", name.replace('/', "-"))),
+        )
+    });
+    Some(HttpSite {
+        service: spec.name.clone(),
+        ports: ports.collect(),
+        labels,
+        secrets: secrets.collect(),
+    })
+}
+
+pub(crate) fn secret<'a>(project: &'a Project, name: &str) -> Result<&'a [u8]> {
+    let found = project.secrets.iter().find(|it| it.name == name);
+    found
+        .map(|it| &*it.data)
+        .ok_or_else(|| Error::Invalid(format!("secret {name} has no content")))
+}
