@@ -7,6 +7,7 @@
 mod archive_file;
 mod arguments;
 mod build_cache;
+mod certificate;
 mod cluster;
 mod cluster_images;
 mod command;

@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 use clap::{ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::build_cache::{self, BuilderCommand};
+use crate::certificate::{self, CertificateCommand};
 use crate::cluster::{self, ClusterCommand};
 use crate::completion;
 use crate::compose;
@@ -94,6 +95,7 @@ Cluster:
   task        Manage tasks
   secret      Manage secrets
   config      Manage configs
+  certificate Manage the HTTPS certificates of sites
   context     Manage contexts, which are names for daemons on other hosts
   lab         Manage a cluster of several hosts on this machine, for tests
 
@@ -231,6 +233,7 @@ pub(crate) enum Command {
     Service(Noun<ServiceCommand>),
     Task(Noun<TaskCommand>),
     Secret(Noun<SecretCommand>),
+    Certificate(Noun<CertificateCommand>),
     Config(Noun<ConfigCommand>),
     Events(events::Args),
     Ui(ui::Args),
@@ -314,6 +317,7 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Stack(Noun { verb }) => return stack::perform(verb, context),
         Command::Service(Noun { verb }) => return service::perform(verb, context),
         Command::Task(Noun { verb }) => return task::perform(verb, context),
+        Command::Certificate(Noun { verb }) => return certificate::perform(verb, context),
         Command::Secret(Noun { verb }) => return secret::perform(verb, context),
         Command::Config(Noun { verb }) => return config::perform(verb, context),
         Command::Events(args) => return events::events(&args, context),

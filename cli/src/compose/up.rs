@@ -19,6 +19,7 @@ use super::images::ImageArgs;
 use super::printer::Style;
 use super::source::{ProjectArgs, Timeout, report, report_all};
 use super::watch::Watcher;
+use crate::certificate::scope as certificates;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print_stderr};
 
@@ -161,7 +162,15 @@ pub(crate) fn up(mut args: Args, source: &ProjectArgs, context: &Context) -> Out
     }
     args.create.images.ensure(&engine, &project, &services)?;
     if args.detach || args.wait || args.no_start {
-        return detached(&engine, &project, &services, &args.options(&services));
+        let options = args.options(&services);
+        return match detached(&engine, &project, &services, &options)? {
+            0 if !args.no_start => certificates::Scope::Host(&engine).wait_for(
+                &certificates::names(services.iter().map(|it| &it.spec)),
+                false,
+                options.wait_timeout,
+            ),
+            code => Ok(code),
+        };
     }
     in_foreground(&args, &engine, &project, &services)
 }

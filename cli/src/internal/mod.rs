@@ -9,6 +9,7 @@ mod heal;
 mod health;
 mod manual;
 mod resolver;
+mod sites;
 mod tidy_networks;
 mod uplink;
 
@@ -25,6 +26,7 @@ pub(crate) enum InternalCommand {
     Backup(backup::Args),
     GuardPause(guard_pause::Args),
     Resolver(resolver::Args),
+    Sites(sites::Args),
     Firewall(firewall::Args),
     Health(health::Args),
     TidyNetworks(tidy_networks::Args),
@@ -41,6 +43,7 @@ pub(crate) fn perform(command: InternalCommand, context: &Context) -> Outcome {
         InternalCommand::GuardPause(args) => guard_pause::guard(&args, context),
         InternalCommand::Heal(args) => heal::heal(args, context),
         InternalCommand::Resolver(args) => resolver::resolver(args, context),
+        InternalCommand::Sites(_) => sites::serve(context),
         InternalCommand::Firewall(args) => firewall::mend(args, context),
         InternalCommand::Health(args) => health::record(&args, context),
         InternalCommand::TidyNetworks(args) => tidy_networks::tidy(args, context),

@@ -8,6 +8,7 @@ mod logs;
 mod ls;
 mod plan;
 mod ps;
+mod requests;
 mod rollback;
 mod services;
 mod source;

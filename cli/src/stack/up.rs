@@ -1,13 +1,16 @@
 //! `minictl stack up`.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use api::v1::DeployStackReply;
 use api::v1::planned_change::What;
+use model::http::Site;
 
 use super::plan::{exit_code, text};
+use super::requests;
 use super::source::{DeployArgs, deploy};
+use crate::certificate::scope::{self, Scope};
 use crate::context::Context;
 use crate::failure::{Outcome, print};
 use crate::output::age::parse_age;
@@ -23,7 +26,7 @@ Examples:
   minictl stack deploy -d -c - blog < compose.yaml
   minictl stack up --wait-timeout 2m --with-registry-auth blog
 
-Ctrl-C stops waiting, not the deployment. Exit codes: 0 all services have converged, 1 a service failed, 2 timed out, 3 a service \
+Ctrl-C stops waiting, not the deployment. Exit codes: 0 all services have converged, 1 a service failed or got no certificate, 2 timed out, 3 a service \
 was rolled back.")]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -61,12 +64,36 @@ pub(crate) fn up(args: &Args, context: &Context) -> Outcome {
     let client = Client::of(context)?;
     let spec = args.deploy.spec(&client, args.dry_run, context)?;
     let name = spec.name.clone();
+    let is_watched = !args.dry_run
+        && !args.wait.detach
+        && spec.services.iter().any(|it| Site::served(it).is_some());
+    let (hosts, began) = (scope::names(&spec.services), Instant::now());
+    let before = is_watched
+        .then(|| requests::count(&client, &name))
+        .flatten();
     let reply = deploy(&client, spec, args.dry_run)?;
     if args.dry_run {
         print(&text(&reply.changes))?;
         return Ok(exit_code(&reply.changes));
     }
-    follow(&client, &name, &reply, args.wait)
+    let mut code = follow(&client, &name, &reply, args.wait)?;
+    if is_watched && code == 0 {
+        code = Scope::Cluster(&client).wait_for(
+            &hosts,
+            false,
+            args.wait
+                .wait_timeout
+                .map(|it| it.saturating_sub(began.elapsed())),
+        )?;
+    }
+    let is_interrupted = code > 128;
+    if let Some(before) = before.filter(|_| !reply.changes.is_empty() && !is_interrupted)
+        && let Some(after) = requests::count(&client, &name)
+        && let Some(sentence) = requests::between(&before, &after)
+    {
+        print(&format!("{sentence}\n"))?;
+    }
+    Ok(code)
 }
 
 /// Prints the result of a deployment and waits until it has converged.

@@ -66,12 +66,26 @@ fn facts(engine: &Engine, found: Vec<Container>, all: &[Container]) -> Vec<conta
     let facts = |container: Container| container::Facts {
         host_problems: match container.endpoints.is_empty() {
             true => of_disk.clone(),
-            false => [&of_disk[..], &of_network].concat(),
+            false => [&of_disk[..], &of_network, &of_site(engine, &container)].concat(),
         },
         is_job: labels::is_awaited_job(&container, all),
         ..of_container(engine, container)
     };
     found.into_iter().map(facts).collect()
+}
+
+fn of_site(engine: &Engine, container: &Container) -> Vec<String> {
+    let Some(site) = &container.record.spec.http else {
+        return Vec::new();
+    };
+    match engine.sync_sites("") {
+        Ok(all) => all
+            .into_iter()
+            .filter(|it| it.service == site.service)
+            .map(|it| it.text)
+            .collect(),
+        Err(error) => vec![sys::error::chain(&error)],
+    }
 }
 
 fn of_container(engine: &Engine, container: Container) -> container::Facts {

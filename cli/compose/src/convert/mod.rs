@@ -10,6 +10,7 @@ mod files;
 mod health;
 mod hooks;
 mod host;
+mod https;
 mod links;
 mod mounts;
 mod names;
@@ -24,6 +25,7 @@ mod unsupported;
 
 use std::collections::BTreeMap;
 
+use model::http::Site;
 use model::{EndpointSpec, PublishMode, STACK_LABEL, StackSpec};
 
 use crate::error::{Fault, Result};
@@ -131,6 +133,20 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
         let service = service::service(key, &view, &mut tables)?;
         let short = &key.text;
         claim_ports(short, &service.spec.endpoint, &view, &mut published)?;
+        if let Some(site) = Site::served(&service.spec) {
+            if let Some(why) = site.missing_port() {
+                return Err(view.fault(why));
+            }
+            let conflict = |other: &service::Service| {
+                Some((
+                    other.short.clone(),
+                    site.conflict(&Site::served(&other.spec)?)?,
+                ))
+            };
+            if let Some((other, why)) = made.iter().find_map(conflict) {
+                view.warn(format!("service `{other}` {why}"));
+            }
+        }
         made.push(service);
     }
     links::connect(&mut made)?;

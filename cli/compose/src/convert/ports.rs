@@ -33,7 +33,24 @@ pub(super) fn ports(fields: &Fields<'_>, of_node: bool) -> Result<Vec<PortSpec>>
     Ok(ports)
 }
 
-/// The ports of a service on one host, where all modes mean the same.
+/// The ports of a service that the ingress of one host serves.
+pub(super) fn by_http(fields: &Fields<'_>) -> Result<Vec<PortSpec>> {
+    let mut ports = Vec::new();
+    for item in fields.or_default("ports", View::items)? {
+        let mode = ["x-mode", "mode"]
+            .into_iter()
+            .find_map(|key| item.node.as_map()?.given(key)?.as_text());
+        if mode == Some("http") {
+            ports.extend(long(&item)?);
+        }
+        if ports.iter().any(|it| it.published == 0) {
+            return Err(item.fault("on one host, mode http needs `published`"));
+        }
+    }
+    Ok(ports)
+}
+
+/// Its other ports on one host, where their modes mean the same.
 pub(super) fn of_host(fields: &Fields<'_>) -> Result<Vec<spec::port::PortSpec>> {
     let mut ports = Vec::new();
     for item in fields.or_default("ports", View::items)? {
@@ -47,7 +64,7 @@ pub(super) fn of_host(fields: &Fields<'_>) -> Result<Vec<spec::port::PortSpec>> 
             address: _,
         } = Entry::read(&item)?;
         if mode == Some(PublishMode::Http) {
-            item.warn("only a cluster routes HTTP requests: the port is published as it is");
+            continue;
         }
         let requested = PublishedPorts {
             name,

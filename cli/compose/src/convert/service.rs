@@ -1,8 +1,6 @@
 //! One service.
 
-use std::collections::BTreeMap;
-
-use model::{Placement, Platform, ServiceSpec, StackSpec, TaskSpec};
+use model::{Placement, Platform, PublishMode, ServiceSpec, StackSpec, TaskSpec};
 
 use super::depends::{self, ServiceDependency};
 use super::links::{self, ServiceNames};
@@ -60,10 +58,19 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     let resources = resources::resources(&fields, &deploy)?;
     let placement = placement(&fields, &deploy)?;
     let (networks, addresses) = networks::attachments(&fields, &key.text, tables)?;
-    let ports = match view.on_host() {
-        true => Vec::new(),
+    let mut ports = match view.on_host() {
+        true => ports::by_http(&fields)?,
         false => ports::ports(&fields, networks::is_of_node(&networks))?,
     };
+    let mut labels = super::https::labels(&fields, &deploy, &mut ports, tables)?;
+    if let Some(mode) = fields.get("network_mode")
+        && mode.text()? != "bridge"
+        && ports.iter().any(|it| it.mode() == PublishMode::Http)
+    {
+        return Err(
+            mode.fault("the HTTP ingress only reaches services with a network of their own")
+        );
+    }
     let endpoint = deploy::endpoint(&deploy, ports, addresses, &fields)?;
     let mut container = container::container(&fields, tables)?;
     fields.maybe("x-snapshot", |view| {
@@ -76,11 +83,6 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     let canary = extensions::canary(&fields, &deploy, &mode)?;
     let update = deploy::update(&deploy)?;
     let rollback = deploy::rollback(&deploy)?;
-    let mut labels = deploy.or_default("labels", View::pairs)?;
-    if let Some(view) = deploy.get("labels") {
-        model::http::rules(&labels).map_err(|why| view.fault(why))?;
-        name_secrets(&view, &mut labels, tables)?;
-    }
     let is_rule = |name: &String| name.starts_with(model::http::PREFIX);
     if let (Some(view), true) = (fields.get("labels"), container.labels.keys().any(is_rule)) {
         view.warn("HTTP rules are read from `deploy.labels` and have no effect here");
@@ -147,23 +149,6 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
         names,
         has_restart_condition,
     })
-}
-
-/// Labels that name secrets name them as the file does; the cluster knows them by their whole
-/// names.
-fn name_secrets(
-    view: &View<'_>,
-    labels: &mut BTreeMap<String, String>,
-    tables: &mut Tables<'_>,
-) -> Result<()> {
-    for (key, value) in view.entries()? {
-        if model::http::SECRETS.contains(&key.text.as_str())
-            && let Some(name) = tables.secrets.translate(&value, value.text()?)?
-        {
-            labels.insert(key.text.clone(), name);
-        }
-    }
-    Ok(())
 }
 
 fn image(

@@ -116,6 +116,7 @@ fn spec(options: Options) -> Result<RunSpec, Failure> {
         build_step: false,
         secret_env: None,
         port_group: None,
+        http: None,
         replaces: None,
         network_aliases: network.aliases,
         ip: network.ip.map(|text| address(&text)).transpose()?,

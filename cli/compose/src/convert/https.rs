@@ -1,0 +1,99 @@
+//! `x-https`, the short form of a site's ports and labels.
+
+use std::collections::BTreeMap;
+
+use model::http::{
+    self, FIRST_LABELS, LATER_LABELS, PLAIN_PORT, PREFIX, RulesError, SECRETS, TLS_PORT,
+};
+use model::{PortSpec, PublishMode};
+
+use super::tables::Tables;
+use crate::error::Result;
+use crate::view::{Fields, View};
+
+/// The labels of a service, with those that `x-https` stands for. Adds its ports to `ports`.
+pub(super) fn labels(
+    fields: &Fields<'_>,
+    deploy: &Fields<'_>,
+    ports: &mut Vec<PortSpec>,
+    tables: &mut Tables<'_>,
+) -> Result<BTreeMap<String, String>> {
+    let mut labels = deploy.or_default("labels", View::pairs)?;
+    let entries = deploy.or_default("labels", View::entries)?.into_iter();
+    let mut places = BTreeMap::from_iter(entries.map(|(key, view)| (key.text.clone(), view)));
+    deploy.refuse(&[("x-https", "belongs beside `image`, not in `deploy`")])?;
+    let site = fields.get("x-https");
+    if let Some(site) = &site {
+        for (key, view) in read(site, ports)? {
+            let label = format!("{PREFIX}{key}");
+            let value = if view.node.as_list().is_some() {
+                view.strings()?.join(",")
+            } else {
+                view.string()?
+            };
+            if labels.insert(label.clone(), value).is_some() {
+                return Err(view.fault(format!("is also set by the label {label}")));
+            }
+            places.insert(label, view);
+        }
+        if !labels.keys().any(|it| it.starts_with("mini.http.tls")) {
+            labels.insert(format!("{PREFIX}tls"), "auto".to_owned());
+        }
+    }
+    if let (Err(error), Some(whole)) = (http::rules(&labels), site.clone().or(deploy.get("labels")))
+    {
+        return Err(match error {
+            RulesError::Invalid(key, why) if site.is_some() => places
+                .get(&format!("{PREFIX}{key}"))
+                .unwrap_or(&whole)
+                .fault(why),
+            other => whole.fault(other),
+        });
+    }
+    // The file has short names for secrets. A cluster may also have one that the file doesn't list.
+    for (label, view) in SECRETS.iter().filter_map(|it| places.get_key_value(*it)) {
+        match tables.secrets.translate(view, view.text()?)? {
+            Some(name) => drop(labels.insert(label.clone(), name)),
+            None if site.is_some() => return Err(view.fault("must be one of the file's `secrets`")),
+            None => {}
+        }
+    }
+    Ok(labels)
+}
+
+/// Returns the value for each label, without its prefix.
+fn read<'a>(site: &View<'a>, ports: &mut Vec<PortSpec>) -> Result<Vec<(String, View<'a>)>> {
+    let fields = site.fields()?;
+    let mut values = Vec::new();
+    for key in FIRST_LABELS.into_iter().chain(LATER_LABELS) {
+        let name = key.trim_start_matches("tls.");
+        match fields.get(name) {
+            Some(view) => values.push((key.to_owned(), view)),
+            // A variable that is not set must not switch a protection off.
+            None if site.map()?.get(name).is_some() => {
+                return Err(site.fault(format!("`{name}` has no value")));
+            }
+            None => {}
+        }
+    }
+    values.extend(
+        fields
+            .or_default("headers", View::entries)?
+            .into_iter()
+            .map(|(name, view)| (format!("headers.{}", name.text), view)),
+    );
+    let target = fields
+        .maybe("port", View::number::<std::num::NonZeroU16>)?
+        .filter(|_| fields.get("host").is_some());
+    fields.finish()?;
+    let target = target.ok_or_else(|| {
+        site.fault("must have `host`, and `port`, on which the container listens")
+    })?;
+    ports.extend([PLAIN_PORT, TLS_PORT].map(|published| PortSpec {
+        target: target.get().into(),
+        published: published.into(),
+        mode: PublishMode::Http.into(),
+        ..PortSpec::default()
+    }));
+    Ok(values)
+}

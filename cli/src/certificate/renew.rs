@@ -1,0 +1,31 @@
+//! `minictl certificate renew`.
+
+use api::v1::CertificatesRequest;
+
+use super::scope::ScopeArgs;
+use crate::context::Context;
+use crate::failure::Outcome;
+
+/// Order new certificates now, and wait for them
+///
+/// Certificates are renewed automatically. Use this after you have corrected a DNS record, or if a
+/// key has leaked. Let's Encrypt issues five certificates for the same name in a week.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl certificate renew example.org")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    scope: ScopeArgs,
+    /// Host names
+    #[arg(required = true, value_name = "NAME")]
+    names: Vec<String>,
+}
+
+pub(crate) fn renew(args: &Args, context: &Context) -> Outcome {
+    args.scope.with(context, |scope| {
+        scope.ask(CertificatesRequest {
+            settings: None,
+            renew: args.names.clone(),
+        })?;
+        scope.wait_for(&args.names, true, None)
+    })
+}

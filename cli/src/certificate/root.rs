@@ -1,0 +1,27 @@
+//! `minictl certificate root`.
+
+use super::scope::ScopeArgs;
+use crate::context::Context;
+use crate::failure::{Failure, Outcome, print};
+
+/// Print the root certificate that clients need for names such as app.localhost
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl certificate root > root.pem")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    scope: ScopeArgs,
+}
+
+pub(crate) fn root(args: &Args, context: &Context) -> Outcome {
+    let root = args
+        .scope
+        .with(context, |scope| scope.ask(Default::default()))?
+        .root_pem;
+    if root.is_empty() {
+        return Err(Failure::new(
+            "there is no root yet; it is created with the first site that needs it",
+        ));
+    }
+    print(&root)?;
+    Ok(0)
+}

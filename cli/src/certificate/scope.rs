@@ -1,0 +1,139 @@
+//! Whose certificates a command is about, and waiting for them.
+
+use std::time::{Duration, Instant};
+
+use api::v1::{CertificatesReply, CertificatesRequest};
+use engine::Engine;
+use jiff::Timestamp;
+use model::http::Site;
+use model::{CertificateSummary, ServiceSpec};
+
+use crate::context::Context;
+use crate::failure::{Failure, Outcome, print_error, print_stderr, warn};
+use crate::remote::{self, Client};
+
+const TIMEOUT: Duration = Duration::from_secs(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+#[derive(Debug, clap::Args)]
+pub(super) struct ScopeArgs {
+    /// Act on the sites of `minictl up` on this host, even if it is a manager
+    #[arg(long)]
+    local: bool,
+}
+
+impl ScopeArgs {
+    pub(super) fn with<T>(
+        &self,
+        context: &Context,
+        work: impl FnOnce(Scope<'_>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        match if self.local {
+            None
+        } else {
+            remote::manager(context)?
+        } {
+            Some(client) => work(Scope::Cluster(&client)),
+            None => work(Scope::Host(&context.engine()?)),
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Scope<'a> {
+    Cluster(&'a Client),
+    Host(&'a Engine),
+}
+
+/// The names for which services get automatic certificates.
+pub(crate) fn names<'a>(services: impl IntoIterator<Item = &'a ServiceSpec>) -> Vec<String> {
+    services
+        .into_iter()
+        .filter_map(Site::served)
+        .flat_map(|it| it.rules.automatic.into_keys())
+        .collect()
+}
+
+impl Scope<'_> {
+    pub(super) fn ask(self, request: CertificatesRequest) -> Result<CertificatesReply, Failure> {
+        match self {
+            Scope::Cluster(client) => client.call(request, |channel, request| async move {
+                api::control(channel).certificates(request).await
+            }),
+            Scope::Host(engine) => {
+                let own = sites::Certificates(engine);
+                let shown = own
+                    .change(request.settings, &request.renew)
+                    .and_then(|()| own.show());
+                let (certificates, settings, root_pem) =
+                    shown.map_err(|error| Failure::of(&error))?;
+                Ok(CertificatesReply {
+                    certificates,
+                    settings: Some(settings),
+                    root_pem,
+                })
+            }
+        }
+    }
+
+    /// Waits for the certificates of some names, and reports on each. Returns 1 if one is not
+    /// valid, or `must_be_new` and could not be renewed.
+    pub(crate) fn wait_for(
+        self,
+        names: &[String],
+        must_be_new: bool,
+        limit: Option<Duration>,
+    ) -> Outcome {
+        let is_valid =
+            |it: &CertificateSummary| !must_be_new && it.end_ms > Timestamp::now().as_millisecond();
+        let (began, mut found, mut is_announced) = (Instant::now(), Vec::new(), false);
+        while !names.is_empty() {
+            found = self.ask(CertificatesRequest::default())?.certificates;
+            found.retain(|it| {
+                it.source != "secret" && it.names.iter().any(|name| names.contains(name))
+            });
+            if found.iter().all(|it| !it.is_pending || is_valid(it))
+                || began.elapsed() > limit.unwrap_or(TIMEOUT)
+            {
+                break;
+            }
+            if !std::mem::replace(&mut is_announced, true) {
+                print_stderr("Waiting for certificates\n");
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        let mut code = 0;
+        for it in &found {
+            let name = it.names.concat();
+            match (&*it.problem, is_valid(it)) {
+                ("", valid) if valid || !it.is_pending => print_stderr(&format!(
+                    "{name} has a certificate from {} until {}\n",
+                    it.issuer,
+                    time(it.end_ms)
+                )),
+                (problem, true) => warn(problem),
+                (problem, false) => {
+                    code = 1;
+                    print_error(&match problem {
+                        "" => {
+                            format!("{name} is still being ordered; see `minictl certificate ls`")
+                        }
+                        _ => format!(
+                            "{problem}\nThe next attempt is at {}, or now with `minictl certificate renew '{name}'`",
+                            time(it.renew_ms)
+                        ),
+                    });
+                }
+            }
+        }
+        Ok(code)
+    }
+}
+
+/// Milliseconds since 1970 (UTC), or 0 for none.
+pub(super) fn time(ms: i64) -> String {
+    Timestamp::from_millisecond(ms)
+        .ok()
+        .filter(|_| ms > 0)
+        .map_or("-".to_owned(), |it| format!("{it:.0}"))
+}
