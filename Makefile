@@ -22,7 +22,7 @@ endef
 BUILD_PACKAGES := gcc libc6-dev
 TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl iptables \
                   acl attr btrfs-progs e2fsprogs libcap2-bin restic strace xfsprogs
-DEMO_PACKAGES  := mmdebstrap docker-registry iproute2 nftables curl
+DEMO_PACKAGES  := mmdebstrap docker-registry iproute2 nftables curl openssl
 BENCH_PACKAGES := $(TEST_PACKAGES) python3
 
 ROOT := $(filter 0,$(shell id -u))
@@ -31,7 +31,7 @@ SUDO := $(if $(ROOT),,sudo)
 # The profile that `make deb` packages: dist, or debug, which builds much faster.
 PROFILE        ?= dist
 
-.PHONY: help build dist dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos chaos-volumes differential soak soak-dashboard fuzz lint images install uninstall clean build-packages test-packages
+.PHONY: help build dist dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos chaos-volumes chaos-https differential soak soak-dashboard fuzz lint images install uninstall clean build-packages test-packages
 
 help:
 	@echo 'make build      the programs, lightly optimised: $(QUICK_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
@@ -210,6 +210,9 @@ chaos-volumes: dev test-packages images
 	@for seed in $(or $(SEED),0 1 2 3); do \
 	    $(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/volume-chaos $$seed $(or $(FAULTS),50) || exit 1; \
 	done
+
+chaos-https: dev test-packages images
+	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/https-chaos $(or $(SEED),0) $(or $(MINUTES),30)
 
 # Each seed in SCRIPTS gives one script. SHRINK=no prints failing scripts whole, which saves minutes.
 differential: dev

@@ -5,6 +5,7 @@
 
 mod cluster;
 mod host;
+mod ingress;
 mod measure;
 mod network;
 mod report;
@@ -27,6 +28,7 @@ fn main() -> ExitCode {
         &cluster::ROWS.map(|row| row.0),
         &network::ROWS.map(|row| row.0),
         &volumes::ROWS.map(|row| row.0),
+        &["ingress"],
     ]
     .concat();
     if let Some(unknown) = selected.iter().find(|name| !known.contains(&name.as_str())) {
@@ -49,5 +51,6 @@ fn main() -> ExitCode {
     for (name, measure) in volumes::ROWS {
         report.add(name, || row::table(name, measure()));
     }
+    report.add("ingress", || row::table("ingress", ingress::measure()));
     ExitCode::from(u8::from(report.is_short && divisor == 1))
 }

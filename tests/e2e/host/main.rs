@@ -15,6 +15,7 @@ mod faults;
 mod files;
 mod filters;
 mod health;
+mod https;
 mod image_archives;
 mod image_store;
 mod images;

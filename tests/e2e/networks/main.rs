@@ -4,6 +4,7 @@
 mod faults;
 mod hosts;
 mod http;
+mod https;
 mod ipv6;
 mod ports;
 mod reach;

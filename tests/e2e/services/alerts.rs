@@ -138,7 +138,7 @@ fn a_new_registry_password_is_stored() {
 }
 
 #[test]
-fn a_wrong_key_is_refused_and_an_expired_certificate_is_an_alert_that_no_rollback_brings_back() {
+fn a_wrong_key_is_refused_and_an_expiring_certificate_is_an_alert_that_no_rollback_brings_back() {
     let Some(cluster) = manager() else {
         return;
     };
@@ -156,13 +156,18 @@ secrets: {{cert: {{file: {certificate}.pem}}, key: {{file: {key}.key}}}}
     };
     deploy("new", "old").refused(1, &["doesn't belong to the certificate"]);
     cluster.on("node1", "secret ls -q").ok().prints("");
-    deploy("old", "old").ok();
-    assert_alert(&cluster, "s_web", "certificate expired");
+    deploy("old", "old").refused(1, &["the certificate expired"]);
+    let short = "touch index; printf '[ca]\\ndatabase=index\\nserial=serial\\npolicy=any\\n[any]\\nCN=supplied' >config
+        openssl ca -batch -config config -name ca -selfsign -keyfile new.key -in request -md sha256 -create_serial -outdir . -notext -out short.pem \
+            -startdate 20200101000000Z -enddate $(date -ud tomorrow +%Y%m%d%H%M%SZ)";
+    cluster.host().script(short).ok();
+    deploy("short", "new").ok();
+    assert_alert(&cluster, "s_web", "certificate expires");
     deploy("new", "new").ok();
     cluster.on("node1", "stack rollback s").ok();
     metrics(&cluster)
         .has("name=\"s_web\"} 0")
-        .has("mini_certificate_end_seconds{service=\"s_web\"}");
+        .has("mini_certificate_end_seconds{service=\"s_web\",names=\"shop.test\"");
 }
 
 #[test]

@@ -22,7 +22,7 @@ pub(crate) enum Manner {
 }
 
 /// Answers each request with `WHO CALLER PATH`; `/fail` with 500, `/slow` after two seconds,
-/// `/echo` with what was asked.
+/// `/echo` with what was asked. If WHO is `broken`, every status is 500.
 pub(crate) fn serve(port: u16, manner: Manner, who: &str) -> ! {
     // Dual-stack, if available.
     let listener =
@@ -83,7 +83,7 @@ fn talk(mut stream: TcpStream, who: &str) {
             sleep(Duration::from_secs(2));
         }
         let status = match path {
-            "/fail" => "500 Internal Server Error",
+            _ if path == "/fail" || who == "broken" => "500 Internal Server Error",
             _ => "200 OK",
         };
         let last =

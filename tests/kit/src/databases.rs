@@ -17,9 +17,11 @@ pub const IMAGE: &str = "127.0.0.1:5000/databases:latest";
 /// How long anything may take that waits for a lease to expire.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(150);
 
-/// Runs a script of `tests/setup`, and returns the path that it prints.
-pub fn set_up(name: &str) -> String {
-    let command = Command::new(images::repository().join("tests/setup").join(name));
+/// Runs a script of `tests/setup` with any arguments, and returns the path that it prints.
+pub fn set_up(words: &str) -> String {
+    let (name, arguments) = words.split_once(' ').unwrap_or((words, ""));
+    let mut command = Command::new(images::repository().join("tests/setup").join(name));
+    command.args(arguments.split_whitespace());
     Running::start(command)
         .wait_for(Duration::from_secs(900))
         .ok()

@@ -19,6 +19,7 @@
 //! and their files.
 
 pub mod accounts;
+pub mod acme;
 pub mod args;
 pub mod bundle;
 pub mod cluster;

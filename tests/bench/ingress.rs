@@ -1,0 +1,230 @@
+//! The ingress beside HAProxy, nginx and Caddy. Each has the first processor, an ECDSA certificate
+//! and an access log. The backend and the client have the second.
+
+use std::io::{Read, Write};
+use std::os::unix::net::UnixStream;
+
+use serde_json::json;
+use tests::databases::set_up;
+use tests::{Host, Running, eventually};
+
+use crate::measure::{Count, percentile};
+use crate::row::{Bar, Row};
+
+const ROUNDS: Count = Count(3);
+const SECONDS: Count = Count(3);
+const IDLE: Count = Count(10_000);
+const NAMES: Count = Count(1000);
+
+/// Proxy N listens on port 808N, and with TLS on 844N. Number 4 is ours again, with many names.
+const PROXIES: [&str; 4] = ["mini", "HAProxy", "nginx", "Caddy"];
+
+const NGINX: &str = "daemon off; master_process off; pid nginx.pid; events { worker_connections 12000; } http { keepalive_requests 100000000;";
+const NGINX_PROXY: &str = "access_log nginx.log combined buffer=32k; upstream app { server 127.0.0.1:9000; keepalive 256; keepalive_requests 100000000; }
+server { listen 8082; listen 8442 ssl; ssl_protocols TLSv1.3; ssl_certificate site.pem; ssl_certificate_key site.pem.key;
+location / { proxy_pass http://app; proxy_http_version 1.1; proxy_set_header Connection ''; proxy_set_header X-Forwarded-For $remote_addr; } } }";
+const HAPROXY: &str = "global\n maxconn 2000\n log stdout format raw local0\nlisten web\n mode http\n log global\n option httplog\n option forwardfor
+ http-reuse always\n bind :8081\n bind :8441 ssl crt site.pem\n server app 127.0.0.1:9000\n";
+const CADDY: &str = "{\nadmin off\nauto_https off\n}\n(app) {\nlog\nreverse_proxy 127.0.0.1:9000\n}\n:8083 {\nimport app\n}\n:8443 {\ntls site.pem site.pem.key\nimport app\n}\n";
+
+/// With a port, a count and a PID: prints the MB of that process while so many connections idle.
+const HOLD: &str = r#"import socket, ssl, sys
+port, count, pid = map(int, sys.argv[1:]); context = ssl._create_unverified_context(); held = []
+def ask(client): client.sendall(b"GET / HTTP/1.1\r\nhost: localhost\r\n\r\n"); assert b" 200 " in client.recv(4096)
+for number in range(count):
+    plain = socket.create_connection(("127.0.0.1", port), source_address=(f"127.0.1.{1 + number % 250}", 0))
+    plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    held.append(context.wrap_socket(plain)); ask(held[-1])
+print(int(open(f"/proc/{pid}/statm").read().split()[1]) * 4096e-6); ask(held[0])"#;
+
+fn start(host: &Host) -> Vec<Running> {
+    host.script("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost -addext subjectAltName=DNS:localhost -out site.pem -keyout site.pem.key").ok();
+    let app = "access_log off; server { listen 9000; return 200 hello; } }";
+    for (name, text) in [
+        ("app.conf", &*format!("{NGINX}{app}")),
+        ("nginx.conf", &format!("{NGINX}{NGINX_PROXY}")),
+        ("haproxy.conf", HAPROXY),
+        ("Caddyfile", CADDY),
+        ("hold.py", HOLD),
+    ] {
+        host.write_file(name, text);
+    }
+    let ours = |number| format!("0 mini-ingress --socket {number}.sock --log {number}.log");
+    let commands = [
+        &*ours(0),
+        "0 haproxy -f haproxy.conf >haproxy.log",
+        "0 nginx -p . -e stderr -c nginx.conf",
+        &format!("0 {} run 2>caddy.log", set_up("acme caddy")),
+        &ours(4),
+        "1 nginx -p . -e stderr -c app.conf",
+    ];
+    let running = commands.map(|it| {
+        host.spawn_script(&format!(
+            "ulimit -n $(ulimit -Hn); HOME=$PWD exec taskset -c {it}"
+        ))
+    });
+    configure(host, 0, 1);
+    configure(host, 4, NAMES.get());
+    eventually("all answer", || {
+        (host
+            .script("curl -kf --fail-early https://localhost:844[0-4]")
+            .code
+            == 0)
+            .then_some(())
+    });
+    running.into()
+}
+
+fn configure(host: &Host, proxy: u16, count: usize) {
+    let [certificate, key] = ["site.pem", "site.pem.key"]
+        .map(|it| std::fs::read_to_string(host.path(it)).expect("a file"));
+    let names = (1..count)
+        .map(|it| format!("site{it}.test"))
+        .chain(["localhost".to_owned()]);
+    let backends = json!([{"id": "app", "address": "127.0.0.1:9000", "ready": true}]);
+    let routes = Vec::from_iter(names.clone().map(|it| json!({"hosts": [it], "path_prefix": "/", "service": it, "backends": backends, "retries": 3, "timeout_ms": 60_000})));
+    let certificates = Vec::from_iter(
+        names.map(|it| json!({"hosts": [it], "certificate_pem": certificate, "key_pem": key})),
+    );
+    let listeners = json!([{"port": 8080 + proxy, "routes": routes}, {"port": 8440 + proxy, "routes": routes, "certificates": certificates}]);
+    let request = json!({"configure": {"version": 1, "listeners": listeners}}).to_string();
+    let mut socket = eventually("it runs", || {
+        UnixStream::connect(host.path(format!("{proxy}.sock"))).ok()
+    });
+    socket
+        .write_all(&[&(request.len() as u32).to_be_bytes(), request.as_bytes()].concat())
+        .and_then(|()| socket.read_exact(&mut [0]))
+        .expect("it is configured");
+}
+
+/// For each of the first `count` proxies, the median of what a client prints. `$N` is the proxy.
+fn medians(host: &Host, count: usize, client: &str) -> Vec<f64> {
+    let mut values = vec![Vec::new(); count];
+    for proxy in (0..count).cycle().take(count * ROUNDS.get()) {
+        values[proxy].push(number(
+            host,
+            &format!("N={proxy}; rm -f times; taskset -c 1 {client}"),
+        ));
+    }
+    values.iter_mut().map(|it| percentile(it, 0.5)).collect()
+}
+
+fn number(host: &Host, script: &str) -> f64 {
+    host.script(script).ok().text().parse().expect(script)
+}
+
+pub(crate) fn measure() -> Vec<Row> {
+    let mut host = Host::start().expect("root");
+    host.allow_leaks();
+    let running = start(&host);
+    let wrk = |count, rest: &str| {
+        medians(
+            &host,
+            count,
+            &format!(
+                "wrk -t1 -c64 -d{SECONDS} {rest} | awk '/Non-2xx/ {{exit 1}} /^Requests.sec/ {{print $2}}'"
+            ),
+        )
+    };
+    let (plain, tls) = (
+        wrk(4, "http://localhost:808$N"),
+        wrk(5, "https://localhost:844$N"),
+    );
+    // Unlike wrk, h2load resumes no sessions.
+    let fresh = medians(
+        &host,
+        3,
+        &format!(
+            "h2load --h1 -c32 -D{SECONDS} -H connection:close https://localhost:844$N | awk '/^finished/ {{print $4}}'"
+        ),
+    );
+    let paced = format!(
+        "h2load --h1 -c64 -D{SECONDS} --rps {} --log-file times http://localhost:808$N >&2",
+        plain[1] / 2.0 / 64.0
+    );
+    let p99 = medians(
+        &host,
+        2,
+        &format!(
+            "{paced}; cut -f3 times | sort -n | awk '{{all[NR] = $1}} END {{print all[int(NR * 0.99)] / 1000}}'"
+        ),
+    );
+    let memory = [0, 2].map(|it| {
+        number(
+            &host,
+            &format!(
+                "ulimit -n $(ulimit -Hn); python3 hold.py 844{it} {IDLE} {}",
+                running[it].pid()
+            ),
+        )
+    });
+
+    let best = |rates: &[f64]| {
+        if rates[1] > rates[2] {
+            (1, rates[1])
+        } else {
+            (2, rates[2])
+        }
+    };
+    let rows = [
+        (
+            "requests, plain",
+            plain[0],
+            best(&plain),
+            "/s",
+            Bar::AtLeast(1.1),
+        ),
+        (
+            "requests, plain",
+            plain[0],
+            (3, plain[3]),
+            "/s",
+            Bar::AtLeast(3.0),
+        ),
+        ("requests, TLS", tls[0], best(&tls), "/s", Bar::AtLeast(1.1)),
+        (
+            "requests, TLS",
+            tls[0],
+            (3, tls[3]),
+            "/s",
+            Bar::AtLeast(3.0),
+        ),
+        (
+            "new TLS connections",
+            fresh[0],
+            best(&fresh),
+            "/s",
+            Bar::AtLeast(1.1),
+        ),
+        (
+            "p99 at half of HAProxy's rate",
+            p99[0],
+            (1, p99[1]),
+            "ms",
+            Bar::AtMost(1.0),
+        ),
+        (
+            &format!("memory with {IDLE} idle TLS connections"),
+            memory[0],
+            (2, memory[1]),
+            "MB",
+            Bar::AtMost(1.0),
+        ),
+        (
+            &format!("requests with {NAMES} names and certificates"),
+            tls[4],
+            (0, tls[0]),
+            "/s",
+            Bar::AtLeast(0.95),
+        ),
+    ];
+    rows.map(|(work, ours, (peer, theirs), unit, bar)| Row {
+        work: work.to_owned(),
+        rounds: if unit == "MB" { 1 } else { ROUNDS.get() }.to_string(),
+        ours,
+        peer: Some((PROXIES[peer], theirs)),
+        unit,
+        bar,
+    })
+    .into()
+}

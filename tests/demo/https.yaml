@@ -1,0 +1,3 @@
+services:
+  blog-server:
+    x-https: {host: blog.test, port: 8080}
