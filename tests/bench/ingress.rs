@@ -13,6 +13,7 @@ use crate::row::{Bar, Row};
 
 const ROUNDS: Count = Count(3);
 const SECONDS: Count = Count(3);
+const HANDSHAKES: Count = Count(2000);
 const IDLE: Count = Count(10_000);
 const NAMES: Count = Count(1000);
 
@@ -135,11 +136,12 @@ pub(crate) fn measure() -> Vec<Row> {
         &host,
         3,
         &format!(
-            "h2load --h1 -c32 -D{SECONDS} -H connection:close https://localhost:844$N | awk '/^finished/ {{print $4}}'"
+            "h2load --h1 -c4 -n{HANDSHAKES} -H connection:close https://localhost:844$N | awk '/^finished/ {{print $4}}'"
         ),
     );
     let paced = format!(
-        "h2load --h1 -c64 -D{SECONDS} --rps {} --log-file times http://localhost:808$N >&2",
+        "h2load --h1 -c64 -n{:.0} --rps {} --log-file times http://localhost:808$N >&2",
+        plain[1] / 2.0 * SECONDS.get() as f64,
         plain[1] / 2.0 / 64.0
     );
     let p99 = medians(

@@ -47,6 +47,8 @@ const DOUBLED: &[&str] = &[
     "strum",
     "strum_macros",
     "syn",
+    "thiserror",
+    "thiserror-impl",
     "unicode-width",
     "universal-hash",
     "zstd",

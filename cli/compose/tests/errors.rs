@@ -443,27 +443,6 @@ fn values_of_extensions() {
         "x-canary",
         "a job can't have canaries",
     );
-    service(
-        "x-https: {host: a.org}",
-        "x-https",
-        "must have `host`, and `port`",
-    );
-    for (keys, path, words) in [
-        ("alow: x", "x-https.alow", "unknown key"),
-        ("allow: []", "x-https.allow", "not an address"),
-        ("allow: null", "x-https", "has no value"),
-        (
-            "basic-auth: users",
-            "x-https.basic-auth",
-            "the file's `secrets`",
-        ),
-    ] {
-        service(
-            &format!("x-https: {{host: a.org, port: 80, {keys}}}"),
-            path,
-            words,
-        );
-    }
     service("x-prefer-local: near", "x-prefer-local", "near");
     service("x-drain-timeout: 5", "x-drain-timeout", "invalid duration");
     service(

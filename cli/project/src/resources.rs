@@ -52,7 +52,7 @@ impl Runner<'_> {
         }
         let directory = self.directory();
         for service in services {
-            for (name, path) in site::of(service, &directory)
+            for (name, path) in site::of(project, service, &directory)
                 .into_iter()
                 .flat_map(|it| it.secrets)
             {

@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 
 /// What the containers of a service record for the ingress. Their secrets are in `directory`, under
 /// names that follow their content.
-pub(crate) fn of(service: &Service, directory: &Path) -> Option<HttpSite> {
+pub(crate) fn of(project: &Project, service: &Service, directory: &Path) -> Option<HttpSite> {
     let (spec, rules) = (&service.spec, Site::served(&service.spec)?.rules);
     let ports = spec
         .endpoint
@@ -26,7 +26,7 @@ pub(crate) fn of(service: &Service, directory: &Path) -> Option<HttpSite> {
         )
     });
     Some(HttpSite {
-        service: spec.name.clone(),
+        service: name(project, service),
         ports: ports.collect(),
         labels,
         secrets: secrets.collect(),
@@ -38,4 +38,9 @@ pub(crate) fn secret<'a>(project: &'a Project, name: &str) -> Result<&'a [u8]> {
     found
         .map(|it| &*it.data)
         .ok_or_else(|| Error::Invalid(format!("secret {name} has no content")))
+}
+
+/// Unlike `_`, a slash can't be a part of either name.
+pub(crate) fn name(project: &Project, service: &Service) -> String {
+    format!("{}/{}", project.name, service.name)
 }

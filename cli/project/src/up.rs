@@ -333,11 +333,9 @@ impl Run<'_> {
                 return Err(Error::Paused(paused.name().to_owned()));
             }
             if Site::served(&service.spec).is_some()
-                && let Some(problem) = runner
-                    .engine
-                    .sync_sites("")?
-                    .into_iter()
-                    .find(|it| it.service == service.spec.name && !it.of_certificate)
+                && let Some(problem) = runner.engine.sync_sites("")?.into_iter().find(|it| {
+                    it.service == site::name(self.project, service) && !it.of_certificate
+                })
             {
                 return Err(Error::NotReady(problem.text));
             }

@@ -16,7 +16,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     scope: ScopeArgs,
     /// Host names
-    #[arg(required = true, value_name = "NAME")]
+    #[arg(required = true, value_name = "NAME", value_parser = |name: &str| name.to_ascii_lowercase().parse::<String>())]
     names: Vec<String>,
 }
 

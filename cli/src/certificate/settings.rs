@@ -5,7 +5,7 @@ use model::AcmeSettings;
 
 use super::scope::{Scope, ScopeArgs};
 use crate::context::Context;
-use crate::failure::{Outcome, print};
+use crate::failure::{Failure, Outcome, print};
 
 /// Show or change how certificates are ordered
 ///
@@ -23,7 +23,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "URL")]
     directory: Option<String>,
     /// Trust only these certificates when connecting to the directory
-    #[arg(long, value_name = "FILE", value_parser = content)]
+    #[arg(long, value_name = "FILE")]
     ca_file: Option<String>,
     /// Give the authority this contact
     #[arg(long, value_name = "ADDRESS")]
@@ -32,13 +32,13 @@ pub(crate) struct Args {
     #[arg(long, value_name = "NAME")]
     profile: Option<String>,
     /// Bind to an external account, with KEY_ID:KEY from this file
-    #[arg(long, value_name = "FILE", value_parser = content)]
+    #[arg(long, value_name = "FILE")]
     eab_file: Option<String>,
     /// Prove wildcard names with dynamic updates (RFC 2136) to this name server
     #[arg(long, value_name = "HOST[:PORT]")]
     dns_server: Option<String>,
     /// Sign those with hmac-sha256:NAME:SECRET from this file
-    #[arg(long, value_name = "FILE", value_parser = content)]
+    #[arg(long, value_name = "FILE")]
     dns_key_file: Option<String>,
     /// Prove wildcard names with `PROGRAM present|cleanup NAME VALUE`, which every manager needs
     #[arg(long, value_name = "PROGRAM")]
@@ -54,24 +54,26 @@ pub(crate) struct Args {
     scope: ScopeArgs,
 }
 
-fn content(path: &str) -> std::io::Result<String> {
-    if path.is_empty() {
-        return Ok(String::new());
+fn content(path: Option<String>) -> Result<Option<String>, Failure> {
+    let Some(file) = path.as_ref().filter(|it| !it.is_empty()) else {
+        return Ok(path);
+    };
+    match std::fs::read_to_string(file) {
+        Ok(text) if text.trim().is_empty() => Err(format!("{file} is empty").into()),
+        Ok(text) => Ok(Some(text)),
+        Err(error) => Err(format!("read {file}: {error}").into()),
     }
-    Some(std::fs::read_to_string(path)?)
-        .filter(|it| !it.trim().is_empty())
-        .ok_or_else(|| std::io::Error::other("the file is empty"))
 }
 
 pub(crate) fn settings(args: Args, context: &Context) -> Outcome {
     let changes = AcmeSettings {
         directory: args.directory,
-        roots_pem: args.ca_file,
+        roots_pem: content(args.ca_file)?,
         email: args.email,
         profile: args.profile,
-        eab: args.eab_file,
+        eab: content(args.eab_file)?,
         dns_server: args.dns_server,
-        dns_key: args.dns_key_file,
+        dns_key: content(args.dns_key_file)?,
         dns_hook: args.dns_hook,
         dns_delay_ms: args.dns_delay,
         precheck: args.precheck,

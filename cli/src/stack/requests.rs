@@ -1,8 +1,19 @@
 //! How many HTTP requests have failed during a deployment.
 
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
 use api::v1::{CountRequestsReply, CountRequestsRequest};
 
+use crate::failure::{Outcome, print, print_error};
 use crate::remote::Client;
+
+/// The time between two counts after a deployment.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// How long its new tasks may keep requests waiting.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// Fewer failures in one interval prove nothing.
+const MIN_FAILED: u64 = 3;
 
 /// The counters of a stack now; `None` if the managers can't tell, which holds up no deployment.
 pub(super) fn count(client: &Client, stack: &str) -> Option<CountRequestsReply> {
@@ -16,16 +27,66 @@ pub(super) fn count(client: &Client, stack: &str) -> Option<CountRequestsReply> 
         .ok()
 }
 
-/// A sentence about the requests between two counts; `None` if there were none.
-pub(super) fn between(before: &CountRequestsReply, after: &CountRequestsReply) -> Option<String> {
-    let (mut total, mut failed, mut gap) = (0, 0, String::new());
+/// Prints the requests since `before`, and returns the exit code of a deployment that has ended
+/// with `code`. Tasks that run are no success if their site doesn't answer, as with a wrong port.
+pub(super) fn report(
+    client: &Client,
+    stack: &str,
+    before: &CountRequestsReply,
+    mut code: i32,
+) -> Outcome {
+    let Some(mut last) = count(client, stack) else {
+        return Ok(code);
+    };
+    let (began, mut is_doubtful) = (
+        Instant::now(),
+        last.waiting > 0 || difference(before, &last).1 > 0,
+    );
+    while code == 0 && is_doubtful {
+        sleep(INTERVAL);
+        let Some(now) = count(client, stack) else {
+            break;
+        };
+        let (total, failed, _) = difference(&last, &now);
+        is_doubtful = now.waiting > 0;
+        if (failed >= MIN_FAILED && failed > total / 2)
+            || (is_doubtful && began.elapsed() > PATIENCE)
+        {
+            print_error(&format!(
+                "its tasks run, but requests to stack {stack} keep failing; check its ports and HTTP rules, or use `minictl stack rollback {stack}`"
+            ));
+            code = 1;
+        }
+        last = now;
+    }
+    between(before, &last).map_or(Ok(()), |sentence| print(&format!("{sentence}\n")))?;
+    Ok(code)
+}
+
+/// All requests between two counts, those that have failed, and whether a new leader has begun
+/// again.
+fn difference(before: &CountRequestsReply, after: &CountRequestsReply) -> (u64, u64, bool) {
+    let (mut total, mut failed, mut is_reset) = (0, 0, false);
     for (id, now) in &after.services {
         let mut then = before.services.get(id).copied();
-        if then.take_if(|it| it.since_ms != now.since_ms).is_some() {
-            gap = " since the leader has changed".to_owned();
-        }
+        is_reset |= then.take_if(|it| it.since_ms != now.since_ms).is_some();
         total += now.total.saturating_sub(then.unwrap_or_default().total);
         failed += now.failed.saturating_sub(then.unwrap_or_default().failed);
+    }
+    (total, failed, is_reset)
+}
+
+/// A sentence about the requests between two counts; `None` if there were none.
+fn between(before: &CountRequestsReply, after: &CountRequestsReply) -> Option<String> {
+    let (total, failed, is_reset) = difference(before, after);
+    let mut gap = if is_reset {
+        " since the leader has changed"
+    } else {
+        ""
+    }
+    .to_owned();
+    if after.waiting > 0 {
+        gap += &format!(", and {} still wait for a task", after.waiting);
     }
     if !after.silent_nodes.is_empty() {
         gap += &format!(" (no numbers from {})", after.silent_nodes.join(", "));
@@ -64,7 +125,7 @@ mod tests {
                 },
             )]
             .into(),
-            silent_nodes: Vec::new(),
+            ..Default::default()
         };
         let before = count(100, 7, 1);
         assert_eq!(between(&before, &before), None);

@@ -87,13 +87,10 @@ pub(crate) fn up(args: &Args, context: &Context) -> Outcome {
         )?;
     }
     let is_interrupted = code > 128;
-    if let Some(before) = before.filter(|_| !reply.changes.is_empty() && !is_interrupted)
-        && let Some(after) = requests::count(&client, &name)
-        && let Some(sentence) = requests::between(&before, &after)
-    {
-        print(&format!("{sentence}\n"))?;
+    match before.filter(|_| !reply.changes.is_empty() && !is_interrupted) {
+        Some(before) => requests::report(&client, &name, &before, code),
+        None => Ok(code),
     }
-    Ok(code)
 }
 
 /// Prints the result of a deployment and waits until it has converged.

@@ -14,7 +14,7 @@ use x509_parser::extensions::GeneralName;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SiteError {
     /// The certificate can't be parsed.
-    #[error("the certificate can't be read; use PEM format, with the site's certificate first")]
+    #[error("the certificate can't be read; use X.509 v3 in PEM format, with the site's first")]
     Certificate,
     /// The key can't be parsed, or is of an unsupported kind.
     #[error(
@@ -91,7 +91,10 @@ pub fn check<'a>(
     let key = any_supported_type(&key).map_err(|_| SiteError::Key)?;
     CertifiedKey::new(chain, key)
         .keys_match()
-        .map_err(|_| SiteError::Mismatch)?;
+        .map_err(|error| match error {
+            rustls::Error::InconsistentKeys(_) => SiteError::Mismatch,
+            _ => SiteError::Certificate,
+        })?;
     if leaf.valid.end <= now_ms / 1000 {
         return Err(SiteError::Expired(
             Timestamp::from_second(leaf.valid.end).unwrap_or_default(),

@@ -67,7 +67,7 @@ fn projects_share_an_ingress_that_returns_after_kills_and_reboots() {
         .refused(0, &["mini internal CA"]);
     sites
         .up("b", "two", "x-https: {host: '*.a.localhost', port: 80}")
-        .refused(1, &["`a_web` has the same host"]);
+        .refused(1, &["`a/web` has the same host"]);
     let guarded = "x-https: {host: b.localhost, port: 80, basic-auth: users}";
     host.write_file("users", "reader:plain");
     sites.up("b", "two", guarded).refused(1, &["bcrypt"]);
@@ -99,6 +99,19 @@ fn projects_share_an_ingress_that_returns_after_kills_and_reboots() {
     host.reboot();
     host.minictl("system start-containers").ok();
     host.script(&curl("x.a.localhost")).has("one ");
+
+    host.script(
+        "cp data/sites/certificates .; : >data/sites/certificates; minictl compose -p b down",
+    )
+    .ok();
+    host.minictl("certificate ls").refused(1, &["is damaged"]);
+    host.script(&curl("b.localhost")).refused(22, &["404"]);
+    host.script(&curl("x.a.localhost")).ok();
+    host.script("mkdir full; mount -t tmpfs -o size=4k full full; cp certificates full; mount --bind full data/sites; umount full").ok();
+    sites
+        .up("c", "three", "x-https: {host: c.localhost, port: 80}")
+        .refused(1, &["no certificate can be stored"]);
+    host.script("umount -l data/sites").ok();
 }
 
 #[test]

@@ -90,4 +90,9 @@ fn an_update_counts_its_requests_and_is_rolled_back_if_more_of_them_fail() {
     assert!(!done.stdout.contains("\n0 of "), "{done}");
     load.end();
     lab.cluster.get("shop.test:3001").has("two ");
+
+    let mut load = lab.cluster.load("--timeout 60", &["node1"]);
+    load.phase("a wrong port");
+    let wrong = "ports: [{published: 3001, target: 99, mode: http}], deploy: {labels: {mini.http.wait: 5s, mini.http.error-margin: 100}}";
+    lab.up("shop", "two", wrong).refused(1, &["keep failing"]);
 }

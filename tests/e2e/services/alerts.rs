@@ -157,7 +157,7 @@ secrets: {{cert: {{file: {certificate}.pem}}, key: {{file: {key}.key}}}}
     deploy("new", "old").refused(1, &["doesn't belong to the certificate"]);
     cluster.on("node1", "secret ls -q").ok().prints("");
     deploy("old", "old").refused(1, &["the certificate expired"]);
-    let short = "touch index; printf '[ca]\\ndatabase=index\\nserial=serial\\npolicy=any\\n[any]\\nCN=supplied' >config
+    let short = "touch index; printf '[ca]\\ndatabase=index\\nserial=serial\\npolicy=any\\ncopy_extensions=copy\\n[any]\\nCN=supplied' >config
         openssl ca -batch -config config -name ca -selfsign -keyfile new.key -in request -md sha256 -create_serial -outdir . -notext -out short.pem \
             -startdate 20200101000000Z -enddate $(date -ud tomorrow +%Y%m%d%H%M%SZ)";
     cluster.host().script(short).ok();

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use engine::{Container, Engine, Event, EventKind, SiteProblem};
+use engine::{Container, Engine, Event, EventKind, SiteProblem, Status};
 use ingress::{Client, Config, Service};
 use model::site::{Issuer, SiteKeys};
 use model::{SiteCertificate, http};
@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::Error;
 use crate::services::{self, Run};
-use crate::store::{Certificates, summaries};
+use crate::store::Certificates;
 
 /// How often the proxy and the certificates are looked at.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -38,7 +38,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub fn serve(engine: &Engine) -> Result<(), Error> {
     let socket = engine.sites_socket();
     engine::private_directory(&socket.with_file_name(""))?;
-    let Some(_lock) = Lock::attempt(sys::lock::open(&socket.with_extension("lock"))?)? else {
+    let Some(lock) = Lock::attempt(sys::lock::open(&socket.with_extension("lock"))?)? else {
         return Ok(background::ready(background::nowhere()?)?);
     };
     let shared = Shared {
@@ -55,18 +55,21 @@ pub fn serve(engine: &Engine) -> Result<(), Error> {
         let controller = Controller {
             shared: &shared,
             served: None,
+            certificates: acme::State::default(),
             leaving: BTreeSet::new(),
             is_stale: true,
             active: None,
         };
         tokio::select! {
             result = controller.run(listener) => result,
-            () = acme::maintain(&shared) => Ok(()),
+            () = acme::maintain(&shared) => Ok(None),
         }
     });
     // A name may still be being looked up.
     runtime.shutdown_background();
-    result
+    drop(lock);
+    engine.end_sites(result?);
+    Ok(())
 }
 
 struct Shared<'a> {
@@ -111,6 +114,8 @@ struct Controller<'a> {
     /// The proxy, and the configuration that it has.
     served: Option<(Client, Config)>,
     leaving: BTreeSet<Run>,
+    /// As they were last read. Routes must follow the containers even if their file is damaged.
+    certificates: acme::State,
     /// Whether the containers have to be read again.
     is_stale: bool,
     /// When one of them was last seen running.
@@ -118,7 +123,8 @@ struct Controller<'a> {
 }
 
 impl Controller<'_> {
-    async fn run(mut self, listener: UnixListener) -> Result<(), Error> {
+    /// Returns a pidfd of the proxy, which is finishing its requests.
+    async fn run(mut self, listener: UnixListener) -> Result<Option<OwnedFd>, Error> {
         let engine = self.shared.engine;
         let mut events = engine.events(false)?;
         let mut notifications = [0; 4096];
@@ -143,9 +149,9 @@ impl Controller<'_> {
             }
             let read = self.read_containers(leaving.trim());
             if read.is_ok() && self.active.is_none_or(|at| at.elapsed() > IDLE) {
-                self.close().await?;
+                let proxy = self.close().await?;
                 reply(caller, Vec::new()).await;
-                return Ok(());
+                return Ok(proxy);
             }
             let problems = async {
                 read?;
@@ -175,9 +181,12 @@ impl Controller<'_> {
             self.shared
                 .containers
                 .send_replace(services::containers(self.shared.engine)?);
-            self.is_stale = false;
         }
         let containers = self.shared.containers.borrow();
+        // The pause for a snapshot ends without an event.
+        self.is_stale = containers
+            .iter()
+            .any(|it| it.state.status == Status::Paused);
         self.leaving = containers
             .iter()
             .map(services::run_of)
@@ -198,13 +207,18 @@ impl Controller<'_> {
     }
 
     /// The configuration, and its problems.
-    fn plan(&self) -> Result<(Config, Vec<SiteProblem>), Error> {
+    fn plan(&mut self) -> (Config, Vec<SiteProblem>) {
         let (containers, mut config, mut problems) = (
             self.shared.containers.borrow(),
             Config::default(),
             Vec::new(),
         );
-        let state = Certificates(self.shared.engine).state(&containers)?;
+        let store = Certificates(self.shared.engine);
+        match store.state(&containers) {
+            Ok(state) => self.certificates = state,
+            Err(error) => problems = self.of_all(&sys::error::chain(&error)),
+        }
+        let state = &self.certificates;
         for site in services::sites(&containers) {
             let reason = match http::rules(&site.labels) {
                 Ok(rules) => {
@@ -226,7 +240,8 @@ impl Controller<'_> {
             };
             problems.extend(reason.map(|it| problem(&site.service, &it)));
         }
-        for it in summaries(&state, &containers)
+        for it in store
+            .summaries(state, &containers)
             .iter()
             .filter(|it| !it.problem.is_empty())
         {
@@ -235,11 +250,11 @@ impl Controller<'_> {
                 ..problem(name, &it.problem)
             }));
         }
-        Ok((config, problems))
+        (config, problems)
     }
 
     async fn reconcile(&mut self) -> Result<Vec<SiteProblem>, Error> {
-        let (config, mut problems) = self.plan()?;
+        let (config, mut problems) = self.plan();
         let (unserved, mut open) = (self.apply(&config).await?, BTreeSet::new());
         for listener in &config.listeners {
             let own = unserved
@@ -285,13 +300,16 @@ impl Controller<'_> {
         Ok(problems)
     }
 
-    async fn close(&self) -> Result<(), Error> {
+    async fn close(&self) -> Result<Option<OwnedFd>, Error> {
+        let mut proxy = None;
         if let Ok(mut client) = Client::connect(&self.proxy_socket()).await {
             client.apply(&Config::default()).await?;
+            proxy = sys::process::pidfd(client.pid().await?.cast_signed()).ok();
             client.stop().await?;
         }
         self.shared.engine.open_site_ports(&BTreeSet::new())?;
-        Ok(files::remove(&self.shared.engine.sites_socket())?)
+        files::remove(&self.shared.engine.sites_socket())?;
+        Ok(proxy)
     }
 }
 

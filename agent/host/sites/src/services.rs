@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::docker::REPLACES_LABEL;
-use engine::{COMPOSE_PROJECT_LABEL, Container, Engine, HealthStatus, HttpSite};
+use engine::{COMPOSE_PROJECT_LABEL, Container, Engine, HealthStatus, HttpSite, Status};
 use ingress::Task;
 use jiff::Timestamp;
 use model::http::{self, Site};
@@ -64,7 +64,8 @@ pub(crate) fn tasks(
         Some(Task {
             id: it.short_id().to_owned(),
             address: it.endpoints.iter().min_by_key(|on| on.internal)?.ip.into(),
-            ready: !replaced.contains(&it.record.id)
+            ready: it.state.status == Status::Running
+                && !replaced.contains(&it.record.id)
                 && !leaving.contains(&run_of(it))
                 && it
                     .state

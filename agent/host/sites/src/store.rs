@@ -14,6 +14,9 @@ use sys::lock::Lock;
 use crate::error::Error;
 use crate::{now_ms, services};
 
+const DAMAGED: &str = "it is damaged; restore it from a backup, or remove it to begin with default settings and a new root";
+
+/// In the file, it follows its [`checksum`].
 #[derive(Message)]
 pub(crate) struct Content {
     #[prost(message, required, tag = "1")]
@@ -54,10 +57,43 @@ impl Certificates<'_> {
         // The ingress has them after this.
         self.0.site_problems()?;
         Ok((
-            summaries(&state, &containers),
+            self.summaries(&state, &containers),
             acme::settings::shown(&state.issuer.settings),
             state.issuer.root.unwrap_or_default().certificate_pem,
         ))
+    }
+
+    pub(crate) fn summaries(
+        self,
+        state: &acme::State,
+        containers: &[Container],
+    ) -> Vec<CertificateSummary> {
+        let mut all = state.summaries(now_ms());
+        // A failure of the disk can't be stored like others.
+        if all.iter().any(|it| it.is_pending)
+            && let Err(error) = self.edit(|_| {})
+        {
+            for it in all.iter_mut().filter(|it| it.is_pending) {
+                (it.is_pending, it.problem) = (
+                    false,
+                    format!(
+                        "no certificate can be stored: {}",
+                        sys::error::chain(&error)
+                    ),
+                );
+            }
+        }
+        all.extend(services::sites(containers).filter_map(|site| {
+            let file = site
+                .secrets
+                .get(&http::rules(&site.labels).ok()?.tls?.certificate)?;
+            Some(acme::of_secret(
+                &site.service,
+                &fs::read(file).unwrap_or_default(),
+                now_ms(),
+            ))
+        }));
+        all
     }
 
     pub(crate) fn state(self, containers: &[Container]) -> io::Result<acme::State> {
@@ -100,31 +136,31 @@ impl Certificates<'_> {
     }
 
     fn read(self) -> io::Result<Content> {
-        let damaged = |_| io::Error::other("it is damaged; remove it, and all are ordered again");
-        let content = files::if_there(fs::read(self.path()))
-            .and_then(|bytes| Content::decode(&*bytes.unwrap_or_default()).map_err(damaged));
-        content.map_err(sys::error::at(&self.path()))
+        let decode = |bytes: Vec<u8>| {
+            let intact = bytes
+                .split_first_chunk()
+                .filter(|(sum, rest)| **sum == checksum(rest));
+            intact
+                .and_then(|(_, rest)| Content::decode(rest).ok())
+                .ok_or_else(|| io::Error::other(DAMAGED))
+        };
+        let content = files::if_there(fs::read(self.path()).and_then(decode));
+        content
+            .map(Option::unwrap_or_default)
+            .map_err(sys::error::at(&self.path()))
     }
 
     fn write(self, content: &Content) -> io::Result<()> {
-        files::replace(&self.path(), &content.encode_to_vec(), Durable::Yes)
+        let bytes = content.encode_to_vec();
+        files::replace(
+            &self.path(),
+            &[&checksum(&bytes)[..], &bytes].concat(),
+            Durable::Yes,
+        )
+        .map_err(sys::error::at(&self.path()))
     }
 }
 
-pub(crate) fn summaries(state: &acme::State, containers: &[Container]) -> Vec<CertificateSummary> {
-    let of_secrets = services::sites(containers).filter_map(|site| {
-        let file = site
-            .secrets
-            .get(&http::rules(&site.labels).ok()?.tls?.certificate)?;
-        Some(acme::of_secret(
-            &site.service,
-            &fs::read(file).unwrap_or_default(),
-            now_ms(),
-        ))
-    });
-    state
-        .summaries(now_ms())
-        .into_iter()
-        .chain(of_secrets)
-        .collect()
+fn checksum(bytes: &[u8]) -> [u8; 4] {
+    crc32c::crc32c(bytes).to_le_bytes()
 }

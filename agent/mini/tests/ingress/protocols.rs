@@ -37,7 +37,7 @@ async fn a_task_is_told_who_asks_and_how() {
     for line in [
         "GET /head?x=%20y HTTP/1.1",
         "host: Example.org:8080",
-        "x-forwarded-for: 10.9.8.7, 127.0.0.1",
+        "x-forwarded-for: 127.0.0.1",
         "x-forwarded-proto: http",
         "x-forwarded-host: Example.org:8080",
         "x-kept: 2",

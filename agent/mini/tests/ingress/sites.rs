@@ -246,6 +246,17 @@ async fn no_request_passes_without_its_authentication() {
         .await
         .has(200, "x-task: two")
         .lacks("forged");
+    sites
+        .serve(&[
+            forward.clone(),
+            route("host=auth", &[&one]),
+            route("host=auth path=/verify", &[&two]),
+        ])
+        .await;
+    sites
+        .get("app", "cookie: good\n")
+        .await
+        .has(502, "to itself");
     sites.serve(&[forward, route("", &[&two])]).await;
     sites
         .get("app", "cookie: good\n")
@@ -365,4 +376,24 @@ async fn compressed_responses_are_still_streamed() {
         .await
         .has(200, "firstlast")
         .has(200, "vary: accept-encoding");
+}
+
+#[tokio::test]
+async fn a_waiting_request_does_not_get_past_new_rules() {
+    let (mut sites, one, _) = Sites::start().await;
+    let open = route("wait=1h", &[]);
+    let closed = Route {
+        service: open.service.clone(),
+        ..route("wait=1h allow=192.0.2.1", &[&one])
+    };
+    sites.serve(&[open]).await;
+    let (mut wire, mut wait) = (connect(sites.port).await.unwrap(), testkit::Wait::start());
+    wire.send(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n")
+        .await
+        .unwrap();
+    while sites.ingress.client.stats().await.unwrap().services[0].waiting == 0 {
+        assert!(wait.pause_async().await);
+    }
+    sites.serve(&[closed]).await;
+    assert!(wire.head().await.unwrap().contains(" 503 ") && one.requests() == 0);
 }

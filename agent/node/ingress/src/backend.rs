@@ -298,8 +298,7 @@ pub(crate) struct Target {
 impl Target {
     /// Whether it can take a request that was checked and built for an `earlier` one.
     pub(crate) fn continues(&self, earlier: &Target) -> bool {
-        self.protocol == earlier.protocol
-            && (self.service == earlier.service || self.site.is_same(&earlier.site))
+        self.protocol == earlier.protocol && self.site.admits_alike(&earlier.site)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -44,6 +45,9 @@ pub struct ServiceStats {
     /// Responses with status 500 or above or that a task broke off, and clients that gave up
     /// waiting for a task.
     pub errors: u64,
+    /// Requests that wait for a task now.
+    #[serde(default)]
+    pub waiting: u64,
     /// The number of retries.
     pub retries: u64,
     /// Requests per bucket of [`LATENCY_CLASSES`] (not cumulative), plus an overflow bucket.
@@ -82,11 +86,18 @@ pub(crate) struct Counters {
     requests: AtomicU64,
     errors: AtomicU64,
     retries: AtomicU64,
+    /// Each waiting request has a reference.
+    waiting: Arc<()>,
     latency: [AtomicU64; CLASSES_US.len() + 1],
     latency_sum_us: AtomicU64,
 }
 
 impl Counters {
+    /// Counts a request as waiting until the result is dropped.
+    pub(crate) fn hold(&self) -> Arc<()> {
+        self.waiting.clone()
+    }
+
     pub(crate) fn count(&self, has_failed: bool, retries: u32, latency: Duration) {
         self.requests.fetch_add(1, Relaxed);
         if has_failed {
@@ -107,6 +118,7 @@ impl Counters {
             requests: self.requests.load(Relaxed),
             errors: self.errors.load(Relaxed),
             retries: self.retries.load(Relaxed),
+            waiting: Arc::strong_count(&self.waiting) as u64 - 1,
             latency: self
                 .latency
                 .iter()

@@ -104,6 +104,7 @@ impl Worker {
         let services = served.unwrap_or_default().services.into_iter();
         Some(Vec::from_iter(services.map(|it| ServiceRequests {
             service: it.service,
+            waiting: it.waiting,
             total: it.requests,
             failed: it.errors,
             tasks: it.backends.into_iter().map(of_task).collect(),

@@ -164,3 +164,26 @@ secrets: {key: {file: /key, driver: vault}}
 ";
     load(&request(text)).expect("nothing of it is used");
 }
+
+#[test]
+fn sites_that_would_be_less_protected_than_they_say() {
+    refused(
+        "x-https: {host: a.org}",
+        "",
+        "services.web.x-https",
+        "and `port`",
+    );
+    for (keys, place, part) in [
+        ("alow: x", ".alow", "unknown key"),
+        ("allow: []", ".allow", "not an address"),
+        ("allow: null", "", "has no value"),
+        ("basic-auth: users", ".basic-auth", "the file's `secrets`"),
+    ] {
+        refused(
+            &format!("x-https: {{host: a.org, port: 80, {keys}}}"),
+            "",
+            &format!("services.web.x-https{place}"),
+            part,
+        );
+    }
+}

@@ -295,7 +295,7 @@ impl Template<'_> {
             networks,
             volumes_from: volumes_from.collect(),
             ports: ports.clone(),
-            http: site::of(self.service, self.directory),
+            http: site::of(self.project, self.service, self.directory),
             port_group: Some(format!("{}/{}", self.project.name, self.service.name)),
             expose: match network_of {
                 Some(_) => Vec::new(),

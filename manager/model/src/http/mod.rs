@@ -102,26 +102,33 @@ pub const PREFIX: &str = "mini.http.";
 
 const CERTIFICATE: &str = "mini.http.tls.certificate";
 const KEY: &str = "mini.http.tls.key";
+const USERS: &str = "mini.http.basic-auth";
 
-/// Gives the labels that a rollback restores the certificate of the `current` ones, if both have
-/// one for the same hosts: the old one has usually expired. Returns whether that changed them.
-pub fn keep_certificate(
+/// Gives the labels that a rollback restores the certificate and the users of the `current` ones,
+/// if both have them: the old certificate has usually expired, and old passwords were revoked.
+/// Returns whether that changed them.
+pub fn keep_secrets(
     current: &BTreeMap<String, String>,
     restored: &mut BTreeMap<String, String>,
 ) -> bool {
     let (Ok(now), Ok(then)) = (rules(current), rules(restored)) else {
         return false;
     };
+    let users = now
+        .basic_auth
+        .filter(|it| then.basic_auth.as_ref().is_some_and(|old| old != it));
+    let has_new_users = users.is_some();
+    restored.extend(users.map(|it| (USERS.to_owned(), it)));
     let is_renewed = now.hosts == then.hosts && then.tls.is_some() && now.tls != then.tls;
     let Some(tls) = now.tls.filter(|_| is_renewed) else {
-        return false;
+        return has_new_users;
     };
     restored.insert(CERTIFICATE.to_owned(), tls.certificate);
     restored.insert(KEY.to_owned(), tls.key);
     true
 }
 /// The labels whose values are names of secrets.
-pub const SECRETS: [&str; 3] = [CERTIFICATE, KEY, "mini.http.basic-auth"];
+pub const SECRETS: [&str; 3] = [CERTIFICATE, KEY, USERS];
 /// The labels that nodes below [`HTTPS_LEVEL`](crate::site::HTTPS_LEVEL) know, without [`PREFIX`].
 pub const FIRST_LABELS: [&str; 7] = [
     "host",
@@ -550,5 +557,11 @@ mod tests {
         assert_eq!(found.len(), 5);
         found.retain(|_, by| *by == Authority::Acme);
         assert_eq!(Vec::from_iter(found.keys()), ["a.org", "www.a.org"]);
+    }
+
+    #[test]
+    fn a_rollback_brings_no_old_password_back() {
+        let (now, mut then) = (labels(&[(USERS, "new")]), labels(&[(USERS, "old")]));
+        assert!(keep_secrets(&now, &mut then) && then == now);
     }
 }

@@ -1,6 +1,6 @@
 //! Rolls a service back to its previous revision. Tasks that still run that revision stay.
 
-use model::http::keep_certificate;
+use model::http::keep_secrets;
 use model::{Rollout, RolloutState, Service, ServiceSpec};
 use store::{Change, View};
 
@@ -56,7 +56,7 @@ pub fn roll_back(
     };
     if revision::is_same(previous, &service.spec) {
         next.spec = previous.clone();
-        keep_certificate(&service.spec.labels, &mut next.spec.labels);
+        keep_secrets(&service.spec.labels, &mut next.spec.labels);
         changes.push(Change::update(next));
         return Ok(changes);
     }
@@ -134,7 +134,7 @@ fn return_to(service: &mut Service, mut spec: ServiceSpec, number: u64, now_ms: 
     if service.autoscaled.is_some() && spec.autoscale.is_some() {
         spec.mode.clone_from(&service.spec.mode);
     }
-    keep_certificate(&service.spec.labels, &mut spec.labels);
+    keep_secrets(&service.spec.labels, &mut spec.labels);
     let from = service.revision;
     service.spec = spec;
     service.revision = number;

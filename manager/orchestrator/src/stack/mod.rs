@@ -90,9 +90,9 @@ pub fn roll_back(
     let (mut spec, mut warnings) = (target.spec.clone(), Vec::new());
     for service in &mut spec.services {
         if let Some(known) = view.services().named(&service.name)
-            && model::http::keep_certificate(&known.spec.labels, &mut service.labels)
+            && model::http::keep_secrets(&known.spec.labels, &mut service.labels)
         {
-            warnings.push(format!("service `{}` keeps its current certificate; to use another one, deploy it with `stack up`", service.name));
+            warnings.push(format!("service `{}` keeps its current certificate and passwords; to use others, deploy them with `stack up`", service.name));
         }
     }
     let mut plan = deploy::run(view, &spec, &origin, &reason, now_ms, ids)?;

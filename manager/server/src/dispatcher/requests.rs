@@ -32,6 +32,8 @@ pub(crate) struct RequestCounts {
     /// The last round of counting that each node has answered.
     pub(crate) rounds: BTreeMap<String, u64>,
     pub(crate) revisions: RevisionCounts,
+    /// The requests that wait for a task, by node and service name.
+    pub(crate) waiting: BTreeMap<String, BTreeMap<String, u64>>,
 }
 
 impl RequestCounts {
@@ -45,6 +47,11 @@ impl RequestCounts {
         now_ms: i64,
     ) {
         let began_ms = *self.began_ms.get_or_insert(now_ms);
+        let waiting = counters.iter().filter(|it| it.waiting > 0);
+        self.waiting.insert(
+            node_id.to_owned(),
+            waiting.map(|it| (it.service.clone(), it.waiting)).collect(),
+        );
         for now in counters {
             let Some(service) = view.services().named(&now.service) else {
                 continue;
@@ -100,6 +107,11 @@ impl RequestCounts {
         self.totals
             .retain(|id, _| view.services().get(id).is_some());
         self.rounds.retain(|id, _| view.nodes().get(id).is_some());
+        self.waiting.retain(|id, _| {
+            view.nodes()
+                .get(id)
+                .is_some_and(|it| it.status.gets_traffic())
+        });
         self.revisions.prune(view, now_ms);
         self.reported.retain(|id, services| {
             services.retain(|name, _| view.services().named(name).is_some());
@@ -159,7 +171,7 @@ mod tests {
                     service,
                     total,
                     failed,
-                    tasks: Vec::new(),
+                    ..ServiceRequests::default()
                 }],
                 at_s * 1000,
             );

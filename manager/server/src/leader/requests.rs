@@ -73,7 +73,12 @@ pub(crate) async fn count(manager: &Manager, stack: &str) -> Result<CountRequest
     let services = sites
         .iter()
         .filter_map(|it| Some((it.id.clone(), *counts.totals.get(&it.id)?)));
+    let waiting = counts
+        .waiting
+        .values()
+        .flat_map(|node| sites.iter().filter_map(|it| node.get(&it.spec.name)));
     Ok(CountRequestsReply {
+        waiting: waiting.copied().fold(0, u64::saturating_add),
         services: services.collect(),
         silent_nodes,
     })

@@ -92,13 +92,20 @@ impl Container {
 
     fn is_deaf(&self) -> bool {
         let ports = || self.endpoints.iter().flat_map(|endpoint| &endpoint.ports);
-        if ports().next().is_none() || ports().any(|port| port.protocol != network::Protocol::Tcp) {
+        let of_site = self
+            .record
+            .spec
+            .http
+            .iter()
+            .flat_map(|it| &it.ports)
+            .map(|(_, own)| *own);
+        let own = Vec::from_iter(ports().map(|port| port.container_port).chain(of_site));
+        if own.is_empty() || ports().any(|port| port.protocol != network::Protocol::Tcp) {
             return false;
         }
         let listening = self.listeners().ports;
         // A process that has just ended has no sockets either.
         let exists = |pid| sys::process::pidfd(pid).is_ok();
-        !ports().any(|port| listening.contains(&port.container_port))
-            && self.state.pid.is_some_and(exists)
+        !own.iter().any(|port| listening.contains(port)) && self.state.pid.is_some_and(exists)
     }
 }

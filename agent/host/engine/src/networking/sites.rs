@@ -3,11 +3,13 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, BufReader, Write};
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use nix::poll::{PollFd, PollFlags, poll};
 use serde::{Deserialize, Serialize};
 use sys::background::Starting;
 
@@ -49,6 +51,19 @@ impl Engine {
         } else {
             Ok(Vec::new())
         }
+    }
+
+    /// The last step of the controller. It waits for the proxy that it has stopped, so that their
+    /// cgroup can be removed.
+    pub fn end_sites(&self, proxy: Option<OwnedFd>) {
+        if let Some(process) = proxy {
+            // Otherwise a later command removes it.
+            let _ = poll(
+                &mut [PollFd::new(process.as_fd(), PollFlags::POLLIN)],
+                u16::MAX,
+            );
+        }
+        runtime::detach::end(&self.config.cgroup_parent);
     }
 
     /// Starts the controller again if it was killed.

@@ -1,5 +1,7 @@
 //! Decides whether a request goes on to a task.
 
+use std::sync::Arc;
+
 use http::header::{
     AUTHORIZATION, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, HOST, LOCATION, RETRY_AFTER,
     SET_COOKIE, WWW_AUTHENTICATE,
@@ -17,7 +19,7 @@ use crate::backend::Target;
 use crate::clock;
 use crate::config::Protocol;
 use crate::server::client_connection::Visitor;
-use crate::table::CHALLENGES;
+use crate::table::{CHALLENGES, Table};
 use crate::upload::Upload;
 
 /// What a request asks for.
@@ -175,22 +177,12 @@ async fn ask(
 ) -> Result<Reply, Reply> {
     let path = PathAndQuery::try_from(&url.path).map_err(|_| bad_path())?;
     let text = |text: &str| HeaderValue::from_str(text).map_err(|_| bad_path());
-    // A service that answers every name would approve everything while the right one is missing.
-    let find = || {
-        outer
-            .client
-            .table_of(url.port)?
-            .find(&url.host, path.path())
-            .filter(|it| {
-                it.site.hosts.contains(&url.host) && it.site.options.forward_auth.is_none()
-            })
-            .cloned()
-    };
+    let find = || authenticator(&*outer.client.table_of(url.port)?, &url.host, path.path());
     let target = find().ok_or_else(|| {
         error(
             StatusCode::BAD_GATEWAY,
             format!(
-                "forward-auth: no service has the host {} on port {}",
+                "forward-auth: no service has the host {} on port {} to itself",
                 url.host, url.port
             ),
         )
@@ -208,11 +200,7 @@ async fn ask(
     headers.insert("x-forwarded-uri", text(asked.path.as_str())?);
     let mut record = Box::new(Record::new(outer.client.clone(), &request));
     (record.host, record.target) = (Some(host), Some(target.clone()));
-    let next_target = |_: &mut Record| {
-        find()
-            .filter(|it| it.continues(&target))
-            .unwrap_or_else(|| target.clone())
-    };
+    let next_target = |_: &mut Record| find().filter(|it| it.continues(&target));
     let mut verdict = match exchange(&target, next_target, request, &mut record).await {
         Ok(answer) => Reply(pass_on(answer).into()),
         Err(failure) => failed(&target, &failure),
@@ -220,4 +208,21 @@ async fn ask(
     record.answered(verdict.0.status().as_u16());
     verdict.0.body_mut().record(record);
     Ok(verdict)
+}
+
+/// The service that has a URL, unless another one would answer in its absence. That might approve
+/// everything.
+fn authenticator(table: &Table<Arc<Target>>, host: &String, path: &str) -> Option<Arc<Target>> {
+    let find = |path| {
+        table
+            .find(host, path)
+            .filter(|it| it.site.hosts.contains(host) && it.site.options.forward_auth.is_none())
+    };
+    let found = find(path)?;
+    let stand_in = found
+        .site
+        .prefix
+        .rsplit_once('/')
+        .and_then(|(parent, _)| find(parent));
+    stand_in.is_none().then(|| found.clone())
 }

@@ -56,10 +56,11 @@ thread_local! {
 }
 
 /// Tries tasks in turn until one answers or the route's timeout expires. `next_target` returns the
-/// current target, because the tasks may have changed since the first try.
+/// current target, because the tasks may have changed since the first try, or `None` if its rules
+/// have.
 pub(crate) async fn exchange(
     target: &Arc<Target>,
-    next_target: impl Fn(&mut Record) -> Arc<Target>,
+    next_target: impl Fn(&mut Record) -> Option<Arc<Target>>,
     request: Request<Upload>,
     record: &mut Record,
 ) -> Result<Answer, Failure> {
@@ -94,13 +95,14 @@ pub(crate) async fn exchange(
 /// `waits_until` gets the end of each pause in which the request waits for a task.
 async fn attempts(
     target: &Arc<Target>,
-    next_target: impl Fn(&mut Record) -> Arc<Target>,
+    next_target: impl Fn(&mut Record) -> Option<Arc<Target>>,
     mut request: Request<Upload>,
     record: &mut Record,
     waits_until: &AtomicU64,
 ) -> Result<Delivered, Failure> {
     let (mut retries_left, mut current, mut tried, mut deadline) =
         (target.retries, None, Vec::new(), None);
+    let mut held = None;
     loop {
         let target = current.as_ref().unwrap_or(target);
         let mut may_wait = || {
@@ -147,11 +149,12 @@ async fn attempts(
             tried.clear();
             record.at_fault = true;
             if is_waiting {
+                held.get_or_insert_with(|| target.counters.hold());
                 waits_until.store(clock::now() + WAIT_INTERVAL.as_millis() as u64, Relaxed);
             }
             Box::pin(sleep(WAIT_INTERVAL)).await;
         }
-        current = Some(next_target(record));
+        current = Some(next_target(record).ok_or(Failure::NoTask)?);
     }
 }
 

@@ -137,9 +137,8 @@ async fn forward(
         let table = record.client.table();
         let found = table
             .find(&name, &decoded)
-            .filter(|it| it.continues(&target))
-            .unwrap_or(&target);
-        record.target.insert(found.clone()).clone()
+            .filter(|it| it.continues(&target))?;
+        Some(record.target.insert(found.clone()).clone())
     };
     let answer = match Upload::new(body, site.options.max_body)
         .await
@@ -274,7 +273,7 @@ fn sticky_cookie(site: &Site, old: &[u8], record: &Record) -> Option<HeaderValue
 /// An [`exchange`] of a request with a body, within its client's share of uploads.
 async fn upload(
     target: &Arc<Target>,
-    next_target: impl Fn(&mut Record) -> Arc<Target>,
+    next_target: impl Fn(&mut Record) -> Option<Arc<Target>>,
     request: Request<Upload>,
     record: &mut Record,
 ) -> Result<Answer, Failure> {

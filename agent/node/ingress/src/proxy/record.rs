@@ -135,7 +135,12 @@ impl Drop for Record {
             self.answered(499);
             self.broken = true;
         }
-        let has_failed = self.status >= 500 || self.at_fault;
+        let is_planned = || {
+            self.target
+                .as_ref()
+                .is_some_and(|it| !it.site.options.maintenance.is_empty())
+        };
+        let has_failed = (self.status >= 500 && !is_planned()) || self.at_fault;
         if let Some(lease) = &self.lease {
             lease.backend().count(has_failed);
         }

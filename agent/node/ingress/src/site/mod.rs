@@ -60,6 +60,23 @@ impl Site {
         )
     }
 
+    /// Whether both let the same requests in, and give them to their tasks in the same form.
+    pub(crate) fn admits_alike(&self, other: &Site) -> bool {
+        let key = |it: &Site| RouteOptions {
+            redirect_from: Vec::new(),
+            hsts: None,
+            headers: Default::default(),
+            compress: false,
+            rate_limit: None,
+            max_body: None,
+            sticky: false,
+            wait: None,
+            ..it.options.clone()
+        };
+        (key(self), &self.prefix, &self.passwords.users)
+            == (key(other), &other.prefix, &other.passwords.users)
+    }
+
     pub(crate) fn trusts(&self, proxy: IpAddr) -> bool {
         self.options
             .trusted_proxies

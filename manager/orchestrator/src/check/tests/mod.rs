@@ -329,6 +329,7 @@ fn what_will_not_do_what_one_expects_passes_with_a_warning() {
                     ("mini.http.tls.key", "key"),
                 ];
                 by_http(spec, &labels);
+                spec.endpoint.ports[0].published = 8443;
             },
             &["its port does not answer until secret `leaf` exists"],
         ),
