@@ -232,9 +232,7 @@ impl Controller<'_> {
                         ports: site.ports.iter().copied().collect(),
                         tasks: services::tasks(&containers, site, &self.leaving),
                     };
-                    config.add(service, |name| {
-                        std::fs::read_to_string(site.secrets.get(name)?).ok()
-                    })
+                    config.add(service, |name| std::fs::read(site.secrets.get(name)?).ok())
                 }
                 Err(error) => Some(error.to_string()),
             };

@@ -214,13 +214,23 @@ impl<'a> Fields<'a> {
 
     pub(crate) fn number(&mut self, name: &str, value: u64) {
         self.name(name);
-        let _ = write!(self.line, "{value}");
+        self.digits(value, 1);
+    }
+
+    /// At least `width` digits. It is several times as fast as `write!`.
+    fn digits(&mut self, value: u64, width: u8) {
+        if value > 9 || width > 1 {
+            self.digits(value / 10, width.saturating_sub(1));
+        }
+        self.line.push(b'0' + (value % 10) as u8);
     }
 
     /// Thousandths of a unit, as `1.234`.
     pub(crate) fn thousandths(&mut self, name: &str, value: u64) {
         self.name(name);
-        let _ = write!(self.line, "{}.{:03}", value / 1000, value % 1000);
+        self.digits(value / 1000, 1);
+        self.line.push(b'.');
+        self.digits(value % 1000, 3);
     }
 
     /// The time of day, now.
@@ -236,10 +246,12 @@ impl<'a> Fields<'a> {
                     .ok()
                     .and_then(|second| jiff::Timestamp::from_second(second).ok())
                     .unwrap_or(jiff::Timestamp::UNIX_EPOCH);
-                *text = whole.strftime("%Y-%m-%dT%H:%M:%S").to_string();
+                *text = whole.strftime("\"%Y-%m-%dT%H:%M:%S.").to_string();
             }
-            let _ = write!(self.line, "\"{text}.{:03}Z\"", now.subsec_millis());
+            self.line.extend_from_slice(text.as_bytes());
         });
+        self.digits(now.subsec_millis().into(), 3);
+        self.line.extend_from_slice(b"Z\"");
     }
 
     pub(crate) fn end(self) {

@@ -42,7 +42,7 @@ impl Config {
     pub fn add(
         &mut self,
         service: Service<'_>,
-        read: impl Fn(&str) -> Option<String>,
+        read: impl Fn(&str) -> Option<Vec<u8>>,
     ) -> Option<String> {
         let site = Site {
             rules: service.rules,
@@ -58,7 +58,9 @@ impl Config {
             key_pem: pair.key_pem,
         }));
         let read = |name: &str| {
-            read(name).ok_or_else(|| format!("its secret {name} has not arrived on this node"))
+            let bytes = read(name)
+                .ok_or_else(|| format!("its secret {name} has not arrived on this node"))?;
+            String::from_utf8(bytes).map_err(|_| format!("its secret {name} is not text"))
         };
         let mut complete = || {
             if let Some(tls) = &site.rules.tls {

@@ -29,7 +29,7 @@ use crate::server::client_connection::ClientConnection;
 use crate::site::Site;
 use crate::upload::Upload;
 use access::Asked;
-use download::Download;
+pub(crate) use download::Download;
 use exchange::{Answer, Failure, exchange};
 use headers::{Origin, is_idempotent, to_backend, to_client};
 use record::Record;

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use arc_swap::Guard;
 use http::{HeaderValue, Version};
@@ -53,6 +54,10 @@ pub(crate) struct ClientConnection {
     /// It speaks HTTP/2.
     multiplexed: AtomicBool,
     pub(crate) permit: Permit,
+    /// Whether more has arrived, or is to come, than the head of the last request.
+    pub(crate) has_input: AtomicBool,
+    /// Whether its socket has not taken the last write.
+    pub(crate) has_output: AtomicBool,
     /// For its buffers, which grow and never shrink.
     buffer_permits: Mutex<Vec<Permit>>,
     _counted: Counted,
@@ -93,6 +98,8 @@ impl ClientConnection {
             multiplexed: AtomicBool::new(false),
             permit,
             buffer_permits: Mutex::default(),
+            has_input: AtomicBool::new(false),
+            has_output: AtomicBool::new(false),
             _counted: counted,
         }
     }
@@ -157,6 +164,15 @@ impl ClientConnection {
 
     pub(crate) fn is_multiplexed(&self) -> bool {
         self.multiplexed.load(Relaxed)
+    }
+
+    /// Whether it is certainly between two requests, and has been for so long.
+    pub(crate) fn has_rested(&self, time: Duration) -> bool {
+        self.activity()
+            .idle_ms()
+            .is_some_and(|ms| Duration::from_millis(ms) >= time)
+            && !self.has_input.load(Relaxed)
+            && !self.has_output.load(Relaxed)
     }
 
     /// Whether a request has come.

@@ -2,21 +2,23 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use http::{Request, Version};
-use hyper::body::Incoming;
+use http::{Request, Response, Version};
+use hyper::body::{Body, Incoming};
 use hyper::rt::{Read, Write};
+use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 
 use super::backlog::{Queued, paced};
 use super::client_connection::{ClientConnection, Counted, Visitor};
@@ -24,7 +26,7 @@ use super::metered::Metered;
 use super::permits::Permit;
 use super::port::PortContext;
 use super::proxy_protocol;
-use crate::proxy::{self, upstream};
+use crate::proxy::{self, Download, upstream};
 
 /// The timeout for the TLS handshake and the first request.
 const FIRST: Duration = Duration::from_secs(10);
@@ -36,6 +38,8 @@ const CLOSING: Duration = Duration::from_secs(5);
 pub(crate) const FINISH: Duration = Duration::from_secs(30);
 /// Time for a graceful close.
 const LEAVE: Duration = Duration::from_secs(1);
+/// After this idle time, HTTP/1 over TLS gives up its buffers.
+const REST: Duration = Duration::from_millis(250);
 /// A client that reads nothing for this long is gone.
 const SILENT: Duration = Duration::from_secs(60);
 /// The head of a request is no longer than this.
@@ -87,7 +91,10 @@ pub(crate) async fn serve(thread: usize, accepted: Accepted, counted: Counted) {
         return Box::pin(requests(connection, &port, TokioIo::new(stream))).await;
     }
     if let Some(stream) = Box::pin(shake_hands(stream, &connection, &port)).await {
-        Box::pin(requests(connection, &port, TokioIo::new(stream))).await;
+        match stream.get_ref().1.alpn_protocol() {
+            Some(b"h2") => Box::pin(requests(connection, &port, TokioIo::new(stream))).await,
+            _ => Box::pin(requests_with_rests(&connection, &port, stream)).await,
+        }
     }
 }
 
@@ -95,7 +102,7 @@ async fn shake_hands(
     mut stream: TcpStream,
     connection: &Arc<ClientConnection>,
     port: &PortContext,
-) -> Option<Box<tokio_rustls::server::TlsStream<Metered>>> {
+) -> Option<Box<TlsStream<Metered>>> {
     let config = port.tls.load_full()?;
     let shaken = timeout(FIRST, async {
         let mut first = [0];
@@ -138,37 +145,110 @@ where
     I: Read + Write + Unpin + Send + 'static,
 {
     let builder = reader();
-    let service = {
-        let client = client.clone();
-        service_fn(move |request: Request<Incoming>| {
-            let queued = (request.version() == Version::HTTP_2).then(Queued::new);
-            let response = Box::pin(proxy::serve(client.clone(), request));
-            async move {
-                drop(queued);
-                Ok::<_, Infallible>(response.await)
+    let service = service_fn(|request| answer(&client, request));
+    let connection = pin!(builder.serve_connection_with_upgrades(io, service));
+    drive(
+        connection,
+        |it| it.graceful_shutdown(),
+        &client,
+        port,
+        Duration::MAX,
+    )
+    .await;
+}
+
+/// Most connections are idle most of the time, and their parser takes more memory than TLS.
+async fn requests_with_rests(
+    client: &Arc<ClientConnection>,
+    port: &PortContext,
+    mut stream: Box<TlsStream<Metered>>,
+) {
+    loop {
+        let active = async move {
+            let service = service_fn(|request| answer(client, request));
+            let mut connection = http1::Builder::new()
+                .max_buf_size(LONGEST_HEAD)
+                .serve_connection(TokioIo::new(stream), service)
+                .with_upgrades();
+            let rests = drive(
+                Pin::new(&mut connection),
+                |it| it.graceful_shutdown(),
+                client,
+                port,
+                REST,
+            )
+            .await;
+            // Half of a pipelined request ends the connection; its client sends that again.
+            connection
+                .into_parts()
+                .filter(|it| rests && it.read_buf.is_empty())
+                .map(|it| it.io.into_inner())
+        };
+        let Some(resting) = Box::pin(active).await else {
+            return;
+        };
+        stream = resting;
+        let mut closing = port.closing();
+        let woken = async {
+            tokio::select! {
+                _ = stream.fill_buf() => {}
+                _ = closing.wait_for(|closing| *closing) => {}
             }
-        })
-    };
-    let mut connection = pin!(builder.serve_connection_with_upgrades(io, service));
+        };
+        // Whatever has ended the rest is dealt with as if there had been none.
+        let _ = timeout(
+            next_look(client.activity().idle_ms(), NEXT).unwrap_or_default(),
+            woken,
+        )
+        .await;
+    }
+}
+
+fn answer(
+    client: &Arc<ClientConnection>,
+    request: Request<Incoming>,
+) -> impl Future<Output = Result<Response<Download>, Infallible>> + use<> {
+    client
+        .has_input
+        .store(!request.body().is_end_stream(), Relaxed);
+    let queued = (request.version() == Version::HTTP_2).then(Queued::new);
+    let response = Box::pin(proxy::serve(client.clone(), request));
+    async move {
+        drop(queued);
+        Ok(response.await)
+    }
+}
+
+/// Drives a connection within its time limits. Returns `true` when it has rested for `rest`, and
+/// `false` when it is over.
+async fn drive<C: Future>(
+    mut connection: Pin<&mut C>,
+    shut_down: impl Fn(Pin<&mut C>),
+    client: &ClientConnection,
+    port: &PortContext,
+    rest: Duration,
+) -> bool {
     let mut closing = port.closing();
     let mut warned = false;
     let mut end = None;
     // The TLS handshake used part of the time.
-    let mut wait = next_look(client.activity().idle_ms(), FIRST).unwrap_or_default();
+    let mut wait = next_look(client.activity().idle_ms(), FIRST)
+        .unwrap_or_default()
+        .min(rest);
     loop {
         tokio::select! {
             biased;
-            _ = paced(connection.as_mut()) => return,
+            _ = paced(connection.as_mut()) => return false,
             _ = closing.wait_for(|closing| *closing), if end.is_none() => {
                 end = Some(tokio::time::Instant::now() + FINISH);
                 wait = CLOSING;
                 if client.is_multiplexed() {
-                    connection.as_mut().graceful_shutdown();
+                    shut_down(connection.as_mut());
                 }
             }
             () = tokio::time::sleep(wait) => {
                 if warned {
-                    return;
+                    return false;
                 }
                 let late = end.is_some_and(|end| end <= tokio::time::Instant::now());
                 let allowed = match end {
@@ -177,14 +257,15 @@ where
                     None => FIRST,
                 };
                 match next_look(client.activity().idle_ms(), allowed) {
-                    Some(next) if !late => wait = next,
+                    Some(_) if end.is_none() && client.has_rested(rest) => return true,
+                    Some(next) if !late => wait = next.min(rest.saturating_mul(4)),
                     _ if late || client.has_served() => {
                         // Idle HTTP/1 closes here; HTTP/2 sends GOAWAY.
                         warned = true;
                         wait = LEAVE;
-                        connection.as_mut().graceful_shutdown();
+                        shut_down(connection.as_mut());
                     }
-                    _ => return,
+                    _ => return false,
                 }
             }
         }

@@ -1,15 +1,19 @@
 //! A client's socket that charges for long heads. The buffer that holds a head stays as long as its
 //! connection, so a connection with a long head counts as several.
 
-use std::io::{self, IoSlice};
+use std::io::{self, IoSlice, Write};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 use super::client_connection::ClientConnection;
+
+/// Up to this size, a copy and send(2) are faster than writev(2).
+const SMALL_WRITE: usize = 1024;
 
 /// A socket that counts the bytes that arrive between requests.
 pub(crate) struct Metered {
@@ -54,6 +58,7 @@ impl AsyncRead for Metered {
         self.charge()?;
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+        self.client.has_input.store(true, Relaxed);
         if self.client.activity().requests() == 0 {
             self.received += buffer.filled().len() - before;
         }
@@ -67,7 +72,9 @@ impl AsyncWrite for Metered {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
+        let written = Pin::new(&mut self.stream).poll_write(context, bytes);
+        self.client.has_output.store(written.is_pending(), Relaxed);
+        written
     }
 
     fn poll_write_vectored(
@@ -75,7 +82,14 @@ impl AsyncWrite for Metered {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
+        if slices.iter().map(|it| it.len()).sum::<usize>() <= SMALL_WRITE {
+            let mut joined = [0; SMALL_WRITE];
+            let length = (&mut joined[..]).write_vectored(slices)?;
+            return self.poll_write(context, &joined[..length]);
+        }
+        let written = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
+        self.client.has_output.store(written.is_pending(), Relaxed);
+        written
     }
 
     fn is_write_vectored(&self) -> bool {

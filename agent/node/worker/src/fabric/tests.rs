@@ -383,7 +383,7 @@ fn the_proxy_is_told_of_what_is_spoken_to_in_http() {
     check(
         &tls,
         &[("crt", b"C"), ("key", &[0xff])],
-        Err("secret key is not PEM text"),
+        Err("secret key is not text"),
     );
     check(&tls[1..2], &[], Err("must be used together"));
     check(
