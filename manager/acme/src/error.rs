@@ -2,6 +2,9 @@
 
 use sys::error::chain;
 
+const UNREACHABLE: &str =
+    "can't reach the ACME server (see --directory and --ca-file of `minictl certificate settings`)";
+
 /// The kind decides when the next attempt is made.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -35,7 +38,7 @@ impl Error {
 impl From<instant_acme::Error> for Error {
     fn from(error: instant_acme::Error) -> Error {
         let instant_acme::Error::Api(problem) = error else {
-            return Error::temporary("talk to the ACME server")(error);
+            return Error::temporary(UNREACHABLE)(error);
         };
         let kind = problem
             .r#type

@@ -34,7 +34,9 @@ impl State {
             Authority::Acme => settings::directory(&self.issuer.settings),
             Authority::Internal => "",
         };
-        if known.directory == directory {
+        // A trial must not take a trusted certificate away from a running site.
+        let is_trial = directory == settings::STAGING && !known.directory.is_empty();
+        if known.directory == directory || is_trial {
             known.renew_ms
         } else {
             0
@@ -238,6 +240,8 @@ mod tests {
     #[test]
     fn a_certificate_outlives_its_site_but_not_its_directory() {
         let mut state = state(valid_for(DAY));
+        assert_eq!(state.job("a", 1), Some(Job::AskAdvice));
+        state.issuer.settings.directory = Some("staging".into());
         assert_eq!(state.job("a", 1), Some(Job::AskAdvice));
         state.issuer.settings.directory = Some("https://other".into());
         assert_eq!(state.job("a", 1), Some(Job::Obtain(Authority::Acme)));

@@ -335,7 +335,7 @@ fn what_will_not_do_what_one_expects_passes_with_a_warning() {
         ),
         (
             |spec| by_http(spec, &[("mini.http.host", "b.example,a.example")]),
-            &["service `shop` has the same host and path on the same port: requests go to `shop`"],
+            &["service `shop` has the same host and path on port 443: requests go to `shop`"],
         ),
         (
             |spec| {
