@@ -36,6 +36,7 @@ for number in range(count):
     plain = socket.create_connection(("127.0.0.1", port), source_address=(f"127.0.1.{1 + number % 250}", 0))
     plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     held.append(context.wrap_socket(plain)); ask(held[-1])
+    if number % 2500 == 1250: list(map(ask, held))  # or they would time out
 print(int(open(f"/proc/{pid}/statm").read().split()[1]) * 4096e-6); ask(held[0])"#;
 
 fn start(host: &Host) -> Vec<Running> {

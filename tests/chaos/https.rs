@@ -93,10 +93,10 @@ fn disturb(lab: &SiteCluster, epochs: &[AtomicU64], end: Instant, mut random: Ra
             random.below(3),
         );
         // Whenever an order is placed, its leader dies soon after.
-        let is_ordering = tests::wait::within(Duration::from_secs(20), || {
-            (lab.acme.orders().0 > orders).then_some(())
-        })
-        .is_some();
+        let is_ordering = (0..400).any(|_| {
+            sleep(Duration::from_millis(50));
+            lab.acme.orders().0 > orders
+        });
         sleep(Duration::from_millis(random.below(2000) as u64));
         let node = if is_ordering { &leader } else { &lab.nodes[at] };
         cluster.lab("kill", [&**node]).ok();

@@ -84,6 +84,12 @@ fn projects_share_an_ingress_that_returns_after_kills_and_reboots() {
     host.script(&curl("-u 'reader:correct horse' https://b.localhost"))
         .has("two ");
 
+    // An idle connection gives up its buffers, and stays usable.
+    host.script(&curl(
+        "--http1.1 --rate 40/m -w %{num_connects} -o out#1 https://x.a.localhost/[1-3]",
+    ))
+    .prints("100");
+
     let kill = |socket: &str| {
         host.script(&format!(
             r"kill -9 $(ss -Hxlp | sed -n '/sites.{socket}/s/.*pid=\([0-9]*\).*/\1/p')"
@@ -248,7 +254,7 @@ fn with_caddy_a_failed_challenge_is_reported_and_a_new_directory_gets_new_orders
         .refused(1, &["no profile"]);
     drop(caddy);
 
-    let profiles = r#""profiles": {"a": {"validityPeriod": 7776000}, "b": {"validityPeriod": 7776000}, "short": {"validityPeriod": 86400}},"#;
+    let profiles = r#""profiles": {"short": {"validityPeriod": 86400}},"#;
     let pebble = sites.acme("pebble-next", &[profiles]);
     sites.until(&format!("{} https://shop.test", pebble.curl));
     host.script(
@@ -269,7 +275,7 @@ fn with_a_browser_and_scanners_the_site_is_served_soundly() {
         .up(
             "a",
             "one",
-            "x-https: {host: shop.test, port: 80, redirect-from: www.shop.test, hsts: 365d}",
+            "x-https: {host: shop.test, port: 80, redirect-from: www.shop.test, hsts: 365d, headers: {X-Frame-Options: DENY}}",
         )
         .ok();
     let key = "openssl s_client shop.test:443 </dev/null | openssl x509 -noout -pubkey | openssl pkey -pubin -outform der | openssl dgst -sha256 -binary | base64";

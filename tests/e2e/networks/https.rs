@@ -61,7 +61,7 @@ fn all_nodes_serve_one_certificate_and_a_new_leader_finishes_its_renewal() {
         .on("node1", "certificate renew shop.test")
         .refused(1, &["its renewal has failed"]);
     for view in ["certificate ls", "doctor", "why shop_web"] {
-        cluster.on("node1", view).has("talk to the ACME server");
+        cluster.on("node1", view).has("reach the ACME server");
     }
     cluster.get("-k https://shop.test").has("shop ");
 }
