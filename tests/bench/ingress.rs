@@ -115,10 +115,10 @@ fn number(host: &Host, script: &str) -> f64 {
     host.script(script).ok().text().parse().expect(script)
 }
 
-pub(crate) fn measure() -> Vec<Row> {
+pub(crate) fn speed() -> Vec<Row> {
     let mut host = Host::start().expect("root");
     host.allow_leaks();
-    let running = start(&host);
+    let _running = start(&host);
     let wrk = |count, rest: &str| {
         medians(
             &host,
@@ -152,16 +152,6 @@ pub(crate) fn measure() -> Vec<Row> {
             "{paced}; cut -f3 times | sort -n | awk '{{all[NR] = $1}} END {{print all[int(NR * 0.99)] / 1000}}'"
         ),
     );
-    let memory = [0, 2].map(|it| {
-        number(
-            &host,
-            &format!(
-                "ulimit -n $(ulimit -Hn); python3 hold.py 844{it} {IDLE} {}",
-                running[it].pid()
-            ),
-        )
-    });
-
     let best = |rates: &[f64]| {
         if rates[1] > rates[2] {
             (1, rates[1])
@@ -207,13 +197,6 @@ pub(crate) fn measure() -> Vec<Row> {
             Bar::AtMost(1.0),
         ),
         (
-            &format!("memory with {IDLE} idle TLS connections"),
-            memory[0],
-            (2, memory[1]),
-            "MB",
-            Bar::AtMost(1.0),
-        ),
-        (
             &format!("requests with {NAMES} names and certificates"),
             tls[4],
             (0, tls[0]),
@@ -223,11 +206,34 @@ pub(crate) fn measure() -> Vec<Row> {
     ];
     rows.map(|(work, ours, (peer, theirs), unit, bar)| Row {
         work: work.to_owned(),
-        rounds: if unit == "MB" { 1 } else { ROUNDS.get() }.to_string(),
+        rounds: ROUNDS.to_string(),
         ours,
         peer: Some((PROXIES[peer], theirs)),
         unit,
         bar,
     })
     .into()
+}
+
+pub(crate) fn memory() -> Vec<Row> {
+    let mut host = Host::start().expect("root");
+    host.allow_leaks();
+    let running = start(&host);
+    let [ours, theirs] = [0, 2].map(|it| {
+        number(
+            &host,
+            &format!(
+                "ulimit -n $(ulimit -Hn); python3 hold.py 844{it} {IDLE} {}",
+                running[it].pid()
+            ),
+        )
+    });
+    vec![Row {
+        work: format!("memory with {IDLE} idle TLS connections"),
+        rounds: 1.to_string(),
+        ours,
+        peer: Some((PROXIES[2], theirs)),
+        unit: "MB",
+        bar: Bar::AtMost(1.0),
+    }]
 }

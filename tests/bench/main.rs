@@ -28,7 +28,7 @@ fn main() -> ExitCode {
         &cluster::ROWS.map(|row| row.0),
         &network::ROWS.map(|row| row.0),
         &volumes::ROWS.map(|row| row.0),
-        &["ingress"],
+        &["ingress", "ingress-memory"],
     ]
     .concat();
     if let Some(unknown) = selected.iter().find(|name| !known.contains(&name.as_str())) {
@@ -51,6 +51,9 @@ fn main() -> ExitCode {
     for (name, measure) in volumes::ROWS {
         report.add(name, || row::table(name, measure()));
     }
-    report.add("ingress", || row::table("ingress", ingress::measure()));
+    report.add("ingress", || row::table("ingress", ingress::speed()));
+    report.add("ingress-memory", || {
+        row::table("ingress-memory", ingress::memory())
+    });
     ExitCode::from(u8::from(report.is_short && divisor == 1))
 }

@@ -254,14 +254,15 @@ fn with_caddy_a_failed_challenge_is_reported_and_a_new_directory_gets_new_orders
         .refused(1, &["no profile"]);
     drop(caddy);
 
-    let profiles = r#""profiles": {"short": {"validityPeriod": 86400}},"#;
+    let profiles =
+        r#""profiles": {"a": {"validityPeriod": 7776000}, "short": {"validityPeriod": 86400}},"#;
     let pebble = sites.acme("pebble-next", &[profiles]);
     sites.until(&format!("{} https://shop.test", pebble.curl));
     host.script(
         "minictl certificate settings --profile short; minictl certificate renew shop.test",
     )
     .ok();
-    host.script("openssl s_client shop.test:443 </dev/null | openssl x509 -noout -checkend 90000")
+    host.script("openssl s_client -servername shop.test shop.test:443 </dev/null | openssl x509 -noout -checkend 90000")
         .code(1)
         .has("will expire");
 }
@@ -278,7 +279,7 @@ fn with_a_browser_and_scanners_the_site_is_served_soundly() {
             "x-https: {host: shop.test, port: 80, redirect-from: www.shop.test, hsts: 365d, headers: {X-Frame-Options: DENY}}",
         )
         .ok();
-    let key = "openssl s_client shop.test:443 </dev/null | openssl x509 -noout -pubkey | openssl pkey -pubin -outform der | openssl dgst -sha256 -binary | base64";
+    let key = "openssl s_client -servername shop.test shop.test:443 </dev/null | openssl x509 -noout -pubkey | openssl pkey -pubin -outform der | openssl dgst -sha256 -binary | base64";
     let browser = format!(
         "HOME=$PWD chromium --headless --no-sandbox --user-data-dir=browser --ignore-certificate-errors-spki-list=$({key}) --dump-dom http://www.shop.test/echo"
     );
