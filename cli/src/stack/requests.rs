@@ -40,7 +40,7 @@ pub(super) fn report(
     };
     let (began, mut is_doubtful) = (
         Instant::now(),
-        last.waiting > 0 || difference(before, &last).1 > 0,
+        last.waiting > 0 || difference(before, &last).0 > 0,
     );
     while code == 0 && is_doubtful {
         sleep(INTERVAL);

@@ -47,6 +47,10 @@ impl RequestCounts {
         now_ms: i64,
     ) {
         let began_ms = *self.began_ms.get_or_insert(now_ms);
+        // A proxy that was too slow for this heartbeat still has its waiting requests.
+        if counters.is_empty() {
+            return;
+        }
         let waiting = counters.iter().filter(|it| it.waiting > 0);
         self.waiting.insert(
             node_id.to_owned(),
