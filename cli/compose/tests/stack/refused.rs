@@ -174,7 +174,7 @@ fn sites_that_would_be_less_protected_than_they_say() {
         "and `port`",
     );
     for (keys, place, part) in [
-        ("alow: x", ".alow", "unknown key"),
+        ("allows: x", ".allows", "unknown key"),
         ("allow: []", ".allow", "not an address"),
         ("allow: null", "", "has no value"),
         ("basic-auth: users", ".basic-auth", "the file's `secrets`"),
