@@ -226,7 +226,9 @@ impl Bench {
 
     async fn message(&self, message: AssignmentsMessage) {
         let assigns = self.manager.assigns.lock().unwrap().clone().unwrap();
-        assigns.send(Ok(message)).await.unwrap();
+        let sent = assigns.send(Ok(message)).await;
+        // With a deaf manager, the session may be over before its first message.
+        assert!(sent.is_ok() || *self.manager.deaf.lock().unwrap());
     }
 
     /// A task, as the managers want it and as they know it.
