@@ -52,7 +52,7 @@ pub struct Route {
     /// The protocol of its tasks.
     #[serde(default)]
     pub protocol: Protocol,
-    /// What else is done with its requests.
+    /// Further handling of its requests.
     #[serde(default)]
     pub options: RouteOptions,
     /// The bcrypt hash of each user; empty without basic authentication.

@@ -16,7 +16,7 @@ const KEPT: u64 = 64 << 10;
 /// No more is read of a body that has this many bytes before a task takes it.
 const READ_AHEAD: usize = 16 << 10;
 
-/// What is wrong with the body of a request.
+/// A fault in the body of a request.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 pub(crate) enum BodyError {
     #[error("the body of the request is incomplete or malformed")]

@@ -22,7 +22,7 @@ use crate::server::client_connection::Visitor;
 use crate::table::{CHALLENGES, Table};
 use crate::upload::Upload;
 
-/// What a request asks for.
+/// The target of a request.
 pub(super) struct Asked<'a> {
     /// The `Host` header.
     pub(super) host: &'a HeaderValue,

@@ -1,4 +1,4 @@
-//! What a request asks for.
+//! The target of a request.
 
 use std::borrow::Cow;
 

@@ -18,7 +18,7 @@ const BYTES_PER_PERMIT: usize = 12 << 10;
 /// The buffers that each concurrent HTTP/2 request leaves behind in its connection, in bytes.
 const BYTES_PER_STREAM: usize = 2 << 10;
 
-/// Who has sent a request.
+/// The sender of a request.
 #[derive(Debug)]
 pub(crate) struct Visitor {
     pub(crate) ip: IpAddr,

@@ -16,7 +16,7 @@ const MAX_CLIENTS: usize = 100_000;
 #[derive(Debug)]
 pub(crate) struct RateLimiter {
     period: Duration,
-    /// What one request costs.
+    /// The time that one request takes from the allowance.
     interval: Duration,
     /// When each client will have its whole allowance again.
     rested: Mutex<HashMap<Option<Client>, Duration>>,
