@@ -138,6 +138,8 @@ withPage(async (page, step) => {
     await shows(page, ".node", /node2.*drain(ing|ed)/);
     await page.waitForFunction(() => window.moved?.startsWith("shop_web."));
     await shows(page, "#headline", "1 failed request in");
+    // The box slides in from a place that a narrower window doesn't have.
+    await page.waitForFunction(() => document.getAnimations().length === 0);
   });
 
   await step("the reason of a failing task is found by clicking, also on a phone", async () => {
