@@ -176,7 +176,8 @@ impl<'a> Replica<'a> {
         let id = first.as_deref().unwrap_or_default();
         match step {
             Step::Create => {
-                self.containers.push(engine.create(&self.spec)?);
+                self.containers
+                    .push(sites::create(engine, self.runner.name, &self.spec)?);
                 self.tell("Created");
             }
             Step::CreateSuccessor { on_standby } => self.create_successor(on_standby)?,
@@ -237,7 +238,7 @@ impl<'a> Replica<'a> {
             mounts.retain(|mount| mount.target != inherited.target);
             mounts.push(inherited);
         }
-        let new = self.runner.engine.create(&spec)?;
+        let new = sites::create(self.runner.engine, self.runner.name, &spec)?;
         self.runner
             .engine
             .inherit_addresses(&new.record, &old.record)?;

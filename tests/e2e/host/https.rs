@@ -121,6 +121,18 @@ fn projects_share_an_ingress_that_returns_after_kills_and_reboots() {
 }
 
 #[test]
+fn of_two_projects_that_ask_for_a_name_at_once_one_is_refused() {
+    let Some(sites) = Sites::start() else { return };
+    let file = site(
+        &sites.image,
+        "one",
+        "x-https: {host: a.localhost, port: 80}",
+    );
+    sites.host.write_file("compose.yml", file);
+    sites.host.script("minictl compose -p a create & minictl compose -p b create & wait; minictl ps -aq | wc -l").refused(0, &["has the same host"]).prints("1");
+}
+
+#[test]
 fn no_request_fails_while_the_only_container_is_replaced_restarted_or_frozen() {
     let Some(sites) = Sites::start() else { return };
     let keys = |order| {

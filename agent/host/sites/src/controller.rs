@@ -232,7 +232,7 @@ impl Controller<'_> {
                         ports: site.ports.iter().copied().collect(),
                         tasks: services::tasks(&containers, site, &self.leaving),
                     };
-                    config.add(service, |name| std::fs::read(site.secrets.get(name)?).ok())
+                    config.add(service, |name| site.secrets.get(name).map(std::fs::read))
                 }
                 Err(error) => Some(error.to_string()),
             };

@@ -13,7 +13,7 @@ mod store;
 
 pub use controller::serve;
 pub use error::Error;
-pub use services::check;
+pub use services::{check, create};
 pub use store::Certificates;
 
 fn now_ms() -> i64 {

@@ -1,12 +1,14 @@
 //! From containers to services.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 
 use engine::docker::REPLACES_LABEL;
-use engine::{COMPOSE_PROJECT_LABEL, Container, Engine, HealthStatus, HttpSite, Status};
+use engine::{COMPOSE_PROJECT_LABEL, Container, Engine, HealthStatus, HttpSite, RunSpec, Status};
 use ingress::Task;
 use jiff::Timestamp;
 use model::http::{self, Site};
+use sys::lock::Lock;
 
 use crate::error::Error;
 
@@ -94,6 +96,34 @@ pub fn check<'a>(
         ));
     }
     acme::check_secrets(&site.rules, read, crate::now_ms())?;
+    check_conflicts(engine, project, site)
+}
+
+/// Creates a container of a project. If it has a site, no other project can take that between the
+/// check and the creation.
+///
+/// # Errors
+/// Another project has taken the site since [`check`], or the engine fails.
+pub fn create(engine: &Engine, project: &str, spec: &RunSpec) -> Result<Container, Error> {
+    let mut _lock = None;
+    if let Some(site) = spec.http.as_ref().and_then(parsed) {
+        let directory = engine.sites_socket().with_file_name("");
+        engine::private_directory(&directory)?;
+        _lock = Some(Lock::wait(File::open(directory)?)?);
+        check_conflicts(engine, project, &site)?;
+    }
+    Ok(engine.create(spec)?)
+}
+
+/// `None` if its labels are invalid: it is not served then.
+fn parsed(site: &HttpSite) -> Option<Site> {
+    Some(Site {
+        rules: http::rules(&site.labels).ok()?,
+        ports: site.ports.iter().map(|it| it.0).collect(),
+    })
+}
+
+fn check_conflicts(engine: &Engine, project: &str, site: &Site) -> Result<(), Error> {
     let mut others = containers(engine)?;
     others.retain(|it| {
         it.record
@@ -102,10 +132,7 @@ pub fn check<'a>(
             .is_none_or(|it| it != project)
     });
     for other in sites(&others) {
-        let ports = other.ports.iter().map(|it| it.0).collect();
-        if let Ok(rules) = http::rules(&other.labels)
-            && let Some(why) = site.conflict(&Site { rules, ports })
-        {
+        if let Some(why) = parsed(other).and_then(|other| site.conflict(&other)) {
             return Err(Error::Refused(format!(
                 "service `{}` {why}; change one of the two",
                 other.service

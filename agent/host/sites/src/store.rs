@@ -87,11 +87,14 @@ impl Certificates<'_> {
             let file = site
                 .secrets
                 .get(&http::rules(&site.labels).ok()?.tls?.certificate)?;
-            Some(acme::of_secret(
-                &site.service,
-                &fs::read(file).unwrap_or_default(),
-                now_ms(),
-            ))
+            let summary = |content: &[u8]| acme::of_secret(&site.service, content, now_ms());
+            Some(match fs::read(file) {
+                Ok(content) => summary(&content),
+                Err(error) => CertificateSummary {
+                    problem: format!("can't read {}: {error}", file.display()),
+                    ..summary(&[])
+                },
+            })
         }));
         all
     }

@@ -1,6 +1,7 @@
 //! From a service to its routes and certificates, for a cluster and for one host. Pure.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use model::HttpRules;
@@ -42,7 +43,7 @@ impl Config {
     pub fn add(
         &mut self,
         service: Service<'_>,
-        read: impl Fn(&str) -> Option<Vec<u8>>,
+        read: impl Fn(&str) -> Option<io::Result<Vec<u8>>>,
     ) -> Option<String> {
         let site = Site {
             rules: service.rules,
@@ -59,7 +60,8 @@ impl Config {
         }));
         let read = |name: &str| {
             let bytes = read(name)
-                .ok_or_else(|| format!("its secret {name} has not arrived on this node"))?;
+                .ok_or_else(|| format!("its secret {name} has not arrived on this node"))?
+                .map_err(|error| format!("its secret {name} can't be read: {error}"))?;
             String::from_utf8(bytes).map_err(|_| format!("its secret {name} is not text"))
         };
         let mut complete = || {

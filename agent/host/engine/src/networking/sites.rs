@@ -84,7 +84,8 @@ impl Engine {
             .map_or(Ok(()), |_| self.sync_sites("").map(drop))
     }
 
-    /// Lets the requests to a container end before it stops. It must stop even if that fails.
+    /// Lets the requests to a container end before it stops. It must stop even if that fails;
+    /// [`Engine::site_problems`] reports an ingress that doesn't answer.
     pub(crate) fn leave_site(&self, record: &Record) {
         if record.spec.http.is_some() {
             let _ = self.sync_sites(&record.id);

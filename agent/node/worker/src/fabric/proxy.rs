@@ -15,7 +15,7 @@ impl AssignedState {
         let mut config = Config::default();
         let secret = |name: &str| {
             let found = self.secrets.values().find(|it| it.spec.name == name)?;
-            Some(found.spec.data.to_vec())
+            Some(Ok(found.spec.data.to_vec()))
         };
         for service in self.endpoints.values() {
             let number = |number: u32| u16::try_from(number).ok().filter(|it| *it != 0);
