@@ -107,6 +107,9 @@ pub struct ServiceSpec {
     /// How its volumes are replicated and backed up.
     #[prost(message, repeated, tag = "16")]
     pub volumes: Vec<crate::VolumePolicy>,
+    /// How a client of Docker's API wrote it, so that it reads the same back. It affects no task.
+    #[prost(string, tag = "17")]
+    pub spelling: String,
 }
 
 /// The first tasks of a new revision, watched before the others follow.

@@ -123,6 +123,7 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
         autoscale,
         schedule,
         canary,
+        spelling: String::new(),
         volumes,
     };
     if view.on_host() {

@@ -35,6 +35,7 @@ pub fn of_change(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
         autoscale,
         schedule,
         canary,
+        spelling: _,
         volumes,
     } = new;
     let mut lines = Lines(Vec::new());

@@ -18,7 +18,7 @@ pub(super) fn unchanged(requested: &mut ServiceSpec, seen: &ServiceSpec, current
     }
     keep! { ServiceSpec;
         value: labels, mode, depends_on, volumes;
-        as_sent: name, task, endpoint, update, rollback, gate, autoscale, schedule, canary;
+        as_sent: name, task, endpoint, update, rollback, gate, autoscale, schedule, canary, spelling;
     }
     keep! { EndpointSpec.endpoint;
         value: addresses;

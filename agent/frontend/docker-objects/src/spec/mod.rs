@@ -5,6 +5,7 @@ mod keep;
 mod labels;
 mod mounts;
 mod service;
+mod spelling;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -29,7 +30,10 @@ const HEALTH_CHECK: (&str, &str) = ("Healthcheck", "HealthCheck");
 pub fn read(spec: Value, names: &Names) -> Result<ServiceSpec> {
     let spec: docker::ServiceSpec = any_case::from_value(spec)
         .map_err(|error| Invalid::new(format!("invalid service spec: {error}")))?;
-    service::read(spec, names)
+    let written = json!(spec);
+    let mut spec = service::read(spec, names)?;
+    spec.spelling = spelling::record(&written, &json!(service::show(&spec, names)));
+    Ok(spec)
 }
 
 /// Reads the spec of an update. Settings that the client could not see in the `current` spec stay
@@ -43,6 +47,7 @@ pub fn read_update(spec: Value, current: &ServiceSpec, names: &Names) -> Result<
 /// A spec in Docker's form, without registry credentials.
 pub fn show(spec: &ServiceSpec, names: &Names) -> Value {
     let mut shown = json!(service::show(spec, names));
+    spelling::restore(&mut shown, &spec.spelling);
     rename_in_container(
         shown.get_mut("TaskTemplate"),
         HEALTH_CHECK.1,

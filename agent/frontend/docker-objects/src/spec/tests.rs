@@ -36,6 +36,23 @@ fn a_client_reads_back_what_it_has_created() {
 }
 
 #[test]
+fn a_default_that_was_spelled_out_is_read_back_until_it_changes() {
+    let task = json!({"ContainerSpec": {"Init": false}, "RestartPolicy": {"Delay": 5}, "LogDriver": {"Name": "local"}, "Resources": {"Limits": {}}});
+    let mut spec = read(json!({ "TaskTemplate": task }), &names()).unwrap();
+    let shown = |spec: &ServiceSpec| show(spec, &names())["TaskTemplate"].take();
+    for path in [
+        "/ContainerSpec/Init",
+        "/RestartPolicy/Delay",
+        "/LogDriver",
+        "/Resources",
+    ] {
+        assert_eq!(shown(&spec).pointer(path), task.pointer(path));
+    }
+    spec.task.container.init = true;
+    assert_eq!(shown(&spec)["ContainerSpec"]["Init"], true);
+}
+
+#[test]
 fn fields_and_labels_become_settings() {
     let spec = read(complete(), &names()).unwrap();
     let container = &spec.task.container;

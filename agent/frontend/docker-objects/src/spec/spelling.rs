@@ -1,0 +1,61 @@
+//! Docker stores a spec as it was sent, and tools such as Ansible compare the two. We store its
+//! meaning, in which a default that was spelled out is the same as one that was left out. So the
+//! places where that shows are stored with it.
+
+use serde_json::{Value, json};
+
+/// The keys that lead to a value, what we show there, and what the client has written.
+type Difference = (Vec<String>, Value, Value);
+
+/// Docker too replaces names by IDs in the first. Labels are translated, and always shown in one form.
+const LEFT_OUT: [&str; 2] = ["Networks", "Labels"];
+
+/// The places where `shown` lacks a value of `written`, or has another; empty if there are none.
+pub(super) fn record(written: &Value, shown: &Value) -> String {
+    match &differences(&[], written, shown)[..] {
+        [] => String::new(),
+        found => json!(found).to_string(),
+    }
+}
+
+fn differences(path: &[String], written: &Value, shown: &Value) -> Vec<Difference> {
+    match written {
+        Value::Object(fields) if shown.is_object() => (fields
+            .iter()
+            .filter(|(key, _)| !LEFT_OUT.contains(&key.as_str())))
+        .flat_map(|(key, value)| {
+            differences(
+                &[path, std::slice::from_ref(key)].concat(),
+                value,
+                &shown[key],
+            )
+        })
+        .collect(),
+        _ if written == "" || is_shown(written, shown) => Vec::new(),
+        _ => vec![(path.to_vec(), shown.clone(), written.clone())],
+    }
+}
+
+/// As Docker, we fill in the defaults of a list's items.
+fn is_shown(written: &Value, shown: &Value) -> bool {
+    match written {
+        Value::Array(items) => items.iter().all(Value::is_object) || written == shown,
+        _ => written == shown,
+    }
+}
+
+/// Puts back what the client has written, except where the meaning has changed since.
+pub(super) fn restore(shown: &mut Value, spelling: &str) {
+    for (path, ours, written) in
+        serde_json::from_str::<Vec<Difference>>(spelling).unwrap_or_default()
+    {
+        if let Some((key, parents)) = path.split_last()
+            && let Some(Value::Object(parent)) = parents
+                .iter()
+                .try_fold(&mut *shown, |value, key| value.get_mut(key))
+            && *parent.get(key).unwrap_or(&Value::Null) == ours
+        {
+            parent.insert(key.clone(), written);
+        }
+    }
+}
