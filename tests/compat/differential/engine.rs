@@ -26,8 +26,8 @@ pub(crate) struct Outcome {
 
 /// mini or Docker.
 pub(crate) struct Engine {
-    host: Host,
-    daemon: Option<Docker>,
+    pub(crate) host: Host,
+    pub(crate) daemon: Option<Docker>,
     /// The IDs of the containers that earlier commands have created.
     known: BTreeSet<String>,
     /// The volumes that have passed from one container to another.

@@ -3,12 +3,14 @@
 //! each command has done.
 //!
 //! ```text
-//! differential FIRST..END [--no-shrink]
+//! differential FIRST..END [--no-shrink | --api]
 //! ```
 //!
 //! Each seed of the range gives one script. A difference that docs/reference/compose-differences.md
 //! doesn't list is printed with a shrunk script that still shows it, and the exit code is 1.
+//! With `--api`, each seed gives requests to Docker's API instead.
 
+mod api;
 mod engine;
 mod intended;
 mod script;
@@ -43,13 +45,16 @@ struct Difference {
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let Some((seeds, shrinks)) = read(&arguments) else {
-        eprintln!("usage: differential FIRST..END [--no-shrink]");
+        eprintln!("usage: differential FIRST..END [--no-shrink | --api]");
         return ExitCode::from(2);
     };
     let (Some(mini), Some(docker)) = (Engine::mini(), Engine::docker()) else {
         return ExitCode::FAILURE;
     };
     let mut engines = [mini, docker];
+    if arguments[1..] == ["--api"] {
+        return ExitCode::from(u8::from(!api::compare(&mut engines, seeds)));
+    }
     let (mut commands, mut successes, mut failed) = (0, 0, Vec::new());
     let mut intended = BTreeMap::<&str, usize>::new();
     for seed in seeds.clone() {
@@ -85,7 +90,8 @@ fn read(arguments: &[String]) -> Option<(Range<u64>, bool)> {
     let (range, rest) = arguments.split_first()?;
     let (first, end) = range.split_once("..")?;
     let seeds = first.parse().ok()?..end.parse().ok()?;
-    (rest.is_empty() || rest == ["--no-shrink"]).then_some((seeds, rest.is_empty()))
+    (rest.is_empty() || rest == ["--no-shrink"] || rest == ["--api"])
+        .then_some((seeds, rest.is_empty()))
 }
 
 /// Runs a script until it ends, or the engines are in different states.

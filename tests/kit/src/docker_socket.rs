@@ -133,15 +133,7 @@ impl<'a> DockerSocket<'a> {
     /// Sends a request, and reads the head of the response. `headers` are whole lines.
     #[track_caller]
     pub fn request(&self, method: &str, path: &str, headers: &[&str], body: &[u8]) -> Reply {
-        let mut head = format!("{method} {path} HTTP/1.1\r\nHost: docker\r\nConnection: close\r\n");
-        for header in headers {
-            head.push_str(&format!("{header}\r\n"));
-        }
-        head.push_str(&format!("Content-Length: {}\r\n\r\n", body.len()));
-        let mut stream = UnixStream::connect(&self.path).expect("connect to the Docker socket");
-        let request = [head.as_bytes(), body].concat();
-        stream.write_all(&request).expect("send a request");
-        Reply::read(stream)
+        Reply::to(&self.path, method, path, headers, body)
     }
 }
 
@@ -172,6 +164,20 @@ pub struct Reply {
 }
 
 impl Reply {
+    /// The same as [`DockerSocket::request`], for any server.
+    #[track_caller]
+    pub fn to(socket: &Path, method: &str, path: &str, headers: &[&str], body: &[u8]) -> Reply {
+        let mut head = format!("{method} {path} HTTP/1.1\r\nHost: docker\r\nConnection: close\r\n");
+        for header in headers {
+            head.push_str(&format!("{header}\r\n"));
+        }
+        head.push_str(&format!("Content-Length: {}\r\n\r\n", body.len()));
+        let mut stream = UnixStream::connect(socket).expect("connect to the Docker socket");
+        let request = [head.as_bytes(), body].concat();
+        stream.write_all(&request).expect("send a request");
+        Reply::read(stream)
+    }
+
     /// Reads the head of a response.
     #[track_caller]
     pub fn read(stream: UnixStream) -> Reply {
