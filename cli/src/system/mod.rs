@@ -2,6 +2,7 @@
 
 pub(crate) mod cluster;
 pub(crate) mod df;
+mod dial_stdio;
 pub(crate) mod doctor;
 pub(crate) mod info;
 pub(crate) mod prune;
@@ -19,6 +20,8 @@ use crate::failure::Outcome;
 #[derive(Debug, Subcommand)]
 pub(crate) enum SystemCommand {
     Df(df::Args),
+    #[command(hide = true)]
+    DialStdio(dial_stdio::Args),
     Doctor(doctor::Args),
     Events(events::Args),
     Info(info::Args),
@@ -30,6 +33,7 @@ pub(crate) enum SystemCommand {
 pub(crate) fn perform(command: SystemCommand, context: &Context) -> Outcome {
     match command {
         SystemCommand::Df(args) => df::df(args, context),
+        SystemCommand::DialStdio(_) => dial_stdio::dial(),
         SystemCommand::Doctor(args) => doctor::doctor(&args, context),
         SystemCommand::Events(args) => events::events(&args, context),
         SystemCommand::Info(args) => info::info(args, context),
