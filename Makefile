@@ -21,7 +21,7 @@ endef
 
 BUILD_PACKAGES := gcc libc6-dev
 TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl iptables \
-                  acl attr btrfs-progs e2fsprogs libcap2-bin restic strace xfsprogs
+                  acl attr btrfs-progs e2fsprogs libcap2-bin openssh-client procps restic strace xfsprogs
 DEMO_PACKAGES  := mmdebstrap docker-registry iproute2 nftables curl openssl
 BENCH_PACKAGES := $(TEST_PACKAGES) python3
 
@@ -53,7 +53,7 @@ help:
 	@echo 'make bench      measures time and memory, and compares with Docker, Swarm, containerd, runc, crun and etcd'
 	@echo 'make chaos      causes random failures for ten minutes, in a lab whose services are under load (SEED=17 MINUTES=1 ONLY=drained)'
 	@echo 'make chaos-volumes  causes random failures while four databases are moved and replicated (FAULTS=50 for each)'
-	@echo 'make differential  runs random compose commands with minictl and with Docker Compose, and compares their effects (SCRIPTS=0..300)'
+	@echo 'make differential  runs random compose commands with minictl and with Docker Compose, and compares their effects (SCRIPTS=0..300; API=1: requests)'
 	@echo "make soak       simulates 6,000 clusters of managers with crashes and bad disks, and as many of services (SEEDS=0..6000; takes minutes)"
 	@echo "make soak-dashboard  leaves the dashboard's page open for a day, with a new leader twice a minute (MINUTES=60)"
 	@echo 'make fuzz       fuzzes all parsers of untrusted input, a minute each (TARGET=layer SECONDS=3600; INPUT=FILE repeats one input)'
@@ -221,7 +221,7 @@ differential: dev
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
 	    MINI_DOCKER="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/docker)" \
 	    MINI_COMPOSE="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/newest docker-compose)" \
-	    $(TARGET_DIR)/debug/differential $(or $(SCRIPTS),0..300) $(if $(filter no,$(SHRINK)),--no-shrink)
+	    $(TARGET_DIR)/debug/differential $(or $(SCRIPTS),0..300) $(if $(API),--api,$(if $(filter no,$(SHRINK)),--no-shrink))
 
 # Prints a line for each failed simulation, with its seed. The same seed always gives the same run. The random tests of services, of
 # which `make test` tries about 50 cases each, get CASES.

@@ -193,10 +193,7 @@ fn pin_in_cluster(
 
 /// Options for looking up an image. What is not found out now is found out by the nodes.
 pub(crate) fn options(context: &Context) -> Result<PullOptions, Failure> {
-    Ok(PullOptions {
-        insecure: context.config()?.insecure_registries,
-        ..PullOptions::default().impatient()
-    })
+    Ok(context.config()?.pull_options()?.impatient())
 }
 
 type LookupResults = BTreeMap<String, Result<RemoteImage, String>>;

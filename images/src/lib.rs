@@ -21,6 +21,7 @@
 //! | When is a registry's token renewed? | `registry/session.rs`, `registry/token.rs` |
 
 mod archive;
+mod artifact;
 mod auth;
 mod config_file;
 mod digest;
@@ -34,6 +35,7 @@ mod manifest;
 mod manifest_list;
 mod media_type;
 mod options;
+mod origin;
 mod platform;
 mod progress;
 mod pull;
@@ -44,7 +46,8 @@ mod snapshot;
 pub mod store;
 mod verify;
 
-pub use archive::{LoadOptions, Loaded, load, save, save_without};
+pub use archive::{Layout, LayoutDirectory, LoadOptions, Loaded, load, save, save_without};
+pub use artifact::{Annotation, AnnotationLevel, Artifact, ImageDraft};
 pub use auth::Credentials;
 pub use config_file::CredentialLocation;
 pub use digest::{Digest, DigestError};
@@ -54,14 +57,16 @@ pub use gc::{GcItem, GcKind, GcOptions, GcOutcome, GcReport, KeepImage, KeepReas
 pub use layer::{Change, ChangeKind, LayerOptions};
 pub use local::LayerDraft;
 pub use login::{check_credentials, log_in, log_out, registry_of};
+pub use manifest::Blob;
 pub use manifest_list::{ListEntry, ListPlatform, ManifestList, RemoteManifest, remote_manifest};
-pub use options::{CredentialSource, Peers, Policy, PullOptions};
+pub use options::{CredentialProvider, CredentialSource, Peers, Policy, PullOptions};
+pub use origin::{OfferedImage, OfferedLayer, Origin};
 pub use platform::{Platform, PlatformError};
 pub use progress::{LayerState, NoProgress, Progress, PullEvent, PushEvent, UploadState};
 pub use pull::{RemoteDescriptor, RemoteImage, credentials, describe, look_up, pull};
-pub use push::{Pushed, push, push_index, push_list};
+pub use push::{Pushed, push, push_artifact, push_list};
 pub use reference::{DEFAULT_REGISTRY, Reference, ReferenceError};
-pub use registry::{Repository, search};
+pub use registry::{Repository, host_of, remote_tags, search};
 pub use snapshot::Snapshot;
 pub use store::{
     CacheEntry, CachedStep, Image, ImageSummary, Layer, Lease, Removed, Store, StoreError,

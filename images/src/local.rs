@@ -8,17 +8,19 @@ use std::io::Read;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use crate::artifact::{Artifact, ImageDraft};
 use crate::digest::Digest;
 use crate::layer::{self, Afterwards, GzipWriter, LayerOptions, Limits, Lower, Upper};
-use crate::manifest::{Blob, write_oci};
+use crate::manifest::Blob;
 use crate::media_type;
+use crate::platform::Platform;
 use crate::reference::Reference;
 use crate::snapshot::{Access, Snapshot};
 use crate::store::{
-    Image, ImageCommit, Layer, LayerMeta, Lease, RefRecord, StagingDir, Store, StoreError,
-    StoreResult, chain_id, parse_digest, to_json,
+    Image, Layer, LayerMeta, Lease, StagingDir, Store, StoreError, StoreResult, chain_id,
+    parse_digest, to_json,
 };
 
 /// A writable layer that is to become a [`Layer`]. It is deleted on drop, or by the next process if
@@ -40,23 +42,28 @@ impl Store {
         let descriptors = self.manifest(&image.manifest)?.layers;
         let mut layers = Vec::new();
         for (id, descriptor) in image.layers.iter().zip(descriptors) {
-            let meta = self.layer_meta(id)?.ok_or_else(|| missing_layer(id))?;
             let listed = Blob {
                 digest: parse_digest("manifest", &descriptor.digest)?,
                 size: descriptor.size,
                 media_type: descriptor.media_type,
             };
-            let blob = self.blob_of_layer(id, Some(&listed))?.unwrap_or(listed);
-            layers.push(Layer {
-                chain_id: id.clone(),
-                diff_id: parse_digest("layer record", &meta.diff_id)?,
-                blob: blob.digest,
-                blob_size: blob.size,
-                media_type: blob.media_type,
-                size: meta.size,
-            });
+            layers.push(self.layer(id, listed)?);
         }
         Ok(layers)
+    }
+
+    /// An unpacked layer, with the blob `listed` unless the store only has another one for it.
+    pub(crate) fn layer(&self, id: &Digest, listed: Blob) -> StoreResult<Layer> {
+        let meta = self.layer_meta(id)?.ok_or_else(|| missing_layer(id))?;
+        let blob = self.blob_of_layer(id, Some(&listed))?.unwrap_or(listed);
+        Ok(Layer {
+            chain_id: id.clone(),
+            diff_id: parse_digest("layer record", &meta.diff_id)?,
+            blob: blob.digest,
+            blob_size: blob.size,
+            media_type: blob.media_type,
+            size: meta.size,
+        })
     }
 
     /// Creates an empty writable layer on top of `parents`, bottom first, and adds them to the
@@ -190,71 +197,13 @@ impl Store {
         names: &[Reference],
     ) -> StoreResult<Image> {
         let lease = self.lease("new image")?;
-        let manifest = self.put_manifest(config, layers, &lease)?;
-        let image = self.commit_image(ImageCommit {
-            reference: names.first(),
-            target: &manifest,
-            manifest: &manifest,
-            layers: layers.iter().map(|_| None).collect(),
-        })?;
-        for name in names.iter().skip(1) {
-            self.tag(&image, name)?;
-        }
-        Ok(image)
-    }
-
-    /// Calls `work` with an image that exists only meanwhile. It is never listed, so no other
-    /// command can remove it, and an equal image that another command stores is not affected.
-    ///
-    /// # Errors
-    /// As [`Store::create_image`].
-    pub fn with_temporary_image<T>(
-        &self,
-        config: Value,
-        layers: &[Layer],
-        work: impl FnOnce(Image) -> T,
-    ) -> StoreResult<T> {
-        let lease = self.lease("temporary image")?;
-        let manifest = self.put_manifest(config, layers, &lease)?.to_string();
-        let result = work(self.image(&RefRecord {
-            reference: None,
-            target: manifest.clone(),
-            manifest,
-            tagged: 0,
-        })?);
-        let locked = self.lock()?;
-        let before = self.reachable(&locked)?;
-        drop(lease);
-        self.finish_removal(locked, &before, Vec::new())?;
-        Ok(result)
-    }
-
-    /// Stores the configuration and the manifest of an image, and returns the manifest's digest.
-    fn put_manifest(
-        &self,
-        mut config: Value,
-        layers: &[Layer],
-        lease: &Lease,
-    ) -> StoreResult<Digest> {
-        let Some(fields) = config.as_object_mut() else {
-            return Err(StoreError::malformed(
-                "image configuration",
-                "not an object",
-            ));
+        // The platform only matters in an index.
+        let draft = ImageDraft {
+            platform: Platform::host(),
+            config,
+            layers: layers.to_vec(),
         };
-        let diff_ids: Vec<&Digest> = layers.iter().map(|layer| &layer.diff_id).collect();
-        let rootfs = json!({"type": "layers", "diff_ids": diff_ids});
-        fields.insert("rootfs".to_owned(), rootfs);
-        let config = config.to_string().into_bytes();
-        let manifest = manifest(&config, layers);
-
-        lease.keep(layers)?;
-        for blob in [&config, &manifest] {
-            let digest = Digest::of(blob);
-            lease.add([&digest])?;
-            self.put_blob(&digest, blob)?;
-        }
-        Ok(Digest::of(&manifest))
+        Artifact::new(vec![draft], &[], &lease)?.commit(self, 0, names)
     }
 
     /// Moves the blob and the files in `staging` to their final names.
@@ -281,16 +230,6 @@ impl Store {
         lease.add([&layer.chain_id, &layer.blob])?;
         let blob = staging.path().join(BLOB);
         self.commit_layer(staging, &layer.chain_id, &blob, &layer.blob)
-    }
-}
-
-impl Layer {
-    fn descriptor(&self) -> Blob {
-        Blob {
-            digest: self.blob.clone(),
-            size: self.blob_size,
-            media_type: self.media_type.clone(),
-        }
     }
 }
 
@@ -333,6 +272,18 @@ impl LayerDraft {
 }
 
 impl Lease {
+    /// Ends the lease, and deletes what nothing else keeps.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn release(self) -> StoreResult<()> {
+        let store = self.store().clone();
+        let locked = store.lock()?;
+        let before = store.reachable(&locked)?;
+        drop(self);
+        store.finish_removal(locked, &before, Vec::new()).map(drop)
+    }
+
     /// Adds the blobs and files of layers, and returns whether the store still has all of them.
     ///
     /// # Errors
@@ -391,11 +342,6 @@ fn unpack(archive: impl Read + Send, staging: &StagingDir, lower: &Lower) -> Sto
         &mut |_| {},
     )?;
     layer::finalise(staging.root(), &mut unpacked.pending, lower).map(drop)
-}
-
-fn manifest(config: &[u8], layers: &[Layer]) -> Vec<u8> {
-    let blobs: Vec<Blob> = layers.iter().map(Layer::descriptor).collect();
-    write_oci(&Blob::of(media_type::OCI_CONFIG, config), &blobs)
 }
 
 fn rename(from: &Path, to: &Path) -> StoreResult<()> {

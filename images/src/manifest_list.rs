@@ -17,7 +17,6 @@ use crate::error::{Error, Result};
 use crate::manifest::{self, Blob, Document, Manifest};
 use crate::media_type::{DOCKER_LIST, DOCKER_MANIFEST, OCI_INDEX};
 use crate::options::PullOptions;
-use crate::platform::Platform;
 use crate::reference::Reference;
 use crate::registry::{CONFIG_LIMIT, Client, FetchedManifest, block_on};
 use crate::store::{Store, StoreError, StoreResult, read_json, ref_file_name, to_json};
@@ -130,20 +129,6 @@ impl ManifestList {
         });
         self.entries.extend(new);
         Ok(())
-    }
-
-    /// Adds a manifest that was just pushed to the list's repository.
-    pub(crate) fn add_pushed(&mut self, manifest: Blob, platform: Platform) {
-        self.entries.push(ListEntry {
-            image: self.name.canonical(),
-            manifest,
-            platform: ListPlatform {
-                architecture: platform.architecture,
-                os: platform.os,
-                variant: platform.variant,
-                ..ListPlatform::default()
-            },
-        });
     }
 
     /// The index that is pushed.

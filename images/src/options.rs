@@ -25,7 +25,8 @@ pub struct PullOptions {
     /// Registries (`host` or `host:port`) that may use plain HTTP, or a certificate that can't be
     /// verified. Loopback addresses always may.
     pub insecure: Vec<String>,
-    /// PEM files of certificates to trust in addition to those of the system.
+    /// Directories like Docker's `certs.d`. The first that has `HOST[:PORT]/` is used for that host:
+    /// `*.crt` are authorities to trust, and `NAME.cert` with `NAME.key` is a client certificate.
     pub certificates: Vec<PathBuf>,
     /// Mirrors of a registry (`docker.io`), in the order in which they are tried: `host`,
     /// `host:port`, or a URL. They get no credentials.
@@ -113,6 +114,14 @@ pub enum CredentialSource {
     /// file may be missing.
     #[default]
     DockerConfig,
+    /// Asked for each registry when it is needed.
+    Provider(Arc<dyn CredentialProvider>),
     /// Another file in the format of Docker's configuration.
     File(PathBuf),
+}
+
+/// Keeps credentials elsewhere, such as in the client of a build.
+pub trait CredentialProvider: Debug + Send + Sync {
+    /// Those of a registry, such as `docker.io`. It may block.
+    fn credentials(&self, registry: &str) -> std::io::Result<Credentials>;
 }

@@ -37,6 +37,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     ("dockerfile", &["spec"]),
     ("builder", &["dockerfile", "engine", "images", "spec"]),
+    (
+        "buildkit",
+        &["builder", "dockerfile", "engine", "images", "spec"],
+    ),
     ("gossip", &["connections", "identity"]),
     ("ingress", &["connections", "model"]),
     (
@@ -98,6 +102,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &[
             "api",
             "builder",
+            "buildkit",
             "connections",
             "docker-objects",
             "engine",

@@ -251,6 +251,12 @@ pub struct Build {
     pub contexts: BTreeMap<String, String>,
     /// Whether to build without the cache.
     pub no_cache: bool,
+    /// The same for these stages only.
+    pub no_cache_stages: Vec<String>,
+    /// Values of `minictl build --cache-from`.
+    pub cache_from: Vec<String>,
+    /// Values of `minictl build --cache-to`.
+    pub cache_to: Vec<String>,
     /// Whether to pull base images even if they are here.
     pub pull: bool,
     /// `os/arch[/variant]`.

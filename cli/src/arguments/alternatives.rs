@@ -375,13 +375,8 @@ const FLAGS: &[(&[&str], &[&str], &str)] = &[
     ),
     (
         &["build", "image build", "builder build"],
-        &["--cache-from", "--cache-to"],
-        "the build cache can't be imported or exported; keep the data root between builds",
-    ),
-    (
-        &["build", "image build", "builder build"],
-        &["--provenance", "--sbom", "--attest"],
-        "images have no attestations; remove this option",
+        &["--check", "--call"],
+        "there are no lint rules here; use a linter such as hadolint",
     ),
     (&["stack up"], &["--remove-orphans"], "use --prune"),
     (

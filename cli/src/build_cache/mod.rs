@@ -38,6 +38,7 @@ fn table<'a>(heading: &str, items: impl Iterator<Item = (&'a CacheItem, String)>
         let description = match item.kind {
             CacheKind::Step => item.description.clone(),
             CacheKind::Mount => format!("cache mount {}", item.description),
+            CacheKind::Context => format!("copy of a client's {}", item.description),
         };
         let words: Vec<&str> = description.split_whitespace().collect();
         table.row([

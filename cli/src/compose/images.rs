@@ -11,7 +11,7 @@ use spec::network::NetworkAttach;
 
 use super::source::report;
 use crate::failure::Failure;
-use crate::image::build::{ProgressMode, build_image};
+use crate::image::build::{ProgressMode, build_image, caches};
 use crate::image::pull;
 use crate::progress::{Reporter, Target};
 
@@ -120,7 +120,7 @@ pub(crate) fn build_all(
         tell("Building");
         build_image(
             engine,
-            &request(project, service, build, options),
+            &request(project, service, build, options)?,
             options.progress,
         )?;
         tell("Built");
@@ -133,7 +133,7 @@ fn request(
     service: &Service,
     build: &Build,
     options: &BuildOptions,
-) -> builder::Request {
+) -> Result<builder::Request, Failure> {
     let Build {
         context,
         dockerfile,
@@ -150,6 +150,9 @@ fn request(
         ssh,
         contexts,
         no_cache,
+        no_cache_stages,
+        cache_from,
+        cache_to,
         pull,
         platform,
         // These say when it is built, not how.
@@ -172,7 +175,7 @@ fn request(
         BuildSecret::Value(value) => (id, Secret::Value(value)),
         BuildSecret::Variable(name) => (id, Secret::Env(name)),
     };
-    builder::Request {
+    Ok(builder::Request {
         context: source(&context),
         dockerfile: match (dockerfile, dockerfile_inline) {
             (Some(path), _) => Dockerfile::Path(path),
@@ -200,8 +203,11 @@ fn request(
         extra_hosts,
         shm_size,
         ulimits,
+        no_cache_stages,
+        cache_from: caches("cache_from", &cache_from, &project.directory)?,
+        cache_to: caches("cache_to", &cache_to, &project.directory)?,
         ..builder::Request::default()
-    }
+    })
 }
 
 /// Pulls the images of services, several at a time. Returns those that can't be pulled, each with

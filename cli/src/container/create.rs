@@ -85,7 +85,7 @@ fn with_image(engine: &Engine, request: &Request) -> Result<Container, engine::E
         PullPolicy::Never => return engine.create(&spec),
         PullPolicy::Always => {}
         PullPolicy::Missing => match engine.create(&spec) {
-            Err(Error::NotFound { what: "image", .. }) => {
+            Err(Error::NoImage(_)) => {
                 progress.print_line(&format!("Unable to find image '{image}' locally"));
             }
             other => return other,

@@ -8,10 +8,12 @@
 
 mod contents;
 mod format;
+mod layout;
 mod load;
 mod save;
 #[cfg(test)]
 mod tests;
 
+pub use layout::{Layout, LayoutDirectory};
 pub use load::{LoadOptions, Loaded, load};
 pub use save::{save, save_without};

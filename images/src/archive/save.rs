@@ -9,10 +9,12 @@ use tar::{Builder, EntryType, Header};
 use super::format::{
     CONTAINERD_NAME, DOCKER_INDEX_FILE, DockerImage, OCI_INDEX_FILE, OCI_NAME, blob_file,
 };
+use crate::artifact::Artifact;
 use crate::digest::Digest;
 use crate::error::Result;
 use crate::manifest::Blob;
 use crate::media_type::{OCI_INDEX, OCI_MANIFEST};
+use crate::reference::Reference;
 use crate::store::{Image, ImageContent, Store, StoreError};
 
 const BUFFER: usize = 256 << 10;
@@ -51,12 +53,42 @@ pub fn save_without(
         };
         listing.add(image, content, known);
     }
-    let written = listing.write(store, BufWriter::with_capacity(BUFFER, output));
-    Ok(written.map_err(|source| StoreError::Io {
-        operation: "write",
-        object: "the archive".to_owned(),
-        source,
-    })?)
+    listing.save(store, output)
+}
+
+impl Artifact {
+    /// Writes it as [`save`] does. Docker's format has no room for several platforms, so only
+    /// readers of OCI archives find those.
+    ///
+    /// # Errors
+    /// I/O errors, also of `output`.
+    pub fn save(&self, store: &Store, names: &[Reference], output: impl Write) -> Result<()> {
+        let mut listing = Listing::default();
+        for name in names
+            .iter()
+            .map(Some)
+            .chain(names.is_empty().then_some(None))
+        {
+            listing.oci.push(entry(&self.root, name));
+            if let [only] = &self.images[..] {
+                listing.add_for_docker(only, name);
+            }
+        }
+        listing
+            .blobs
+            .extend(self.blobs().into_iter().map(|blob| blob.digest));
+        listing.save(store, output)
+    }
+}
+
+/// An entry of `index.json`.
+fn entry(root: &Blob, name: Option<&Reference>) -> Value {
+    let mut entry = json!(root);
+    if let Some(name) = name {
+        entry["annotations"] =
+            json!({CONTAINERD_NAME: name.canonical(), OCI_NAME: name.canonical()});
+    }
+    entry
 }
 
 /// What goes into an archive.
@@ -78,16 +110,23 @@ impl Listing {
             .reference
             .as_ref()
             .filter(|name| name.digest().is_none());
-        let manifest = Blob::of(content.media_type, &content.manifest);
-        let mut entry = json!(manifest);
-        if let Some(name) = name {
-            entry["annotations"] =
-                json!({CONTAINERD_NAME: name.canonical(), OCI_NAME: name.canonical()});
-        }
+        let manifest = content.descriptor();
+        let entry = entry(&manifest, name);
         if self.oci.contains(&entry) {
             return;
         }
         self.oci.push(entry);
+        self.add_for_docker(&content, name);
+        self.manifests.insert(manifest.digest, content.manifest);
+        self.blobs.insert(content.config.digest);
+        for (blob, chain) in content.layers.into_iter().zip(&image.layers) {
+            if !omitted.contains(chain) {
+                self.blobs.insert(blob.digest);
+            }
+        }
+    }
+
+    fn add_for_docker(&mut self, content: &ImageContent, name: Option<&Reference>) {
         let config = blob_file(&content.config.digest);
         let tags = name.map(ToString::to_string).into_iter();
         match self.docker.iter_mut().find(|known| known.config == config) {
@@ -104,13 +143,15 @@ impl Listing {
                 ),
             }),
         }
-        self.manifests.insert(manifest.digest, content.manifest);
-        self.blobs.insert(content.config.digest);
-        for (blob, chain) in content.layers.into_iter().zip(&image.layers) {
-            if !omitted.contains(chain) {
-                self.blobs.insert(blob.digest);
-            }
-        }
+    }
+
+    fn save(&self, store: &Store, output: impl Write) -> Result<()> {
+        let written = self.write(store, BufWriter::with_capacity(BUFFER, output));
+        Ok(written.map_err(|source| StoreError::Io {
+            operation: "write",
+            object: "the archive".to_owned(),
+            source,
+        })?)
     }
 
     fn write(&self, store: &Store, output: impl Write) -> io::Result<()> {

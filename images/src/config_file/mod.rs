@@ -86,6 +86,14 @@ pub(crate) fn find(registry: &str, source: &CredentialSource) -> Result<Credenti
         CredentialSource::ByRegistry(all) => {
             return Ok(all.get(registry).cloned().unwrap_or(Credentials::Anonymous));
         }
+        CredentialSource::Provider(provider) => {
+            return provider
+                .credentials(registry)
+                .map_err(|error| Error::Configuration {
+                    object: format!("credentials for {registry}"),
+                    reason: error.to_string(),
+                });
+        }
         CredentialSource::DockerConfig => default_path(),
         CredentialSource::File(path) => Some(path.clone()),
     };

@@ -86,6 +86,10 @@ impl Manifest {
 
 /// Writes an OCI manifest for these blobs. Docker's media types are replaced.
 pub(crate) fn write_oci(config: &Blob, layers: &[Blob]) -> Vec<u8> {
+    oci_manifest(config, layers).to_string().into_bytes()
+}
+
+pub(crate) fn oci_manifest(config: &Blob, layers: &[Blob]) -> serde_json::Value {
     let typed = |blob: &Blob, media_type: &str| Blob {
         media_type: media_type.to_owned(),
         ..blob.clone()
@@ -93,23 +97,24 @@ pub(crate) fn write_oci(config: &Blob, layers: &[Blob]) -> Vec<u8> {
     let layers = layers
         .iter()
         .map(|layer| typed(layer, oci_layer(&layer.media_type)));
-    let document = json!({
+    json!({
         "schemaVersion": 2,
         "mediaType": OCI_MANIFEST,
         "config": typed(config, OCI_CONFIG),
         "layers": layers.collect::<Vec<_>>(),
-    });
-    document.to_string().into_bytes()
+    })
 }
 
 /// A descriptor of a configuration, a layer or a manifest.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Blob {
-    pub(crate) digest: Digest,
+pub struct Blob {
+    /// Of its content.
+    pub digest: Digest,
     /// Bytes.
-    pub(crate) size: u64,
-    pub(crate) media_type: String,
+    pub size: u64,
+    /// What it is.
+    pub media_type: String,
 }
 
 impl Blob {

@@ -27,7 +27,9 @@ use resolve::{Resolved, Resolver};
 
 use crate::auth::Credentials;
 use crate::config_file;
+use crate::digest::Digest;
 use crate::error::{Error, Result};
+use crate::manifest::Blob;
 use crate::options::{CredentialSource, Policy, PullOptions};
 use crate::platform::Platform;
 use crate::progress::{LayerState, Progress, PullEvent};
@@ -87,7 +89,7 @@ pub fn pull(
     };
     let result = runtime
         .block_on(unless_cancelled(
-            progress,
+            &|| progress.is_cancelled(),
             resolver.resolve(reference, &options.platform),
         ))
         .and_then(|resolved| {
@@ -108,7 +110,8 @@ pub fn pull(
                     .collect(),
             });
             let _lock = lock_manifest(store, &resolved, progress)?;
-            let layers = layers(&runtime, store, &client, &resolved, options, progress)?;
+            let wanted = (&resolved.document.layers[..], &resolved.chain[..]);
+            let layers = layers(&runtime, store, &client, wanted, options, progress)?;
             commit(store, reference, &resolved, layers, &fetched, progress)
         });
     // Does not wait for a DNS lookup that is still running.
@@ -154,12 +157,12 @@ fn lock_manifest(store: &Store, resolved: &Resolved, progress: &dyn Progress) ->
     }
 }
 
-async fn unless_cancelled<T>(
-    progress: &dyn Progress,
+pub(crate) async fn unless_cancelled<T>(
+    is_cancelled: &dyn Fn() -> bool,
     work: impl Future<Output = Result<T>>,
 ) -> Result<T> {
     let mut work = std::pin::pin!(work);
-    while !progress.is_cancelled() {
+    while !is_cancelled() {
         if let Ok(result) = tokio::time::timeout(POLL, &mut work).await {
             return result;
         }
@@ -169,15 +172,14 @@ async fn unless_cancelled<T>(
 
 /// Downloads and unpacks all layers, several at once; `None` stands for layers that the store has
 /// already.
-fn layers(
+pub(crate) fn layers(
     runtime: &tokio::runtime::Runtime,
     store: &Store,
     client: &Client,
-    resolved: &Resolved,
+    (blobs, chain): (&[Blob], &[Digest]),
     options: &PullOptions,
     progress: &dyn Progress,
 ) -> Result<Vec<Option<StagedLayer>>> {
-    let blobs = &resolved.document.layers;
     let layer_progress: Vec<LayerProgress<'_>> = blobs
         .iter()
         .map(|blob| LayerProgress::new(progress, &blob.digest, blob.size))
@@ -189,7 +191,7 @@ fn layers(
     }
     let size = blobs
         .iter()
-        .zip(&resolved.chain)
+        .zip(chain)
         .filter(|(_, chain)| !store.has_layer(chain))
         .map(|(blob, _)| blob.size);
     let size = size.fold(0, u64::saturating_add);
@@ -201,18 +203,14 @@ fn layers(
                 client,
                 options,
             };
-            let work = blobs
-                .iter()
-                .zip(&resolved.chain)
-                .zip(&layer_progress)
-                .enumerate();
+            let work = blobs.iter().zip(chain).zip(&layer_progress).enumerate();
             let work = work.map(|(index, ((blob, chain), progress))| {
                 let layer = downloads.fetch(blob, chain, progress);
                 async move { layer.await.map(|layer| (index, layer)) }
             });
             let work: Vec<_> = work.collect();
             runtime.block_on(unless_cancelled(
-                progress,
+                &|| progress.is_cancelled(),
                 stream::iter(work)
                     .buffer_unordered(options.parallel.max(1))
                     .try_collect::<Vec<_>>(),

@@ -12,17 +12,18 @@ use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
+use crate::artifact::Artifact;
 use crate::config_file;
 use crate::digest::Digest;
 use crate::error::{Error, Result};
 use crate::manifest::Blob;
 use crate::manifest_list::{ManifestList, fetch_member};
 use crate::options::PullOptions;
-use crate::platform::Platform;
 use crate::progress::{PushEvent, UploadState};
+use crate::pull::unless_cancelled;
 use crate::reference::Reference;
 use crate::registry::{BlobUpload, Client, Uploader, block_on};
-use crate::store::{Image, ImageContent, Store, StoreError};
+use crate::store::{ImageContent, Store, StoreError};
 
 /// From how many repositories the registry is asked to mount a layer.
 const MAX_SOURCES: usize = 3;
@@ -61,35 +62,40 @@ pub fn push(
     Ok(pushed)
 }
 
-/// Pushes images of the store, one for each platform, and then an index of them under the name
-/// `reference`.
+/// Pushes an artifact to the repository of `reference`. It gets that tag, unless it is to be found
+/// only `by_digest`.
 ///
 /// Blocks until it is done, so don't call it from async code.
 ///
 /// # Errors
 /// As [`push`].
-pub fn push_index(
+pub fn push_artifact(
     store: &Store,
+    artifact: &Artifact,
     reference: &Reference,
-    images: &[Image],
+    by_digest: bool,
     options: &PullOptions,
     progress: &dyn Fn(PushEvent),
+    is_cancelled: &dyn Fn() -> bool,
 ) -> Result<Pushed> {
-    let tag = tag_of(reference)?;
-    let lease = store.lease(&format!("push of {reference}"))?;
-    let contents = images.iter().map(|image| store.content(image, &lease));
-    let contents = contents.collect::<Result<Vec<_>>>()?;
+    let root = &artifact.root;
+    let target = match by_digest {
+        true => root.digest.to_string(),
+        false => tag_of(reference)?.to_owned(),
+    };
     let push = Push::new(reference, options, progress)?;
-    let mut list = ManifestList::new(reference.clone())?;
-    block_on(async {
-        for (image, content) in images.iter().zip(&contents) {
-            let manifest = Blob::of(content.media_type, &content.manifest);
+    block_on(unless_cancelled(is_cancelled, async {
+        for content in &artifact.images {
+            let manifest = content.descriptor();
+            if manifest == *root {
+                return push.image(store, content, &target).await;
+            }
             push.image(store, content, &manifest.digest.to_string())
                 .await?;
-            list.add_pushed(manifest, Platform::of_config(&image.config));
         }
-        push.list(tag, &list).await
-    })?
+        push.manifest(&target, &root.media_type, &store.read_blob(&root.digest)?)
+            .await
+    }))?
 }
 
 /// Pushes a manifest list. Images from other repositories are first added to the list's repository,

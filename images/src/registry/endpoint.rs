@@ -45,13 +45,18 @@ pub(super) fn endpoints(registry: &str, options: &PullOptions) -> Result<Vec<End
     Ok(endpoints)
 }
 
-/// The registry itself, without its mirrors.
-pub(super) fn of_registry(registry: &str, options: &PullOptions) -> Endpoint {
-    let host = if registry == DEFAULT_REGISTRY {
+/// The host that serves a registry, which differs for `docker.io`.
+pub fn host_of(registry: &str) -> &str {
+    if registry == DEFAULT_REGISTRY {
         DEFAULT_HOST
     } else {
         registry
-    };
+    }
+}
+
+/// The registry itself, without its mirrors.
+pub(super) fn of_registry(registry: &str, options: &PullOptions) -> Endpoint {
+    let host = host_of(registry);
     Endpoint {
         host: host.to_owned(),
         prefix: String::new(),

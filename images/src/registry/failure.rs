@@ -143,7 +143,7 @@ pub(super) fn from_transport_error(
                         certificate_fault(reason)
                     ),
                     format!(
-                        "trust the authority that signed it, or use --insecure-registry {registry}"
+                        "trust the authority that signed it by saving its certificate as /etc/mini/certs.d/{registry}/ca.crt, or use --insecure-registry {registry}"
                     ),
                     None,
                 ),

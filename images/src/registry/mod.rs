@@ -29,12 +29,13 @@ use reqwest::header::{ACCEPT, CONTENT_RANGE, CONTENT_TYPE, RANGE};
 use reqwest::{Method, Response};
 
 use challenge::Scope;
+pub use endpoint::host_of;
 pub(crate) use failure::{ErrorContext, Failure, Notify};
 use range::RangeResponse;
 use request::{Request, content_digest};
 pub(crate) use retry::GOOD_PART;
 use retry::RetryClass;
-pub use search::{Repository, search};
+pub use search::{Repository, remote_tags, search};
 use session::Session;
 use transport::Transport;
 pub(crate) use upload::{BlobUpload, Uploader};

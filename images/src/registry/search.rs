@@ -15,7 +15,7 @@ use super::{block_on, endpoint};
 use crate::config_file;
 use crate::error::{Error, Result};
 use crate::options::PullOptions;
-use crate::reference::{DEFAULT_REGISTRY, split_registry};
+use crate::reference::{DEFAULT_REGISTRY, Reference, split_registry};
 
 /// The host of Docker Hub's search.
 const HUB_INDEX: &str = "index.docker.io";
@@ -86,6 +86,51 @@ pub fn search(term: &str, limit: usize, options: &PullOptions) -> Result<Vec<Rep
         }
     }
     Ok(found)
+}
+
+/// The tags that a repository has at its registry.
+///
+/// Blocks until there is an answer, so don't call it from async code.
+///
+/// # Errors
+/// The registry can't be reached, refuses the request, or has no such repository.
+pub fn remote_tags(repository: &Reference, options: &PullOptions) -> Result<Vec<String>> {
+    #[derive(Deserialize)]
+    struct Page {
+        tags: Option<Vec<String>>,
+    }
+    let (registry, path) = (repository.registry(), repository.repository());
+    let object = format!("repository {}", repository.familiar_name());
+    let search = Search {
+        transport: Transport::new(options),
+        session: Session::new(
+            endpoint::of_registry(registry, options),
+            config_file::find(registry, &options.credentials)?,
+            Scope::Pull(path.to_owned()),
+        ),
+        attempts: options.attempts,
+        context: ErrorContext {
+            operation: format!("list the tags of {object}"),
+            object: object.clone(),
+            noun: "repository",
+            preposition: "at",
+        },
+    };
+    block_on(async {
+        let (mut tags, mut target) = (Vec::new(), Target::Path(format!("/v2/{path}/tags/list")));
+        for _ in 0..MAX_PAGES {
+            let (page, next) = search.page::<Page>(target).await?;
+            tags.extend(page.tags.into_iter().flatten());
+            match next {
+                Some(next) => target = next.into(),
+                None => return Ok(tags),
+            }
+        }
+        Err(Error::Invalid {
+            object,
+            reason: "it has too many tags; name one".to_owned(),
+        })
+    })?
 }
 
 struct Search {

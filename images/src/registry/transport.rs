@@ -1,11 +1,12 @@
 //! HTTP connections: TLS, certificates and timeouts.
 
-use std::cell::OnceCell;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,7 +15,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures_util::stream;
 use reqwest::header::{CONTENT_LENGTH, HeaderMap};
-use reqwest::{Certificate, Method, RequestBuilder, Response, Url, redirect};
+use reqwest::{
+    Certificate, ClientBuilder, Identity, Method, RequestBuilder, Response, Url, redirect,
+};
 
 use super::endpoint::{Trust, authority, trust};
 use crate::error::{Error, Result};
@@ -53,7 +56,8 @@ pub(super) struct FilePart<'a> {
 
 /// Sends single requests, without redirects or retries.
 pub(super) struct Transport {
-    clients: [OnceCell<reqwest::Client>; 3],
+    /// By the directory of their certificates.
+    clients: RefCell<BTreeMap<(Trust, Option<PathBuf>), reqwest::Client>>,
     insecure: Vec<String>,
     certificates: Vec<PathBuf>,
     connect_timeout: Duration,
@@ -200,7 +204,7 @@ impl Transport {
 
     /// The client for a URL. It is created when it is first needed, since reading the system's
     /// certificates is slow.
-    fn client(&self, url: &Url) -> Result<&reqwest::Client> {
+    fn client(&self, url: &Url) -> Result<reqwest::Client> {
         let host = authority(url);
         // Anybody on the local network could answer for this name (RFC 6762).
         if host == CLUSTER {
@@ -217,23 +221,32 @@ impl Transport {
                     .to_owned(),
             });
         }
-        let cell = &self.clients[trust as usize];
-        if let Some(client) = cell.get() {
-            return Ok(client);
+        let mut directories = self.certificates.iter().map(|it| it.join(&host));
+        let key = (trust, directories.find(|it| it.is_dir()));
+        if let Some(client) = self.clients.borrow().get(&key) {
+            return Ok(client.clone());
         }
-        let client = self.build(trust)?;
-        Ok(cell.get_or_init(|| client))
+        let client = self.build(trust, key.1.as_deref())?;
+        self.clients.borrow_mut().insert(key, client.clone());
+        Ok(client)
     }
 
-    fn build(&self, trust: Trust) -> Result<reqwest::Client> {
+    fn build(&self, trust: Trust, certificates: Option<&Path>) -> Result<reqwest::Client> {
         let mut builder = reqwest::Client::builder()
             .redirect(redirect::Policy::none())
             .referer(false)
             .http1_only()
             .connect_timeout(self.connect_timeout)
             .user_agent(concat!("mini/", env!("CARGO_PKG_VERSION")));
+        if let Some(directory) = certificates {
+            builder =
+                with_certificates(builder, directory).map_err(|error| Error::Configuration {
+                    object: format!("certificates in {}", directory.display()),
+                    reason: sys::error::chain(&error),
+                })?;
+        }
         match trust {
-            Trust::Verified => builder = builder.tls_certs_merge(self.certificates()?),
+            Trust::Verified => {}
             Trust::Insecure => builder = builder.tls_danger_accept_invalid_certs(true),
             Trust::Loopback => builder = builder.tls_danger_accept_invalid_certs(true).no_proxy(),
         }
@@ -245,27 +258,26 @@ impl Transport {
             ),
         })
     }
+}
 
-    fn certificates(&self) -> Result<Vec<Certificate>> {
-        let mut all = Vec::new();
-        for path in &self.certificates {
-            let fail = |reason: String| Error::Configuration {
-                object: format!("certificates in {}", path.display()),
-                reason,
-            };
-            let pem =
-                std::fs::read(path).map_err(|error| fail(format!("can't be read: {error}")))?;
-            let found = Certificate::from_pem_bundle(&pem)
-                .map_err(|error| fail(format!("are not valid: {error}")))?;
-            if found.is_empty() {
-                return Err(fail(
-                    "the file contains no certificate in PEM format".to_owned(),
-                ));
-            }
-            all.extend(found);
+fn with_certificates(mut builder: ClientBuilder, directory: &Path) -> io::Result<ClientBuilder> {
+    let read = |path: &Path| std::fs::read(path).map_err(sys::error::at(path));
+    for name in sys::files::names(directory)? {
+        let path = directory.join(&name);
+        let invalid = |what| io::Error::other(format!("{name} is not {what} in PEM format"));
+        if name.ends_with(".crt") {
+            let found = Certificate::from_pem_bundle(&read(&path)?)
+                .ok()
+                .filter(|it| !it.is_empty());
+            builder = builder.tls_certs_merge(found.ok_or_else(|| invalid("a certificate"))?);
+        } else if name.ends_with(".cert") {
+            let pem = [read(&path)?, read(&path.with_extension("key"))?].join(&b'\n');
+            builder = builder.identity(
+                Identity::from_pem(&pem).map_err(|_| invalid("a certificate with a key"))?,
+            );
         }
-        Ok(all)
     }
+    Ok(builder)
 }
 
 #[cfg(test)]

@@ -19,6 +19,11 @@ pub(crate) struct ImageContent {
 }
 
 impl ImageContent {
+    /// That of its manifest.
+    pub(crate) fn descriptor(&self) -> Blob {
+        Blob::of(self.media_type, &self.manifest)
+    }
+
     /// The same content with a new OCI manifest.
     pub(crate) fn with_oci_manifest(self) -> ImageContent {
         ImageContent {

@@ -97,7 +97,8 @@ impl Store {
         record.map(|record| self.image(&record)).transpose()
     }
 
-    /// Finds an image by its ID or a prefix of it, with or without `sha256:`.
+    /// Finds an image by its ID or a prefix of it, with or without `sha256:`. The whole digest that
+    /// its name refers to counts too: buildx reports that as the ID of an image that it has pushed.
     ///
     /// # Errors
     /// [`StoreError::Ambiguous`], a damaged store, or I/O errors.
@@ -111,7 +112,7 @@ impl Store {
             let Ok(image) = self.image(&record) else {
                 continue;
             };
-            if image.id.hex().starts_with(digits) {
+            if image.id.hex().starts_with(digits) || image.digest.hex() == digits {
                 fits.entry(image.id.clone()).or_insert(image);
             }
         }

@@ -58,8 +58,8 @@ pub use ingest::{BlobStatus, Ingest};
 pub use leases::Lease;
 pub use records::Layer;
 pub(crate) use records::{
-    LayerMeta, Manifest, RefRecord, SnapshotRecord, parse_digest, read_json, ref_file_name,
-    to_json, unix_now,
+    Descriptor, LayerMeta, Manifest, RefRecord, SnapshotRecord, parse_digest, read_json,
+    ref_file_name, to_json, unix_now,
 };
 pub use staging::StagingDir;
 pub(crate) use staging::{is_locked, unique_name};

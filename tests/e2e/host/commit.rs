@@ -47,7 +47,7 @@ fn a_container_becomes_an_image() {
     let archive = archive.display();
     host.minictl(format!("export -o {archive} web")).ok();
     host.sh(&format!(
-        "tar -tf {archive} | grep -E '^(\\.dockerenv|dev/.|etc/mtab|v/)'"
+        "tar -tf {archive} | grep -E '^(dev/.|etc/mtab|v/)'"
     ))
     .ok()
     .prints("v/");

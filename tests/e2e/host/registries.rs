@@ -311,3 +311,40 @@ fn plain_http_is_for_loopback_or_when_allowed() {
     host.minictl(format!("--insecure-registry 192.0.2.2:5002 pull -q {far}"))
         .ok();
 }
+
+#[test]
+fn a_host_has_mirrors_and_certificates_for_its_registries() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let (mirror, name) = image.split_once('/').expect("a registry");
+    host.script("ip address add 192.0.2.9/32 dev lo; mkdir -p settings/certs.d/192.0.2.9:5443
+        new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
+        $new -subj /CN=ca -out ca.crt -keyout ca.key
+        $new -subj /CN=own -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:false -addext subjectAltName=IP:192.0.2.9 -out own.cert -keyout own.key").ok();
+    let _registry = host.spawn_script(&format!("export REGISTRY_HTTP_ADDR=:5443 REGISTRY_STORAGE_FILESYSTEM_ROOTDIRECTORY=$PWD/secure
+        export REGISTRY_HTTP_TLS_CERTIFICATE=own.cert REGISTRY_HTTP_TLS_KEY=own.key REGISTRY_HTTP_TLS_CLIENTCAS=[ca.crt]
+        exec docker-registry serve {}/tests/images/registry.yml", tests::images::repository().display()));
+    tests::eventually("it listens", || {
+        (host.script("ss -tln | grep :5443").code == 0).then_some(())
+    });
+    let minictl = |rest: &str| host.script(&format!("MINI_CONFIG_DIR=settings minictl {rest}"));
+
+    host.write_file("settings/registries.toml", "mirror = []");
+    minictl(&format!("pull {name}")).refused(1, &["registries.toml", "`mirrors`"]);
+    host.write_file(
+        "settings/registries.toml",
+        format!("mirrors.'docker.io' = ['{mirror}']"),
+    );
+    host.script(&format!(
+        "minictl tag {image} {mirror}/library/mirrored; minictl push {mirror}/library/mirrored"
+    ))
+    .ok();
+    minictl("pull mirrored").ok();
+
+    minictl("tag mirrored 192.0.2.9:5443/app").ok();
+    minictl("push 192.0.2.9:5443/app").refused(1, &["certs.d/192.0.2.9:5443/ca.crt"]);
+    host.script("cp ca.crt own.* settings/certs.d/192.0.2.9:5443")
+        .ok();
+    minictl("push 192.0.2.9:5443/app").ok();
+    host.script("ip address del 192.0.2.9/32 dev lo").ok();
+}

@@ -128,6 +128,12 @@ fn run(mut arguments: Arguments) -> Result<(), Box<dyn Error>> {
         minid_socket,
         arguments.view == View::Cluster,
     );
+    if let Err(error) = state.engine.link_for_monitors() {
+        tracing::warn!(
+            "cAdvisor will see no containers: {}",
+            sys::error::chain(&error)
+        );
+    }
     let group = arguments.group.as_deref();
     if let Some(path) = &arguments.read_only_socket {
         let group = arguments.read_only_group.as_deref().or(group);

@@ -48,9 +48,10 @@ impl ApiError {
 
 impl From<engine::Error> for ApiError {
     fn from(error: engine::Error) -> ApiError {
-        // Clients recognize these two by their words.
+        // Clients recognize these by their words.
         match &error {
             engine::Error::NotFound { what, name } => return ApiError::no_such(what, name),
+            engine::Error::NoImage(name) => return ApiError::no_such("image", name),
             engine::Error::NameTaken { name, id } => {
                 return ApiError::conflict(format!(
                     "Conflict. The container name \"/{name}\" is already in use by container \"{id}\". Remove or rename that container, or choose another name."
@@ -81,15 +82,13 @@ impl From<images::Error> for ApiError {
 
 impl From<builder::Error> for ApiError {
     fn from(error: builder::Error) -> ApiError {
-        let message = sys::error::chain(&error);
+        let message = error.report();
         match error {
-            builder::Error::Instruction { excerpt, .. } => {
-                ApiError::invalid(format!("{message}\n{excerpt}").trim_end())
+            builder::Error::Instruction { .. } | builder::Error::Invalid(_) => {
+                ApiError::invalid(message)
             }
-            builder::Error::Invalid(_) => ApiError::invalid(message),
             builder::Error::External { .. } => ApiError::new(StatusCode::BAD_GATEWAY, message),
-            builder::Error::Engine(error) => error.into(),
-            builder::Error::Images(error) => error.into(),
+            builder::Error::Engine(error) => (*error).into(),
             _ => ApiError::internal(message),
         }
     }

@@ -2,7 +2,6 @@
 
 use http::{Method, StatusCode};
 
-use crate::build::NO_BUILDKIT;
 use crate::error::ApiError;
 use crate::http::{Route, response};
 
@@ -14,10 +13,12 @@ const NO_WEBSOCKET: &str =
     "attaching over a WebSocket is not supported; use POST /containers/ID/attach";
 const NO_CLUSTER_VOLUMES: &str = "only cluster volumes can be updated, and they are not supported";
 
-const REFUSED: [(Method, &str, &str); 17] = [
-    (Method::POST, "/session", NO_BUILDKIT),
-    (Method::POST, "/grpc", NO_BUILDKIT),
-    (Method::POST, "/build/cancel", NO_BUILDKIT),
+const REFUSED: [(Method, &str, &str); 15] = [
+    (
+        Method::POST,
+        "/build/cancel",
+        "to cancel a build, close its connection",
+    ),
     (Method::GET, "/containers/{}/attach/ws", NO_WEBSOCKET),
     (Method::GET, "/containers/{}/checkpoints", NO_CHECKPOINTS),
     (Method::POST, "/containers/{}/checkpoints", NO_CHECKPOINTS),

@@ -30,12 +30,14 @@ pub(crate) struct State {
     pub(crate) directories: DirectoryWatcher,
     pub(crate) pending_attaches: PendingAttaches,
     pub(crate) execs: Execs,
+    pub(crate) buildkit: buildkit::Server,
     healed: Mutex<Option<Instant>>,
 }
 
 impl State {
     pub(crate) fn new(engine: Engine, minid_socket: PathBuf, cluster_view: bool) -> Arc<State> {
         Arc::new(State {
+            buildkit: buildkit::Server::new(&engine),
             engine,
             minid_socket,
             cluster_view,

@@ -27,7 +27,7 @@ async fn ping(call: Call) -> Result<Response> {
     if let Ok(swarm) = swarm.parse() {
         response.headers_mut().insert("swarm", swarm);
     }
-    // The classic builder, not BuildKit.
+    // Clients with buildx ignore this. Older ones would take 2 for `POST /build?version=2`.
     response
         .headers_mut()
         .insert("builder-version", HeaderValue::from_static("1"));

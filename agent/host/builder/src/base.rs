@@ -1,28 +1,46 @@
 //! Finds or pulls the images that a build starts from or copies from.
 
-use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
-
 use dockerfile::ImageName;
 use engine::{Engine, ErrorKind};
-use images::{Digest, Image, LayerState, Lease, Platform, PullEvent, Reference};
+use images::{Image, Lease, Origin, Platform, Reference};
 
 use crate::document::Document;
 use crate::error::{Error, Result};
 use crate::progress::Running;
+use crate::request::{Request, Source};
 
-/// Returns an image, with its layers added to the lease. With `pull`, the registry is asked even if
-/// the store has it.
+/// In a plan, the image of an additional context that has no reference is this and the context's name.
+pub(crate) const OF_CONTEXT: &str = "the context ";
+
+/// Returns an image whose layers are kept as long as the lease and the request.
 pub(crate) fn resolve(
     engine: &Engine,
     lease: &Lease,
     name: &ImageName,
-    pull: bool,
+    request: &Request,
     step: &Running<'_>,
 ) -> Result<Document> {
     let platform = platform(&name.platform)?;
+    match name
+        .reference
+        .strip_prefix(OF_CONTEXT)
+        .and_then(|it| request.contexts.get(it))
+    {
+        Some(Source::Built(built)) => {
+            let documents = built
+                .documents
+                .iter()
+                .map(|(platform, it)| (platform.clone(), it));
+            return best(documents.collect(), &platform).cloned();
+        }
+        Some(Source::Layout(layout)) => {
+            return of_layout(&Origin::Layout(layout.clone()), &platform, lease, step);
+        }
+        _ if name.reference == "scratch" => return Ok(Document::empty(platform)),
+        _ => {}
+    }
     match engine.image(&name.reference) {
-        Ok(image) if !pull => {
+        Ok(image) if !request.pull => {
             let local = open(engine, lease, &image)?;
             if let Some(local) = local.filter(|local| platform.rank(&local.platform).is_some()) {
                 step.mark_cached();
@@ -41,11 +59,9 @@ pub(crate) fn resolve(
         let digest = images::look_up(&reference, &options)?.digest;
         source = format!("{}@{digest}", reference.familiar_name());
     }
-    let progress = PullProgress {
-        step,
-        layers: Mutex::default(),
-    };
-    let image = engine.pull(&source, &options, &progress)?;
+    let image = engine.pull(&source, &options, &step.pull_progress());
+    step.check()?;
+    let image = image?;
     open(engine, lease, &image)?.ok_or_else(|| {
         Error::Invalid(format!(
             "a layer of {source} is missing from the store; repair it with `minictl image verify`"
@@ -67,20 +83,32 @@ fn open(engine: &Engine, lease: &Lease, image: &Image) -> Result<Option<Document
     }
 }
 
-/// Reports the sum of all downloads of a pull.
-struct PullProgress<'a> {
-    step: &'a Running<'a>,
-    layers: Mutex<BTreeMap<Digest, u64>>,
+fn of_layout(
+    origin: &Origin,
+    platform: &Platform,
+    lease: &Lease,
+    step: &Running<'_>,
+) -> Result<Document> {
+    let mut images = Vec::new();
+    for image in origin.images()? {
+        let config = image.config.to_string().into_bytes();
+        images.push((
+            Document::parse(&config, Vec::new())?.platform,
+            (config, image.layers),
+        ));
+    }
+    let ((config, offered), mut layers) = (best(images, platform)?, Vec::new());
+    for layer in offered {
+        step.check()?;
+        layers.push(origin.fetch(&layer, &layers, lease, &step.pull_progress())?);
+    }
+    Document::parse(&config, layers)
 }
 
-impl images::Progress for PullProgress<'_> {
-    fn event(&self, event: &PullEvent) {
-        if let PullEvent::Layer { digest, state } = event
-            && let LayerState::Downloading { done, .. } = state
-        {
-            let mut layers = self.layers.lock().unwrap_or_else(PoisonError::into_inner);
-            layers.insert(digest.clone(), *done);
-            self.step.downloaded(layers.values().sum());
-        }
-    }
+fn best<T>(images: Vec<(Platform, T)>, wanted: &Platform) -> Result<T> {
+    let ranked = images
+        .into_iter()
+        .filter_map(|(platform, image)| Some((wanted.rank(&platform)?, image)));
+    let best = ranked.max_by_key(|(rank, _)| *rank).map(|(_, image)| image);
+    best.ok_or_else(|| Error::Invalid(format!("the context has no image for {wanted}")))
 }

@@ -5,52 +5,47 @@ use std::sync::OnceLock;
 
 use dockerfile::{Dockerfile, Input, Options, Plan, Planned};
 use engine::Engine;
-use images::{Image, Platform};
+use images::Platform;
 use jiff::Timestamp;
 
+use crate::built::Built;
 use crate::cache::Cache;
 use crate::context::{Context, Instructions};
-use crate::document::Document;
+use crate::document::{Document, Steps};
 use crate::error::{Error, Result};
-use crate::output::Destination;
+use crate::external_cache::Imports;
+use crate::output::{self, Exported};
 use crate::parallel::in_parallel;
 use crate::progress::{Progress, Tracker};
-use crate::request::{Request, Source};
+use crate::request::{self, Request, Source};
 use crate::session::Session;
 use crate::{base, run, stage};
 
 /// The build argument that sets the times in the image (reproducible-builds.org).
 const EPOCH: &str = "SOURCE_DATE_EPOCH";
 
-/// Builds an image for one platform. Returns it, unless the request's outputs are only files.
+/// Builds an image for each platform of the request, and writes them to its outputs.
 ///
 /// # Errors
 /// The first step that fails, or [`Error::Cancelled`]. The steps that were completed stay in the
 /// cache.
-pub fn build(engine: &Engine, request: &Request, progress: &dyn Progress) -> Result<Option<Image>> {
-    if platforms(request)?.len() > 1 {
-        return Err(Error::Invalid(
-            "an image on this host has one platform; for several, use `minictl build --push`"
-                .to_owned(),
-        ));
-    }
-    Ok(build_platforms(engine, request, progress)?.pop())
+pub fn build(engine: &Engine, request: &Request, progress: &dyn Progress) -> Result<Exported> {
+    output::export(
+        engine,
+        request,
+        &solve(engine, request, progress)?,
+        progress,
+    )
 }
 
-/// Builds an image for each platform of the request, one after the other. Returns them, unless the
-/// outputs are only files. Of several images, only the one that this host runs gets the request's
-/// names.
+/// The first half of [`build`]: it builds one platform after the other, and writes nothing.
 ///
 /// # Errors
 /// As [`build`].
-pub fn build_platforms(
-    engine: &Engine,
-    request: &Request,
-    progress: &dyn Progress,
-) -> Result<Vec<Image>> {
+pub fn solve(engine: &Engine, request: &Request, progress: &dyn Progress) -> Result<Built> {
     let platforms = platforms(request)?;
-    let destination = Destination::new(request, &platforms)?;
-    let tracker = Tracker::new(progress);
+    output::check(request, &platforms)?;
+    let tracker = Tracker::new(progress, 0);
     let store = engine.store()?;
     let mut session = Session {
         engine,
@@ -58,20 +53,33 @@ pub fn build_platforms(
         request,
         cache: Cache::open(engine)?,
         lease: store.lease("a running build")?,
+        imports: Imports::default(),
         epoch: None,
         contexts: BTreeMap::new(),
         images: BTreeMap::new(),
         stages: Vec::new(),
     };
     let instructions = tracker.step("load the Dockerfile", |step| {
+        // A client is only asked for files when the plan says which.
+        if let (Source::Client(..), request::Dockerfile::Read(name, text)) =
+            (&request.context, &request.dockerfile)
+        {
+            return Ok(Instructions::new(name, text));
+        }
         let mut context = Context::open(engine, &session.cache, &request.context, step)?;
+        if let Some(path) = &request.policy
+            && context.read_inside(path)?.is_some()
+        {
+            return Err(Error::Policy);
+        }
         let instructions = context.instructions(&request.dockerfile)?;
         session.contexts.insert(None, context);
         Ok(instructions)
     })?;
     let mistake = |mistake| instructions.mistake(mistake);
     let file = Dockerfile::parse(&instructions.text).map_err(mistake)?;
-    let mut documents = Vec::new();
+    session.imports = Imports::read(engine, request, &tracker)?;
+    let (mut documents, mut steps) = (Vec::new(), Steps::new());
     for platform in &platforms {
         let prefix = match platforms.len() {
             1 => String::new(),
@@ -80,7 +88,7 @@ pub fn build_platforms(
         let mut options = options(request, platform);
         let mut time = dockerfile::global_argument(&file, &options, EPOCH).map_err(mistake)?;
         if time.as_deref() == Some("context") {
-            time.clone_from(&session.contexts[&None].time);
+            time = session.contexts.get(&None).and_then(|it| it.time.clone());
             options
                 .args
                 .insert(EPOCH.to_owned(), time.clone().unwrap_or_default());
@@ -91,23 +99,29 @@ pub fn build_platforms(
             tracker.warn(&format!("{}: {warning}", instructions.place(warning.lines)));
         }
         prepare(&mut session, &plan, &instructions, &tracker)?;
-        documents.push(stages(&session, &plan, &prefix, &instructions, &tracker)?);
+        let mut built = stages(&session, &plan, &prefix, &instructions, &tracker)?;
+        steps.extend(built.iter().flat_map(|it| it.steps.clone()));
+        documents.push((
+            platform.clone(),
+            built.pop().expect("a plan has its target"),
+        ));
     }
-    let mut images = Vec::new();
-    for (platform, document) in platforms.iter().zip(&documents) {
-        images.extend(destination.write(&session, platform, document, &tracker)?);
-    }
-    Ok(images)
+    Ok(Built {
+        documents,
+        steps,
+        lease: session.lease,
+        reported: tracker.started(),
+    })
 }
 
-/// Builds all stages of a plan, and returns its target. `prefix` begins the titles of their steps.
+/// Builds all stages of a plan. `prefix` begins the titles of their steps.
 fn stages(
     session: &Session<'_>,
     plan: &Plan,
     prefix: &str,
     instructions: &Instructions,
     tracker: &Tracker<'_>,
-) -> Result<Document> {
+) -> Result<Vec<Document>> {
     let built = in_parallel(plan.stages.iter().enumerate(), |(index, stage)| {
         let built = stage::build(session, stage, prefix, instructions, tracker);
         session.stages[index].get_or_init(|| built.as_ref().ok().cloned());
@@ -115,8 +129,7 @@ fn stages(
     });
     let mut contexts = session.contexts.values();
     let saved = contexts.try_for_each(|context| context.checksums.save());
-    let target = built?.pop().expect("a plan has its target");
-    saved.map(|()| target)
+    built.and_then(|built| saved.map(|()| built))
 }
 
 /// The platforms to build for, each once.
@@ -137,6 +150,9 @@ fn platforms(request: &Request) -> Result<Vec<Platform>> {
 fn options(request: &Request, target: &Platform) -> Options {
     let context = |(name, source): (&String, &Source)| match source {
         Source::Image(image) => (name.clone(), Some(image.clone())),
+        Source::Layout(_) | Source::Built(_) => {
+            (name.clone(), Some(format!("{}{name}", base::OF_CONTEXT)))
+        }
         _ => (name.clone(), None),
     };
     Options {
@@ -177,10 +193,10 @@ fn plan(
             Planned::Ready(plan) => return Ok(plan),
             Planned::NeedsImages(missing) => missing,
         };
-        let (engine, pull) = (session.engine, session.request.pull);
+        let (engine, request) = (session.engine, session.request);
         let found = in_parallel(missing, |(name, lines)| {
             let document = tracker.step(&format!("FROM {}", name.reference), |step| {
-                base::resolve(engine, &session.lease, &name, pull, step)
+                base::resolve(engine, &session.lease, &name, request, step)
             });
             let document = document.map_err(|error| instructions.blame(Some(lines), error))?;
             Ok((name, document))
@@ -192,7 +208,7 @@ fn plan(
     }
 }
 
-/// Refuses commands that could never run, before time is spent on others, and opens the additional
+/// Refuses commands that could never run, before time is spent on others, and opens the
 /// contexts that the plan reads.
 fn prepare(
     session: &mut Session<'_>,
@@ -200,26 +216,44 @@ fn prepare(
     instructions: &Instructions,
     tracker: &Tracker<'_>,
 ) -> Result<()> {
-    let mut names = BTreeSet::new();
+    let mut read = BTreeMap::<_, BTreeSet<_>>::new();
     for step in plan.stages.iter().flat_map(|stage| &stage.steps) {
         let Some(action) = &step.action else { continue };
         if let dockerfile::Action::Run(command) = action {
             run::check_allowed(command, session.request)
                 .map_err(|error| instructions.blame(Some(step.lines), error))?;
         }
-        for input in action.inputs() {
-            if let Input::Context(Some(name)) = input {
-                names.insert(name);
+        for (input, path) in action.paths() {
+            if let Input::Context(name) = input {
+                read.entry(name).or_default().insert(path.to_owned());
             }
         }
     }
-    names.retain(|name| !session.contexts.contains_key(&Some(name.to_string())));
-    for name in names {
-        let source = &session.request.contexts[name];
-        let context = tracker.step(&format!("load the context {name}"), |step| {
-            Context::open(session.engine, &session.cache, source, step)
+    let (engine, request) = (session.engine, session.request);
+    for (name, paths) in read {
+        let source = name
+            .as_ref()
+            .map_or(&request.context, |name| &request.contexts[name]);
+        // The plan of another platform may have named other files.
+        if matches!(source, Source::Client(..)) {
+            session.contexts.remove(name);
+        }
+        if session.contexts.contains_key(name) {
+            continue;
+        }
+        let title = format!("load the context {}", name.as_deref().unwrap_or_default());
+        let context = tracker.step(title.trim_end(), |step| match source {
+            Source::Client(client, name) => Context::of_client(
+                engine,
+                &session.cache,
+                &**client,
+                name,
+                &Vec::from_iter(paths),
+                step,
+            ),
+            _ => Context::open(engine, &session.cache, source, step),
         })?;
-        session.contexts.insert(Some(name.clone()), context);
+        session.contexts.insert(name.clone(), context);
     }
     session.stages = plan.stages.iter().map(|_| OnceLock::new()).collect();
     Ok(())

@@ -4,6 +4,7 @@
 //! ```text
 //! build-cache/checksums/HEX    the hashes of a context's files, or the checksum of some files of an image
 //! build-cache/mounts/HEX/      {data,id}: the directory of a `RUN --mount=type=cache`, locked while it is used
+//! build-cache/contexts/HEX/    the same for the copy of a client's context
 //! build-cache/steps.lock       one byte of it is locked for each running step
 //! ```
 
@@ -38,7 +39,12 @@ impl Cache {
         let cache = Cache {
             root: engine.config().data_root.join("build-cache"),
         };
-        for directory in [&cache.root, &cache.checksums(), &cache.mounts()] {
+        for directory in [
+            &cache.root,
+            &cache.checksums(),
+            &cache.mounts(),
+            &cache.contexts(),
+        ] {
             engine::private_directory(directory).map_err(Error::io("create", directory))?;
         }
         Ok(cache)
@@ -50,6 +56,10 @@ impl Cache {
 
     pub(crate) fn checksum_file(&self, subject: &impl Serialize) -> PathBuf {
         self.checksums().join(key(subject).hex())
+    }
+
+    pub(crate) fn contexts(&self) -> PathBuf {
+        self.root.join("contexts")
     }
 
     pub(crate) fn mounts(&self) -> PathBuf {

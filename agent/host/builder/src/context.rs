@@ -5,18 +5,19 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use dockerfile::{GitSource, Ignore, Lines};
+use dockerfile::{CacheSharing, GitSource, Ignore, Lines};
 use engine::{BuildWorkspace, Engine};
 use images::layer::Owner;
 use sys::files::if_there;
 
 use crate::archive::Archive;
-use crate::cache::Cache;
+use crate::cache::{self, Cache};
+use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::files::{Checksums, Tree};
 use crate::progress::Running;
-use crate::remote;
 use crate::request::{Dockerfile, Source};
+use crate::{cache_directory, remote};
 
 const DOCKERFILES: [&str; 3] = ["Dockerfile", "dockerfile", "Containerfile"];
 const IGNORE_FILES: [&str; 2] = [".dockerignore", ".containerignore"];
@@ -32,6 +33,10 @@ pub(crate) struct Context<'a> {
 
 enum Origin<'a> {
     Directory(PathBuf),
+    /// The files are a client's, copied to a directory of the cache.
+    Client {
+        _lock: File,
+    },
     /// The files are a temporary copy. If the source was a Dockerfile rather than an archive, there
     /// are none.
     Fetched {
@@ -81,6 +86,39 @@ impl<'a> Context<'a> {
         Ok(context)
     }
 
+    /// Brings the copy of some paths of a client's directory up to date.
+    pub(crate) fn of_client(
+        engine: &Engine,
+        cache: &Cache,
+        client: &dyn Client,
+        name: &str,
+        paths: &[String],
+        step: &Running<'_>,
+    ) -> Result<Context<'a>> {
+        let key = cache::key(&(client.key(name), paths)).hex();
+        let create = |path: &Path| fs::create_dir(path).map_err(Error::io("create", path));
+        let (place, _lock) = cache_directory::lock(
+            engine,
+            &cache.contexts(),
+            &key,
+            name,
+            CacheSharing::Private,
+            create,
+            step,
+        )?;
+        let (directory, ignore) = client
+            .fetch(name, paths, &place)
+            .map_err(Error::io("receive the client's directory", name))?;
+        let mut tree = Tree::of_directory(&directory)?;
+        tree.ignore = ignore;
+        Ok(Context {
+            tree,
+            checksums: Checksums::load(cache.checksum_file(&place.to_string_lossy())),
+            time: None,
+            origin: Origin::Client { _lock },
+        })
+    }
+
     fn fetch(
         workspace: BuildWorkspace<'a>,
         source: &Source,
@@ -108,10 +146,10 @@ impl<'a> Context<'a> {
                 .and_then(|mut file| io::copy(&mut io::stdin(), &mut file))
                 .map(|_| Some(&saved))
                 .map_err(Error::io("read", "standard input"))?,
-            Source::Image(name) => {
-                return Err(Error::Invalid(format!(
-                    "the image {name} can't be the build context; use it with --build-context"
-                )));
+            _ => {
+                return Err(Error::Invalid(
+                    "an image can't be the build context; use it with --build-context".to_owned(),
+                ));
             }
         };
         fs::create_dir_all(&directory).map_err(Error::io("create", &directory))?;
@@ -148,15 +186,13 @@ impl<'a> Context<'a> {
     pub(crate) fn instructions(&mut self, dockerfile: &Dockerfile) -> Result<Instructions> {
         let given = match &self.origin {
             Origin::Fetched { dockerfile, .. } => dockerfile.as_ref(),
-            Origin::Directory(_) => None,
+            _ => None,
         };
         let candidates = match (dockerfile, given) {
             (Dockerfile::Text(text), _) | (Dockerfile::Default, Some(text)) => {
-                return Ok(Instructions {
-                    name: DOCKERFILES[0].to_owned(),
-                    text: text.clone(),
-                });
+                return Ok(Instructions::new(DOCKERFILES[0], text));
             }
+            (Dockerfile::Read(name, text), _) => return Ok(Instructions::new(name, text)),
             (Dockerfile::Default, None) => DOCKERFILES.map(Path::new).to_vec(),
             (Dockerfile::Path(path), _) => vec![path.as_path()],
         };
@@ -182,14 +218,14 @@ impl<'a> Context<'a> {
     fn read(&self, path: &Path) -> Result<Option<String>> {
         let on_host = match &self.origin {
             Origin::Directory(directory) => directory.join(path),
-            Origin::Fetched { .. } if path.is_absolute() => path.to_owned(),
-            Origin::Fetched { .. } => return self.read_inside(path),
+            _ if path.is_absolute() => path.to_owned(),
+            _ => return self.read_inside(path),
         };
         let bytes = if_there(fs::read(on_host)).map_err(Error::io("read", path))?;
         Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
-    fn read_inside(&self, path: &Path) -> Result<Option<String>> {
+    pub(crate) fn read_inside(&self, path: &Path) -> Result<Option<String>> {
         let file = self.tree.content(&self.tree.resolve(path)?);
         if_there(file.and_then(io::read_to_string)).map_err(Error::io("read", path))
     }
@@ -202,6 +238,13 @@ impl<'a> Context<'a> {
 }
 
 impl Instructions {
+    pub(crate) fn new(name: &str, text: &str) -> Instructions {
+        Instructions {
+            name: name.to_owned(),
+            text: text.to_owned(),
+        }
+    }
+
     /// Such as `Dockerfile:7`.
     pub(crate) fn place(&self, lines: Option<Lines>) -> String {
         match lines {

@@ -1,11 +1,16 @@
 //! An image while it is being built: its layers, and its configuration as a JSON document
 //! (image-spec, config.md).
 
+use std::collections::BTreeMap;
+
 use dockerfile::{Config, Stage};
-use images::{Digest, Layer, Platform};
+use images::{CachedStep, Digest, Layer, Platform};
 use serde_json::{Map, Value, json};
 
 use crate::error::{Error, Result};
+
+/// Steps by their keys in the cache.
+pub(crate) type Steps = BTreeMap<Digest, CachedStep>;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Document {
@@ -16,6 +21,8 @@ pub(crate) struct Document {
     /// Identifies the executions of all steps so far. A step can change a cache mount without
     /// changing its layer, so the layers alone don't say whether later steps are still valid.
     pub(crate) lineage: Option<Digest>,
+    /// The steps that have made layers of it. Its other layers are those of the base image.
+    pub(crate) steps: Steps,
     author: Option<String>,
     /// The time of the last layer, in RFC 3339. It comes from the cache, so a build in which
     /// nothing changed gives the same image.
@@ -34,6 +41,7 @@ impl Document {
             platform,
             config: Config::default(),
             lineage: None,
+            steps: Steps::new(),
             author: None,
             created: None,
             history: Vec::new(),
@@ -63,6 +71,7 @@ impl Document {
             ),
             config: config.unwrap_or_default(),
             lineage: None,
+            steps: Steps::new(),
             author: text("author").map(str::to_owned),
             created: text("created").map(str::to_owned),
             inherited: Some(history.len()),

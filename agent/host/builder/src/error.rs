@@ -23,6 +23,11 @@ pub enum Error {
     /// change.
     #[error("{0}")]
     Invalid(String),
+    /// The client expects a policy to be enforced.
+    #[error(
+        "the build has a policy, which can't be enforced here; to build without it, use --policy disabled=true"
+    )]
+    Policy,
     /// The command of `RUN` has failed.
     #[error("the command exited with code {0}")]
     Command(i32),
@@ -50,20 +55,28 @@ pub enum Error {
         /// The cause.
         source: io::Error,
     },
-    /// An error of the engine.
+    /// An error of the engine, a registry or an image.
     #[error(transparent)]
-    Engine(#[from] engine::Error),
-    /// An error of a registry or an image.
-    #[error(transparent)]
-    Images(#[from] images::Error),
+    Engine(Box<engine::Error>),
     /// An error of the image store.
     #[error(transparent)]
     Store(#[from] images::StoreError),
 }
 
 impl Error {
+    /// The message with its causes, and below it the lines of the Dockerfile.
+    pub fn report(&self) -> String {
+        let message = sys::error::chain(self);
+        match self {
+            Error::Instruction { excerpt, .. } => {
+                format!("{message}\n{excerpt}").trim_end().to_owned()
+            }
+            _ => message,
+        }
+    }
+
     /// For `map_err`: names the operation and the file.
-    pub(crate) fn io<E: Into<io::Error>>(
+    pub fn io<E: Into<io::Error>>(
         operation: &'static str,
         path: &(impl AsRef<Path> + ?Sized),
     ) -> impl FnOnce(E) -> Error {
@@ -72,5 +85,17 @@ impl Error {
             path: path.as_ref().display().to_string(),
             source: source.into(),
         }
+    }
+}
+
+impl From<engine::Error> for Error {
+    fn from(error: engine::Error) -> Error {
+        Error::Engine(error.into())
+    }
+}
+
+impl From<images::Error> for Error {
+    fn from(error: images::Error) -> Error {
+        engine::Error::from(error).into()
     }
 }

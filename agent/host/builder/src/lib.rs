@@ -18,15 +18,21 @@
 //! |---|---|
 //! | Why did this build step run again? | `stage.rs`, `files/checksum.rs` |
 //! | Which files does `COPY` take, and where do they go? | `files/select.rs`, `files/write.rs` |
+//! | What do `--cache-from` and `--cache-to` read and write? | `external_cache.rs` |
 
 mod archive;
 mod base;
 mod build;
+mod built;
 mod cache;
+mod cache_directory;
+mod client;
 mod context;
 mod copy;
 mod document;
 mod error;
+mod exporter;
+mod external_cache;
 mod files;
 mod output;
 mod parallel;
@@ -38,9 +44,14 @@ mod run;
 mod session;
 mod stage;
 
-pub use build::{build, build_platforms};
+pub use build::{build, solve};
+pub use built::Built;
+pub use client::Client;
 pub use error::{Error, Result};
+pub use exporter::{CachePlace, ExternalCache, Output, Target};
+pub use files::is_image_attribute;
+pub use output::{Exported, export};
 pub use progress::{Event, Outcome, Progress};
 pub use prune::{CacheItem, CacheKind, PruneReport, PruneSpec, cache_usage, prune};
 pub use remote::download;
-pub use request::{Dockerfile, Output, Request, Secret, Source};
+pub use request::{Dockerfile, Request, Secret, Source, layout_reference};

@@ -1,6 +1,10 @@
 //! What a build reports while it runs.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use images::{Digest, LayerState, PullEvent};
 
 use crate::error::{Error, Result};
 
@@ -9,7 +13,7 @@ pub trait Progress: Sync {
     /// Called for each event. A slow call holds its step up.
     fn event(&self, event: Event<'_>);
 
-    /// Whether the build is to stop. It is asked several times a second, except during pulls.
+    /// Whether the build is to stop. It is asked several times a second.
     fn is_cancelled(&self) -> bool;
 }
 
@@ -56,10 +60,11 @@ pub(crate) struct Running<'a> {
 }
 
 impl<'a> Tracker<'a> {
-    pub(crate) fn new(progress: &'a dyn Progress) -> Tracker<'a> {
+    /// Goes on after `started` steps.
+    pub(crate) fn new(progress: &'a dyn Progress, started: usize) -> Tracker<'a> {
         Tracker {
             progress,
-            started: AtomicUsize::new(0),
+            started: started.into(),
             has_failed: AtomicBool::new(false),
         }
     }
@@ -87,6 +92,10 @@ impl<'a> Tracker<'a> {
         self.has_failed.fetch_or(result.is_err(), Ordering::Relaxed);
         self.progress.event(Event::Finished(step.number, outcome));
         result
+    }
+
+    pub(crate) fn started(&self) -> usize {
+        self.started.load(Ordering::Relaxed)
     }
 
     pub(crate) fn warn(&self, warning: &str) {
@@ -117,7 +126,40 @@ impl Running<'_> {
         self.tracker.progress.event(event);
     }
 
+    pub(crate) fn warn(&self, warning: &str) {
+        self.tracker.warn(warning);
+    }
+
+    pub(crate) fn pull_progress(&self) -> impl images::Progress {
+        PullProgress {
+            step: self,
+            layers: Mutex::default(),
+        }
+    }
+
     pub(crate) fn mark_cached(&self) {
         self.is_cached.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Reports the sum of all downloads of a pull.
+struct PullProgress<'a> {
+    step: &'a Running<'a>,
+    layers: Mutex<BTreeMap<Digest, u64>>,
+}
+
+impl images::Progress for PullProgress<'_> {
+    fn is_cancelled(&self) -> bool {
+        self.step.check().is_err()
+    }
+
+    fn event(&self, event: &PullEvent) {
+        if let PullEvent::Layer { digest, state } = event
+            && let LayerState::Downloading { done, .. } = state
+        {
+            let mut layers = self.layers.lock().unwrap_or_else(PoisonError::into_inner);
+            layers.insert(digest.clone(), *done);
+            self.step.downloaded(layers.values().sum());
+        }
     }
 }

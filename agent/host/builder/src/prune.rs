@@ -21,7 +21,7 @@ pub struct CacheItem {
     pub id: String,
     /// What it is.
     pub kind: CacheKind,
-    /// The instruction of a step, or the ID of a cache mount.
+    /// The instruction of a step, the ID of a cache mount, or the name of a context.
     pub description: String,
     /// Bytes of its files.
     pub size: u64,
@@ -38,6 +38,19 @@ pub enum CacheKind {
     Step,
     /// The directory of `RUN --mount=type=cache`.
     Mount,
+    /// The copy of a client's context.
+    Context,
+}
+
+impl CacheKind {
+    /// BuildKit's name for it.
+    pub fn record_type(self) -> &'static str {
+        match self {
+            CacheKind::Step => "regular",
+            CacheKind::Mount => "exec.cachemount",
+            CacheKind::Context => "source.local",
+        }
+    }
 }
 
 /// What to remove from the build cache.
@@ -78,16 +91,19 @@ pub fn cache_usage(engine: &Engine) -> Result<Vec<CacheItem>> {
             used_by: entry.used_by,
         });
     }
-    for (name, path, last_used) in files_in(&Cache::open(engine)?.mounts())? {
-        let is_used = lock::is_held(&path).map_err(Error::io("lock", &path))?;
-        items.push(CacheItem {
-            id: name,
-            kind: CacheKind::Mount,
-            description: fs::read_to_string(path.join("id")).unwrap_or_default(),
-            size: engine::size_of_tree(&path),
-            last_used,
-            used_by: is_used.then(|| IN_USE.to_owned()).into_iter().collect(),
-        });
+    let cache = Cache::open(engine)?;
+    for kind in [CacheKind::Mount, CacheKind::Context] {
+        for (name, path, last_used) in files_in(&place(&cache, kind))? {
+            let is_used = lock::is_held(&path).map_err(Error::io("lock", &path))?;
+            items.push(CacheItem {
+                id: name,
+                kind,
+                description: fs::read_to_string(path.join("id")).unwrap_or_default(),
+                size: engine::size_of_tree(&path),
+                last_used,
+                used_by: is_used.then(|| IN_USE.to_owned()).into_iter().collect(),
+            });
+        }
     }
     items.sort_by(|a, b| (b.last_used, &a.id).cmp(&(a.last_used, &b.id)));
     Ok(items)
@@ -109,7 +125,7 @@ pub fn prune(engine: &Engine, spec: &PruneSpec) -> Result<PruneReport> {
                 let key = format!("sha256:{}", item.id).parse::<Digest>();
                 key.map_or(Ok(()), |key| store.forget_step(&key))?;
             }
-            CacheKind::Mount => match remove_mount(engine, &cache.mounts().join(&item.id))? {
+            kind => match remove_mount(engine, &place(&cache, kind).join(&item.id))? {
                 true => report.space += item.size,
                 false => reason = Some(format!("used by {IN_USE}")),
             },
@@ -128,6 +144,14 @@ pub fn prune(engine: &Engine, spec: &PruneSpec) -> Result<PruneReport> {
     }
     report.space += store.gc(&GcOptions::default())?.freed();
     Ok(report)
+}
+
+/// Where the directories of a kind are.
+fn place(cache: &Cache, kind: CacheKind) -> PathBuf {
+    match kind {
+        CacheKind::Context => cache.contexts(),
+        _ => cache.mounts(),
+    }
 }
 
 /// `room` is how many bytes may still be kept.

@@ -8,7 +8,6 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 
 use dockerfile::{GitSource, without_password};
-use jiff::fmt::rfc2822::DateTimeParser;
 use reqwest::header::LAST_MODIFIED;
 
 use crate::error::{Error, Result};
@@ -60,8 +59,7 @@ pub(crate) fn download_for(step: Option<&Running<'_>>, url: &str, path: &Path) -
             return Err(failed(format!("the server answered {}", response.status())));
         }
         let header = response.headers().get(LAST_MODIFIED);
-        let modified = header.and_then(|text| DateTimeParser::new().parse_timestamp(text).ok());
-        let modified = modified.and_then(|time| SystemTime::try_from(time).ok());
+        let modified = header.and_then(|text| httpdate::parse_http_date(text.to_str().ok()?).ok());
         let mut size = 0;
         while let Some(chunk) = response.chunk().await.map_err(broken)? {
             file.write_all(&chunk).map_err(Error::io("write", path))?;
@@ -121,11 +119,20 @@ pub(crate) fn check_out(source: &GitSource, directory: &Path) -> Result<Checkout
         .or(whole_commit)
         .unwrap_or("HEAD");
     fs::create_dir(directory).map_err(Error::io("create", directory))?;
-    git(&["init", "--quiet"])?;
-    git(&["remote", "add", "--", "origin", &address])?;
-    // Not every server can send a single commit.
-    git(&["fetch", "--quiet", "--depth=1", "--", "origin", reference])
-        .or_else(|_| git(&["fetch", "--quiet", "--", "origin", reference]))?;
+    let fetch = |format: &str| {
+        git(&["init", "--quiet", "--object-format", format])?;
+        git(&["remote", "add", "--", "origin", &address])?;
+        // Not every server can send a single commit.
+        git(&["fetch", "--quiet", "--depth=1", "--", "origin", reference])
+            .or_else(|_| git(&["fetch", "--quiet", "--", "origin", reference]))
+    };
+    let metadata = directory.join(".git");
+    let forget = || sys::files::remove_tree(&metadata).map_err(Error::io("remove", &metadata));
+    if let Err(error) = fetch("sha1") {
+        // Git doesn't take over the kind of hash from the server.
+        forget()?;
+        fetch("sha256").map_err(|_| error)?;
+    }
     git(&["checkout", "--quiet", "FETCH_HEAD"])?;
     let commit = git(&["rev-parse", "HEAD"])?;
     verify(&address, &commit, source.checksum.as_deref())?;
@@ -134,8 +141,7 @@ pub(crate) fn check_out(source: &GitSource, directory: &Path) -> Result<Checkout
         git(&["submodule", "update", "--quiet", "--init", "--recursive"])?;
     }
     if !source.keep_git_dir {
-        let metadata = directory.join(".git");
-        sys::files::remove_tree(&metadata).map_err(Error::io("remove", &metadata))?;
+        forget()?;
     }
     let below = source.directory.as_deref().unwrap_or_default();
     let tree = Tree::of_directory(directory)?;

@@ -2,13 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use images::{Layout, LayoutDirectory};
 use spec::limit::Ulimit;
 use spec::network::{ExtraHost, NetworkAttach};
 use spec::size::ByteSize;
 
+use crate::built::Built;
+use crate::client::Client;
+use crate::exporter::{ExternalCache, Output};
+
 /// A build.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default)]
 pub struct Request {
     /// The files that `COPY` and `ADD` read.
     pub context: Source,
@@ -26,10 +32,16 @@ pub struct Request {
     pub tags: Vec<String>,
     /// Labels in addition to those of the Dockerfile.
     pub labels: BTreeMap<String, String>,
-    /// Where the result goes; empty is [`Output::Image`].
+    /// Where the result goes; without any, to the store.
     pub outputs: Vec<Output>,
-    /// With `SOURCE_DATE_EPOCH`, files keep modification times that are later than it.
-    pub keep_file_times: bool,
+    /// Caches in which steps are looked up after that of this host.
+    pub cache_from: Vec<ExternalCache>,
+    /// Caches that are replaced by the steps of this build.
+    pub cache_to: Vec<ExternalCache>,
+    /// Has the secrets and agents that the request lacks.
+    pub client: Option<Arc<dyn Client>>,
+    /// The build is refused if its context has this file, which would be a policy of buildx.
+    pub policy: Option<PathBuf>,
     /// Pull base images even if the store has them.
     pub pull: bool,
     /// Run all steps, even those that are in the cache.
@@ -55,7 +67,7 @@ pub struct Request {
 }
 
 /// Where the files of a context come from.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub enum Source {
     /// A directory, or a tar archive.
     Path(PathBuf),
@@ -67,6 +79,12 @@ pub enum Source {
     Git(String),
     /// An image. Only for additional contexts.
     Image(String),
+    /// An image in an OCI layout. Only for additional contexts.
+    Layout(Arc<dyn Layout>),
+    /// The image of another build. Only for additional contexts.
+    Built(Arc<Built>),
+    /// A directory of a client, by its name there.
+    Client(Arc<dyn Client>, String),
 }
 
 impl Default for Source {
@@ -82,6 +100,12 @@ impl Source {
             Source::Stdin
         } else if let Some(image) = text.strip_prefix("docker-image://") {
             Source::Image(image.to_owned())
+        } else if let Some(rest) = text.strip_prefix("oci-layout://") {
+            let (path, entry) = layout_reference(rest);
+            Source::Layout(Arc::new(LayoutDirectory {
+                path: directory.join(path),
+                entry,
+            }))
         } else if dockerfile::is_git_url(text) || text.starts_with("file://") {
             Source::Git(text.to_owned())
         } else if text.starts_with("http://") || text.starts_with("https://") {
@@ -90,6 +114,17 @@ impl Source {
             Source::Path(directory.join(text))
         }
     }
+}
+
+/// Splits `PATH[:TAG][@DIGEST]` into the path, and the digest or else the tag.
+pub fn layout_reference(text: &str) -> (&str, Option<String>) {
+    let split = |text, separator| match str::rsplit_once(text, separator) {
+        Some((before, after)) if !after.contains('/') => (before, Some(after.to_owned())),
+        _ => (text, None),
+    };
+    let (rest, digest) = split(text, '@');
+    let (path, tag) = split(rest, ':');
+    (path, digest.or(tag))
 }
 
 /// Where the instructions come from.
@@ -102,6 +137,8 @@ pub enum Dockerfile {
     Path(PathBuf),
     /// This text.
     Text(String),
+    /// The name and the text of a file that has been read.
+    Read(String, String),
 }
 
 /// Where the value of a secret comes from.
@@ -113,19 +150,4 @@ pub enum Secret {
     Env(String),
     /// The value itself.
     Value(String),
-}
-
-/// Where the result of a build goes.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Output {
-    /// An image in the store.
-    Image,
-    /// Its files, in a directory.
-    Directory(PathBuf),
-    /// Its files, as a tar archive; `None` is standard output.
-    Tar(Option<PathBuf>),
-    /// The image, as an archive in both Docker's and OCI's format; `None` is standard output.
-    Archive(Option<PathBuf>),
-    /// Only the build cache.
-    CacheOnly,
 }

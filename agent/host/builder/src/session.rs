@@ -14,6 +14,7 @@ use crate::cache::Cache;
 use crate::context::Context;
 use crate::document::Document;
 use crate::error::{Error, Result};
+use crate::external_cache::Imports;
 use crate::files::{Checksums, Query, Tree, select};
 use crate::progress::Running;
 use crate::request::Request;
@@ -24,6 +25,7 @@ pub(crate) struct Session<'a> {
     pub(crate) request: &'a Request,
     pub(crate) cache: Cache,
     pub(crate) lease: Lease,
+    pub(crate) imports: Imports,
     /// `SOURCE_DATE_EPOCH`.
     pub(crate) epoch: Option<Timestamp>,
     /// The main context has no name.
@@ -81,7 +83,9 @@ impl Session<'_> {
     }
 
     pub(crate) fn layer_options(&self) -> LayerOptions {
-        let latest = self.epoch.filter(|_| !self.request.keep_file_times);
+        let latest = self
+            .epoch
+            .filter(|_| self.request.outputs.iter().all(|it| !it.keep_file_times));
         LayerOptions {
             latest_time: latest.map(Timestamp::as_second),
             ..LayerOptions::default()

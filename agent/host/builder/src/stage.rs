@@ -56,8 +56,9 @@ pub(crate) fn build(
             };
             builder.build(action)
         });
-        let made = made.map_err(|error| instructions.blame(Some(step.lines), error))?;
+        let (key, made) = made.map_err(|error| instructions.blame(Some(step.lines), error))?;
         document.lineage = Some(cache::key(&(&document.lineage, action, &made.created)));
+        document.steps.extend(key.map(|key| (key, made.clone())));
         let time = epoch.clone().unwrap_or(made.created);
         document.add(&step.history, Some(made.layer), Some(time));
     }
@@ -75,18 +76,24 @@ struct StepBuilder<'a> {
 }
 
 impl StepBuilder<'_> {
-    fn build(&self, action: &Action) -> Result<CachedStep> {
+    fn build(&self, action: &Action) -> Result<(Option<Digest>, CachedStep)> {
         let (session, running) = (self.session, self.running);
         let layers = &self.below.layers[..];
         match action {
             Action::MakeDirectory { path, owner } => self.cached(
+                layers,
                 || Ok(self.key(layers, action, ())),
                 || copy::make_directory(session, layers, path, owner.as_deref()),
             ),
             Action::Run(command) => {
                 let hosts = &session.request.extra_hosts;
-                let checksums = || run::checksums(session, command, running);
+                let name = session.request.args.get(run::HOSTNAME_ARGUMENT);
+                let checksums = || {
+                    run::checksums(session, command, running)
+                        .map(|files| Vec::from_iter(files.into_iter().chain(name.map(cache::key))))
+                };
                 self.cached(
+                    layers,
                     || Ok(self.key(layers, action, (checksums()?, hosts))),
                     || run::run(session, self.below, command, running),
                 )
@@ -95,7 +102,8 @@ impl StepBuilder<'_> {
                 let sources = Sources::new(session, files, running);
                 let owner = copy::owner(session, layers, files.chown.as_deref())?;
                 let parents = if files.link { &[] } else { layers };
-                let mut made = self.cached(
+                let (key, mut made) = self.cached(
+                    parents,
                     || Ok(self.key(parents, action, (sources.checksums()?, owner))),
                     || session.write_layer(parents, |tree| sources.copy_to(tree, owner)),
                 )?;
@@ -104,7 +112,7 @@ impl StepBuilder<'_> {
                         .store
                         .stack_layer(&made.layer, layers, &session.lease)?;
                 }
-                Ok(made)
+                Ok((key, made))
             }
         }
     }
@@ -117,32 +125,43 @@ impl StepBuilder<'_> {
         cache::key(&(KEY_VERSION, below, action, inputs, latest_time))
     }
 
-    /// Takes the step's layer from the cache, or makes it and puts it there.
+    /// Takes the step's layer from the cache, or makes it and puts it there. Also returns its key,
+    /// if it is in the cache now.
     fn cached(
         &self,
+        parents: &[Layer],
         key: impl Fn() -> Result<Digest>,
         make: impl FnOnce() -> Result<Layer>,
-    ) -> Result<CachedStep> {
+    ) -> Result<(Option<Digest>, CachedStep)> {
         let Session { store, lease, .. } = self.session;
         let before = key()?;
         // If another build runs the same step, this one waits and uses the result.
-        let mut _lock = None;
+        let (mut _lock, mut imported) = (None, None);
         if self.use_cache {
             _lock = Some(self.session.cache.lock_step(&before, self.running)?);
             if let Some(cached) = store.cached_step(&before, lease)? {
                 self.running.mark_cached();
-                return Ok(cached);
+                return Ok((Some(before), cached));
             }
+            imported = self
+                .session
+                .imports
+                .fetch(&before, parents, lease, self.running)?;
         }
+        let (layer, created) = match imported.inspect(|_| self.running.mark_cached()) {
+            Some(imported) => imported,
+            None => (make()?, Timestamp::now().to_string()),
+        };
         let made = CachedStep {
-            layer: make()?,
-            created: Timestamp::now().to_string(),
+            layer,
+            created,
             instruction: self.step.text.clone(),
         };
         // If a file was edited meanwhile, the layer may not be what the key says.
         if key().is_ok_and(|after| after == before) {
             store.cache_step(&before, &made)?;
+            return Ok((Some(before), made));
         }
-        Ok(made)
+        Ok((None, made))
     }
 }

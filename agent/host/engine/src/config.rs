@@ -1,7 +1,10 @@
 //! Where the engine keeps its things and which programs it starts.
 
+use std::collections::BTreeMap;
 use std::env;
 use std::path::PathBuf;
+
+use images::PullOptions;
 
 use crate::error::{Error, Result};
 use crate::rootless::session::Defaults;
@@ -24,9 +27,45 @@ pub struct Config {
     pub insecure_registries: Vec<String>,
 }
 
+/// The content of `registries.toml`: see [`PullOptions`].
+#[derive(Default, serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Registries {
+    insecure: Vec<String>,
+    mirrors: BTreeMap<String, Vec<String>>,
+}
+
 impl Config {
     /// The usual run root of root, which also has the socket of `minid`.
     pub const RUN_ROOT: &str = "/run/mini";
+
+    /// How this host reaches registries: from `registries.toml` and `certs.d` in `/etc/mini`, or in
+    /// `$MINI_CONFIG_DIR`. They are read each time, so no program has to be restarted.
+    ///
+    /// # Errors
+    /// The file can't be read, or is invalid.
+    pub fn pull_options(&self) -> Result<PullOptions> {
+        let directory = PathBuf::from(
+            env::var_os("MINI_CONFIG_DIR")
+                .filter(|it| !it.is_empty())
+                .unwrap_or("/etc/mini".into()),
+        );
+        let path = directory.join("registries.toml");
+        let text = sys::files::if_there(std::fs::read_to_string(&path))
+            .map_err(Error::io("read", &path))?;
+        let Registries {
+            mut insecure,
+            mirrors,
+        } = toml::from_str(&text.unwrap_or_default())
+            .map_err(|error| Error::Invalid(format!("{}: {}", path.display(), error.message())))?;
+        insecure.extend_from_slice(&self.insecure_registries);
+        Ok(PullOptions {
+            insecure,
+            mirrors,
+            certificates: vec![directory.join("certs.d"), "/etc/docker/certs.d".into()],
+            ..PullOptions::default()
+        })
+    }
 
     /// The usual places: `/var/lib/mini`, `/run/mini`, parent `mini`, `minirun` beside the running
     /// program. An ordinary user has `$XDG_DATA_HOME/mini`, `$XDG_RUNTIME_DIR/mini`, and a parent

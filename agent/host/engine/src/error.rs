@@ -52,6 +52,9 @@ pub enum Error {
         /// As it was requested.
         name: String,
     },
+    /// An image that is needed is not on this host.
+    #[error("no such image: {0}; pull it with `minictl pull {0}`")]
+    NoImage(String),
     /// A prefix of an id that several objects share.
     #[error("{what} ID {prefix} is ambiguous; use more characters")]
     Ambiguous {
@@ -209,7 +212,7 @@ impl Error {
             | Error::Time(_)
             | Error::Ambiguous { .. }
             | Error::Invalid(_) => ErrorKind::Invalid,
-            Error::NotFound { .. } => ErrorKind::NotFound,
+            Error::NotFound { .. } | Error::NoImage(_) => ErrorKind::NotFound,
             Error::NameTaken { .. } | Error::State { .. } => ErrorKind::Conflict,
             Error::Refused(_) => ErrorKind::Refused,
             Error::Environment(_) | Error::Io { .. } | Error::Volume { .. } => {

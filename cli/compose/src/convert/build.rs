@@ -29,18 +29,17 @@ pub(super) fn read(view: &View<'_>, tables: &Tables<'_>) -> Result<Build> {
         ssh: fields.or_default("ssh", agents)?,
         contexts: fields.or_default("additional_contexts", View::pairs)?,
         no_cache: fields.or_default("no_cache", View::boolean)?,
+        no_cache_stages: fields.or_default("no_cache_filter", View::strings)?,
+        cache_from: fields.or_default("cache_from", View::strings)?,
+        cache_to: fields.or_default("cache_to", View::strings)?,
         pull: fields.or_default("pull", View::boolean)?,
         platform: fields.or_default("platforms", platform)?,
         always: false,
         is_only_source: false,
     };
-    const CACHE: &str = "only the build cache of this host is used";
     const ATTESTATION: &str = "attestations are not supported";
     const PRIVILEGES: &str = "build steps always run without extra privileges";
     fields.unsupported(&[
-        ("cache_from", CACHE),
-        ("cache_to", CACHE),
-        ("no_cache_filter", "use `no_cache`"),
         ("provenance", ATTESTATION),
         ("sbom", ATTESTATION),
         ("privileged", PRIVILEGES),

@@ -5,18 +5,18 @@ mod progress;
 
 use std::fs;
 use std::panic::resume_unwind;
+use std::path::PathBuf;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use builder::Request;
-use engine::{Engine, Image, PushEvent};
-use sys::error::chain;
+use builder::{Exported, Request};
+use engine::{Engine, Image};
 use sys::signals::Signals;
 
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
-pub(crate) use options::Args;
+pub(crate) use options::{Args, caches};
 pub(crate) use progress::ProgressMode;
 use progress::Reporter;
 
@@ -29,28 +29,18 @@ pub(crate) fn build(args: Args, context: &Context) -> Outcome {
     let request = args.request()?;
     let mode = args.progress_mode();
     let engine = context.engine()?;
-    let images = run(&engine, &request, mode)?;
-    let mut id = images.first().map(|image| image.id.clone());
-    for tag in request.tags.iter().filter(|_| args.push) {
-        let name = tag.parse().map_err(|error| Failure::of(&error))?;
-        let push = |progress: &dyn Fn(PushEvent)| match images.len() {
-            1 => engine.push(&name, progress),
-            _ => engine.push_index(&name, &images, progress),
-        };
-        let pushed = match args.quiet {
-            true => push(&|_| {})?,
-            false => super::push::show(&name, false, push)?,
-        };
-        // Only their index stands for several images.
-        if images.len() > 1 {
-            id = Some(pushed.digest);
-        }
-    }
-    let Some(id) = id else { return Ok(0) };
-    if let Some(path) = &args.iidfile {
-        fs::write(path, id.to_string())
-            .map_err(|error| format!("can't write {}: {error}", path.display()))?;
-    }
+    let exported = run(&engine, &request, mode)?;
+    let write = |path: &Option<PathBuf>, text: String| match path {
+        Some(path) => fs::write(path, text)
+            .map_err(|error| format!("can't write {}: {error}", path.display())),
+        None => Ok(()),
+    };
+    write(
+        &args.metadata_file,
+        format!("{:#}\n", serde_json::Value::from(exported.metadata())),
+    )?;
+    let Some(id) = exported.id else { return Ok(0) };
+    write(&args.iidfile, id.to_string())?;
     if args.quiet && !options::writes_to_stdout(&request) {
         print(&format!("{id}\n"))?;
     }
@@ -64,12 +54,12 @@ pub(crate) fn build_image(
     request: &Request,
     mode: ProgressMode,
 ) -> Result<Image, Failure> {
-    let image = run(engine, request, mode)?.pop();
+    let image = run(engine, request, mode)?.images.pop();
     image.ok_or_else(|| Failure::new("the build's output is not an image"))
 }
 
 /// The build has its own thread. This one draws, and cancels the build on a signal.
-fn run(engine: &Engine, request: &Request, mode: ProgressMode) -> Result<Vec<Image>, Failure> {
+fn run(engine: &Engine, request: &Request, mode: ProgressMode) -> Result<Exported, Failure> {
     let reporter = Reporter::new(mode);
     let mut signals = Signals::catch([libc::SIGINT, libc::SIGTERM, libc::SIGHUP])?;
     let mut interrupted: Option<(i32, Instant)> = None;
@@ -77,7 +67,7 @@ fn run(engine: &Engine, request: &Request, mode: ProgressMode) -> Result<Vec<Ima
     let result = thread::scope(|scope| {
         let build = scope.spawn(|| {
             let _running = running;
-            builder::build_platforms(engine, request, &reporter).map_err(|error| failure(&error))
+            builder::build(engine, request, &reporter).map_err(|error| Failure::new(error.report()))
         });
         while finished.recv_timeout(FRAME) == Err(RecvTimeoutError::Timeout) {
             match (signals.take(), interrupted) {
@@ -98,18 +88,10 @@ fn run(engine: &Engine, request: &Request, mode: ProgressMode) -> Result<Vec<Ima
     match (result, signal.or_else(|| signals.take())) {
         (_, Some(signal)) => Err(Failure::new("the build was interrupted").with_code(128 + signal)),
         (Err(failure), None) => Err(failure),
-        (Ok(images), None) => {
-            reporter.summary(&images, &request.tags);
-            Ok(images)
+        (Ok(exported), None) => {
+            let names = Vec::from_iter(exported.names.iter().map(ToString::to_string));
+            reporter.summary(&exported.images, &names);
+            Ok(exported)
         }
     }
-}
-
-/// The message, and below it the lines of the Dockerfile.
-fn failure(error: &builder::Error) -> Failure {
-    let mut message = chain(error);
-    if let builder::Error::Instruction { excerpt, .. } = error {
-        message = format!("{message}\n{excerpt}").trim_end().to_owned();
-    }
-    Failure::new(message)
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
-use builder::{Dockerfile, Output, Request, Secret, Source};
+use builder::{Dockerfile, ExternalCache, Output, Request, Secret, Source, Target};
 use clap::ValueEnum;
-use spec::fields::{fields, flag, needed};
+use spec::fields::{fields, needed};
 use spec::limit::Ulimit;
 use spec::network::{ExtraHost, NetworkAttach};
 use spec::size::ByteSize;
@@ -35,13 +35,17 @@ pub(crate) struct Args {
     /// environment
     #[arg(long = "build-arg", value_name = "NAME[=VALUE]")]
     args: Vec<String>,
-    /// Add a context for FROM and --from: a directory, a URL or docker-image://IMAGE
+    /// Add a context for FROM and --from: a directory, a URL, docker-image://IMAGE or
+    /// oci-layout://PATH[:TAG]
     #[arg(long = "build-context", value_name = "NAME=SOURCE")]
     contexts: Vec<String>,
     /// Set a label on the image
     #[arg(long = "label", value_name = "KEY=VALUE")]
     labels: Vec<String>,
-    /// Build for this platform, such as linux/arm64; with --push, also for several
+    /// Annotate the image's manifest, or its index with index:KEY=VALUE
+    #[arg(long = "annotation", value_name = "KEY=VALUE")]
+    annotations: Vec<String>,
+    /// Build for this platform, such as linux/arm64, or for several
     #[arg(long, value_name = "OS/ARCH[/VARIANT]", value_delimiter = ',')]
     platform: Vec<String>,
     /// Pull base images even if they are on this host
@@ -53,6 +57,13 @@ pub(crate) struct Args {
     /// Run all steps of these stages
     #[arg(long, value_name = "STAGES", value_delimiter = ',')]
     no_cache_filter: Vec<String>,
+    /// Also take steps from this cache: IMAGE, or type=local,src=DIRECTORY
+    #[arg(long, value_name = "CACHE")]
+    cache_from: Vec<String>,
+    /// Write the steps to this cache: type=registry,ref=IMAGE, type=local,dest=DIRECTORY or
+    /// type=inline; with mode=max, those of all stages
+    #[arg(long, value_name = "CACHE")]
+    cache_to: Vec<String>,
     /// Provide a secret for RUN --mount=type=secret: id=ID[,src=FILE|,env=NAME]
     #[arg(long = "secret", value_name = "SECRET")]
     secrets: Vec<String>,
@@ -74,7 +85,8 @@ pub(crate) struct Args {
     /// Allow RUN --network=host or RUN --security=insecure
     #[arg(long, value_name = "PRIVILEGE", value_delimiter = ',')]
     allow: Vec<Privilege>,
-    /// Write the result elsewhere: a directory, or type=local|tar|oci|docker,dest=PATH
+    /// Write the result elsewhere: a directory, type=local|tar|oci|docker,dest=PATH, or
+    /// type=registry[,push-by-digest=true][,compression=zstd]
     #[arg(short, long = "output", value_name = "OUTPUT")]
     outputs: Vec<String>,
     /// Store the image on this host, which is the default without --output
@@ -82,10 +94,13 @@ pub(crate) struct Args {
     load: bool,
     /// Push the image to the registries of its names
     #[arg(long)]
-    pub(super) push: bool,
+    push: bool,
     /// Write the ID of the image to this file
     #[arg(long, value_name = "FILE")]
     pub(super) iidfile: Option<PathBuf>,
+    /// Write the digest and the names of the image to this file, as JSON
+    #[arg(long, value_name = "FILE")]
+    pub(super) metadata_file: Option<PathBuf>,
     /// Set how progress is shown
     #[arg(long, value_name = "MODE", default_value = "auto")]
     progress: ProgressMode,
@@ -95,6 +110,11 @@ pub(crate) struct Args {
     // Scripts for Docker's older builder have these. The containers of steps are always removed.
     #[arg(long = "rm", alias = "force-rm", hide = true)]
     _remove: bool,
+    // Scripts for buildx use these to ask for what always happens here.
+    #[arg(long = "provenance", aliases = ["sbom", "attest"], hide = true, value_parser = no_attestation)]
+    _attestations: Vec<()>,
+    #[arg(long = "builder", hide = true, value_parser = ["default"])]
+    _builder: Option<String>,
     /// Build context: a directory, a tar archive, a URL, a Git repository, or - for standard input
     #[arg(value_name = "PATH")]
     path: String,
@@ -125,7 +145,7 @@ impl Args {
             secret(text, |name| std::env::var_os(name).is_some())
                 .map_err(|why| format!("invalid --secret {text}: {why}"))
         };
-        let mut request = Request {
+        let request = Request {
             dockerfile: self.dockerfile(&context)?,
             context,
             contexts: contexts(&self.contexts)?,
@@ -134,8 +154,11 @@ impl Args {
             platform: Some(self.platform.join(",")).filter(|list| !list.is_empty()),
             tags: self.tags.clone(),
             labels: spec::environment::labels(&self.labels).map_err(String::from)?,
-            outputs: Vec::new(),
-            keep_file_times: false,
+            outputs: self.outputs()?,
+            cache_from: caches("--cache-from", &self.cache_from, Path::new(""))?,
+            cache_to: caches("--cache-to", &self.cache_to, Path::new(""))?,
+            client: None,
+            policy: None,
             pull: self.pull,
             no_cache: self.no_cache,
             no_cache_stages: self.no_cache_filter.clone(),
@@ -148,30 +171,45 @@ impl Args {
             allow_host_network: self.allow.contains(&Privilege::HostNetwork),
             allow_privileged: self.allow.contains(&Privilege::Insecure),
         };
-        for text in &self.outputs {
-            add_output(text, &mut request)
-                .map_err(|why| format!("invalid --output {text}: {why}"))?;
-        }
-        if (self.load || self.push) && !request.outputs.contains(&Output::Image) {
-            request.outputs.push(Output::Image);
-        }
-        if self.push && request.tags.is_empty() {
-            return Err(Failure::new(
-                "--push needs a name for the image; add -t REGISTRY/NAME:TAG",
-            ));
-        }
-        let is_stored = request.outputs.is_empty() || request.outputs.contains(&Output::Image);
-        if self.platform.len() > 1 && is_stored && !self.push {
-            return Err(Failure::new(
-                "an image on this host has one platform; add --push, or build for one platform",
-            ));
-        }
         if writes_to_stdout(&request) && io::stdout().is_terminal() {
             return Err(Failure::new(
                 "refusing to write an archive to a terminal; add dest=FILE, or redirect the output",
             ));
         }
         Ok(request)
+    }
+
+    fn outputs(&self) -> Result<Vec<Output>, String> {
+        let parse = |text: &String| {
+            Output::parse(text, self.push).map_err(|why| format!("invalid --output {text}: {why}"))
+        };
+        let mut outputs = self
+            .outputs
+            .iter()
+            .map(parse)
+            .collect::<Result<Vec<_>, _>>()?;
+        if self.push
+            && !outputs
+                .iter()
+                .any(|it| matches!(it.target, Target::Registry | Target::RegistryByDigest))
+        {
+            outputs.push(Output::to(Target::Registry));
+        }
+        if (self.load || outputs.is_empty())
+            && !outputs
+                .iter()
+                .any(|it| matches!(it.target, Target::Image | Target::Registry))
+        {
+            outputs.push(Output::default());
+        }
+        for output in &mut outputs {
+            for text in &self.annotations {
+                output
+                    .annotate(text)
+                    .map_err(|why| format!("invalid --annotation {text}: {why}"))?;
+            }
+        }
+        Ok(outputs)
     }
 
     /// As with Docker, the path starts at the current directory, unless the context is not a
@@ -195,7 +233,31 @@ impl Args {
 
 pub(super) fn writes_to_stdout(request: &Request) -> bool {
     let mut outputs = request.outputs.iter();
-    outputs.any(|output| matches!(output, Output::Tar(None) | Output::Archive(None)))
+    outputs.any(|output| matches!(output.target, Target::Tar(None) | Target::Archive(None)))
+}
+
+/// `option` is for errors. Relative paths start at `directory`.
+pub(crate) fn caches(
+    option: &str,
+    texts: &[String],
+    directory: &Path,
+) -> Result<Vec<ExternalCache>, String> {
+    let parse = |text: &String| {
+        ExternalCache::parse(text, directory)
+            .map_err(|why| format!("invalid {option} {text}: {why}"))
+    };
+    texts
+        .iter()
+        .filter(|text| !text.is_empty())
+        .map(parse)
+        .collect()
+}
+
+fn no_attestation(text: &str) -> Result<(), &'static str> {
+    match matches!(text, "false" | "0") || text.split(',').any(|it| it == "disabled=true") {
+        true => Ok(()),
+        false => Err("images have no attestations here; remove --provenance, --sbom and --attest"),
+    }
 }
 
 fn contexts(texts: &[String]) -> Result<BTreeMap<String, Source>, String> {
@@ -241,48 +303,6 @@ fn secret(text: &str, is_set: impl Fn(&str) -> bool) -> Result<(String, Secret),
     Ok((id, secret))
 }
 
-fn add_output(text: &str, request: &mut Request) -> Result<(), String> {
-    let (mut kind, mut destination) = (None, None);
-    match text {
-        "-" => kind = Some("tar".to_owned()),
-        _ if !text.contains('=') => (kind, destination) = (Some("local".into()), Some(text.into())),
-        _ => {
-            for (key, value) in fields(text)? {
-                match key.as_str() {
-                    "type" => kind = Some(needed(&key, value)?),
-                    "dest" => destination = Some(PathBuf::from(needed(&key, value)?)),
-                    "name" => {
-                        let names = needed(&key, value)?;
-                        request.tags.extend(names.split(',').map(str::to_owned));
-                    }
-                    "push" => return Err("use --push instead of push=true".to_owned()),
-                    "rewrite-timestamp" => request.keep_file_times = !flag(&key, value.as_deref())?,
-                    _ => {
-                        return Err(format!(
-                            "unknown option {key}; use type, dest, name or rewrite-timestamp"
-                        ));
-                    }
-                }
-            }
-        }
-    }
-    let file = destination.clone().filter(|path| path != "-");
-    request.outputs.push(match (kind.as_deref(), destination) {
-        (Some("local"), _) => Output::Directory(file.ok_or("add dest=DIRECTORY")?),
-        (Some("tar"), _) => Output::Tar(file),
-        (Some("image" | "docker"), None) => Output::Image,
-        (Some("oci" | "docker"), _) => Output::Archive(file),
-        (Some("cacheonly"), None) => Output::CacheOnly,
-        _ => {
-            return Err(
-                "use type=local, tar, oci or docker with dest=PATH, or type=image or cacheonly"
-                    .to_owned(),
-            );
-        }
-    });
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -302,25 +322,6 @@ mod tests {
         ] {
             let parsed = secret(text, |name| name == "SET");
             assert_eq!(parsed.ok().map(|(_, secret)| secret), expected, "{text}");
-        }
-    }
-
-    #[test]
-    fn outputs_are_written_as_for_docker() {
-        for (text, expected) in [
-            ("out", Some(Output::Directory("out".into()))),
-            ("-", Some(Output::Tar(None))),
-            ("type=tar,dest=a", Some(Output::Tar(Some("a".into())))),
-            ("type=oci", Some(Output::Archive(None))),
-            ("type=docker", Some(Output::Image)),
-            ("type=docker,dest=-", Some(Output::Archive(None))),
-            ("type=local", None),
-            ("dest=out", None),
-        ] {
-            let mut request = Request::default();
-            let added = add_output(text, &mut request);
-            assert_eq!(added.is_ok(), expected.is_some(), "{text}");
-            assert_eq!(request.outputs.pop(), expected, "{text}");
         }
     }
 }

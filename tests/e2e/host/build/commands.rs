@@ -216,7 +216,8 @@ RUN true
 
     let name = "127.0.0.1:5000/app:all";
     let both = format!("build -q --platform linux/mips64le,linux/amd64 --target cross {path}");
-    host.minictl(&*both).refused(1, &["--push"]);
+    host.minictl(format!("{both} -t {name}"))
+        .refused(0, &["--push"]);
     let index = host.minictl(format!("{both} --push -t {name}")).ok().text();
     inside(&host, name, "cat /for").prints("amd64");
     host.minictl(format!("{both} -o {path}/out")).ok();

@@ -117,3 +117,54 @@ services:
     ours("down -v").ok();
     host.minictl("volume ls -q").ok().prints("");
 }
+
+#[test]
+fn what_inspect_shows_creates_the_same_container() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let socket = DockerSocket::start(&host);
+    socket.docker(format!("run -d --name one --network none --ipc shareable -e UNSET --annotation a=b --init {image} sleep 600")).ok();
+    socket
+        .docker("exec -u nosuch one true")
+        .refused(126, &["nosuch"]);
+    socket
+        .docker("top one aux")
+        .ok()
+        .has("%MEM")
+        .has("sleep 600");
+    let settings = |name: &str| {
+        let mut shown = socket.get(&format!("/containers/{name}/json")).json();
+        shown["HostConfig"]["CgroupPath"].take();
+        shown["Config"]["HostConfig"] = shown["HostConfig"].take();
+        shown["Config"].take()
+    };
+    let mut one = settings("one");
+    for given in [
+        r#""IpcMode":"shareable""#,
+        r#""UNSET""#,
+        r#""Annotations":{"a":"b"}"#,
+    ] {
+        assert!(one.to_string().contains(given), "{given}: {one}");
+    }
+    socket.post("/containers/create?name=two", &one).is(201);
+    assert_eq!(settings("two"), one);
+    one["HostConfig"]["PidMode"] = "container:nosuch".into();
+    socket
+        .post("/containers/create", &one)
+        .refused(400, "nosuch");
+    socket.docker("rm -f one two").ok();
+}
+
+#[test]
+fn all_tags_of_a_repository_are_pulled() {
+    let mut host = tests::host!();
+    for tag in ["1", "2"] {
+        host.registry()
+            .push("app", tag, &tests::image::Image::busybox());
+    }
+    let socket = DockerSocket::start(&host);
+    socket.docker("pull -a 127.0.0.1:5000/app").ok();
+    socket
+        .docker("image inspect 127.0.0.1:5000/app:1 127.0.0.1:5000/app:2")
+        .ok();
+}

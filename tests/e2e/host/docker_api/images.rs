@@ -184,10 +184,10 @@ fn a_build_reports_its_steps_and_ends_with_its_client() {
 
     socket
         .post("/grpc", &json!({}))
-        .refused(501, "DOCKER_BUILDKIT=0");
+        .refused(400, "Upgrade: h2c");
     socket
         .post("/build?version=2", &json!({}))
-        .refused(400, "DOCKER_BUILDKIT=0");
+        .refused(400, "install buildx");
     socket.docker("builder prune -af").ok();
     assert!(socket.post("/build/prune", &json!({})).json()["CachesDeleted"].is_null());
 }

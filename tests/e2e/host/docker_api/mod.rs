@@ -1,6 +1,7 @@
 //! The Docker Engine API of one host, with Docker's own clients and with raw HTTP.
 
 mod access;
+mod buildkit;
 mod clients;
 mod containers;
 mod images;

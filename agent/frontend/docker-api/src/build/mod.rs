@@ -1,4 +1,5 @@
 //! `/build`: Docker's classic way to build, in which the client sends the context as a tar archive.
+//! `/grpc` and `/session` lead to the crate `buildkit`.
 
 mod output;
 mod request;
@@ -13,24 +14,40 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use crate::error::{ApiError, Result};
-use crate::http::{Call, Response, Route, response};
+use crate::http::{Call, Response, Route, hijack, response};
 use crate::{messages, registry_auth};
 use output::Output;
-
-/// The answer to clients that ask for BuildKit.
-pub(crate) const NO_BUILDKIT: &str = "BuildKit's API is not available; set DOCKER_BUILDKIT=0, which here still understands current \
-    Dockerfiles, or use `minictl build`, which also has secrets and SSH agents";
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![
         Route::new(Method::POST, "/build", build),
         Route::new(Method::POST, "/build/prune", prune),
+        Route::new(Method::POST, "/grpc", grpc),
+        Route::new(Method::POST, "/session", session),
     ]
+}
+
+async fn grpc(call: Call) -> Result<Response> {
+    // This removes what killed builds have left.
+    call.blocking(|_, _| Ok(())).await?;
+    let state = call.state;
+    hijack::http2(&call.headers, |connection| async move {
+        state.buildkit.serve(connection).await
+    })
+}
+
+async fn session(call: Call) -> Result<Response> {
+    let (state, headers) = (call.state, call.headers.clone());
+    hijack::http2(&call.headers, |connection| async move {
+        state.buildkit.session(&headers, connection).await
+    })
 }
 
 async fn build(mut call: Call) -> Result<Response> {
     if call.query.text("version") == Some("2") {
-        return Err(ApiError::invalid(NO_BUILDKIT));
+        return Err(ApiError::invalid(
+            "version=2 is not supported; install buildx, or use version=1, which here understands current Dockerfiles",
+        ));
     }
     let (mut request, remote) = (request::parse(&call.query)?, request::remote(&call.query)?);
     let quiet = call.query.flag("q");
@@ -42,8 +59,18 @@ async fn build(mut call: Call) -> Result<Response> {
         io::copy(&mut body, &mut File::create(&archive)?)?;
         request.context = remote.unwrap_or(Source::Path(archive));
         let output = Output::new(messages, quiet);
-        let image = builder::build(&engine.with_credentials(credentials), &request, &output)?;
-        let image = image.ok_or_else(|| ApiError::internal("the build has made no image"))?;
+        let mut built = match builder::build(&engine.with_credentials(credentials), &request, &output) {
+Err(ref error @ builder::Error::Instruction { ref source, .. }) if let builder::Error::Command(code) = **source => {
+let message = error.report();
+messages.send(json!({ "errorDetail": { "code": code, "message": message }, "error": message }));
+return Ok(());
+}
+other => other?,
+};
+        let image = built
+            .images
+            .pop()
+            .ok_or_else(|| ApiError::internal("the build has made no image"))?;
         output.finish(&image, &request.tags);
         Ok(())
     })

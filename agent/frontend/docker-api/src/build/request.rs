@@ -34,6 +34,12 @@ pub(super) fn parse(query: &Query) -> Result<Request> {
         )));
     }
     let list = |name| query.all(name).into_iter().filter(|text| !text.is_empty());
+    // Here it is one platform, not a list.
+    query
+        .text("platform")
+        .map(str::parse::<engine::Platform>)
+        .transpose()
+        .map_err(ApiError::invalid)?;
     let args: BTreeMap<String, Option<String>> = json(query, "buildargs")?;
     let ulimits: Vec<ResourcesUlimits> = json(query, "ulimits")?;
     let network = query.text("networkmode").filter(|name| *name != "default");

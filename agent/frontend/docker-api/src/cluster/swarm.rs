@@ -140,7 +140,10 @@ async fn init(mut call: Call) -> Result<Response> {
         spec: Some(spec),
         availability,
     };
-    let reply = HostClient::new(daemon(&call.state)).init(request).await?;
+    let reply = HostClient::new(daemon(&call.state))
+        .init(request)
+        .await
+        .map_err(of_membership)?;
     Ok(response::json(&reply.into_inner().node_id))
 }
 
@@ -156,7 +159,10 @@ async fn join(mut call: Call) -> Result<Response> {
         listen_address: join.listen_addr.unwrap_or_default(),
         availability,
     };
-    HostClient::new(daemon(&call.state)).join(request).await?;
+    HostClient::new(daemon(&call.state))
+        .join(request)
+        .await
+        .map_err(of_membership)?;
     Ok(response::empty(StatusCode::OK))
 }
 
@@ -164,8 +170,19 @@ async fn leave(call: Call) -> Result<Response> {
     let force = call.query.flag("force");
     HostClient::new(daemon(&call.state))
         .leave(LeaveRequest { force })
-        .await?;
+        .await
+        .map_err(of_membership)?;
     Ok(response::empty(StatusCode::OK))
+}
+
+/// Docker answers 503 if the host is in the wrong state to join or leave, and libraries expect that.
+fn of_membership(status: tonic::Status) -> ApiError {
+    match status.code() {
+        tonic::Code::FailedPrecondition => {
+            ApiError::new(StatusCode::SERVICE_UNAVAILABLE, status.message())
+        }
+        _ => status.into(),
+    }
 }
 
 async fn update(mut call: Call) -> Result<Response> {

@@ -107,6 +107,10 @@ fn look_up(files: &ContainerFiles, container: &str, path: &Path) -> Result<FileI
             );
             ApiError::new(StatusCode::NOT_FOUND, message)
         }
+        engine::Error::Io { source, .. } => ApiError::invalid(format!(
+            "{container}:{}: {source}",
+            path.components().as_path().display()
+        )),
         _ => ApiError::invalid(sys::error::chain(&error)),
     })
 }

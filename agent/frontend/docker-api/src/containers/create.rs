@@ -4,7 +4,7 @@ use engine::docker::REPLACES_LABEL;
 use serde_json::json;
 
 use super::request;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::fields::Fields;
 use crate::http::{Call, Response, response};
 
@@ -20,7 +20,16 @@ pub(super) async fn create(mut call: Call) -> Result<Response> {
         };
         let (mut spec, warnings) = request::create(body, &network_name)?;
         (spec.name, spec.platform) = (name, platform);
-        let record = engine.create(&spec)?.record;
+        let record = engine
+            .create(&spec)
+            .map_err(|error| match error {
+                // Clients take 404 for a missing image, and pull that.
+                engine::Error::NotFound {
+                    what: "container", ..
+                } => ApiError::invalid(error),
+                error => error.into(),
+            })?
+            .record;
         // Compose puts the ID of the container that is replaced before the name.
         if record.labels.contains_key(REPLACES_LABEL)
             && let Some((id, _)) = record.name.split_once('_')

@@ -74,8 +74,14 @@ pub(super) async fn stop(call: Call) -> Result<Response> {
             Some(signal) => engine.stop_with(container.id(), signal, timeout)?,
             None => engine.stop(container.id(), timeout)?,
         }
+        // A start may have been under way. With `--rm`, the container is gone then.
+        let has_not_run = || {
+            engine
+                .container(container.id())
+                .is_ok_and(|now| now.state.started_at == container.state.started_at)
+        };
         Ok(match container.state.status {
-            Status::Created | Status::Exited => StatusCode::NOT_MODIFIED,
+            Status::Created | Status::Exited if has_not_run() => StatusCode::NOT_MODIFIED,
             _ => StatusCode::NO_CONTENT,
         })
     });

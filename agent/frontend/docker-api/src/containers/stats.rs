@@ -1,8 +1,9 @@
 //! The resource usage and the processes of a container.
 
+use std::process::Command;
 use std::time::Duration;
 
-use engine::{Container, Engine, ErrorKind, Stats};
+use engine::{Container, Engine, ErrorKind, ProcessTable, Stats};
 use http::StatusCode;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
@@ -144,13 +145,61 @@ fn networks(stats: &Stats) -> Map<String, Value> {
 }
 
 pub(super) async fn top(call: Call) -> Result<Response> {
-    if let Some(arguments) = call.query.text("ps_args").filter(|text| *text != "-ef") {
-        return Err(ApiError::invalid(format!(
-            "ps_args {arguments:?} is not supported: the columns are always those of `ps -ef`"
-        )));
+    let arguments = call
+        .query
+        .text("ps_args")
+        .filter(|text| *text != "-ef")
+        .map(str::to_owned);
+    if call.read_only && arguments.is_some() {
+        return Err(ApiError::invalid(
+            "this socket is read-only, and does not allow ps_args",
+        ));
     }
-    let table = call.blocking(|engine, name| Ok(engine.top(name)?)).await?;
+    let table = call
+        .blocking(move |engine, name| {
+            let table = engine.top(name)?;
+            match arguments {
+                Some(arguments) => with_ps(&table, &arguments),
+                None => Ok(table),
+            }
+        })
+        .await?;
     Ok(response::json(
         &json!({ "Titles": table.titles, "Processes": table.rows }),
     ))
+}
+
+/// The same processes, as the host's ps(1) shows them with these arguments.
+fn with_ps(processes: &ProcessTable, arguments: &str) -> Result<ProcessTable> {
+    let output = Command::new("ps")
+        .args(arguments.split_whitespace())
+        .output();
+    let output = output.map_err(|error| {
+        ApiError::internal(format!(
+            "can't run ps: {error}; install it, or leave out ps_args"
+        ))
+    })?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    let mut lines = text
+        .lines()
+        .map(|line| Vec::from_iter(line.split_whitespace().map(str::to_owned)));
+    let titles = lines.next().unwrap_or_default();
+    let column = |titles: &[String]| titles.iter().position(|it| it == "PID");
+    let Some((theirs, ours)) = column(&titles).zip(column(&processes.titles)) else {
+        return Err(ApiError::invalid(format!(
+            "invalid ps_args: `ps {arguments}` prints no column PID"
+        )));
+    };
+    let own = lines.filter(|row| {
+        row.len() >= titles.len() && processes.rows.iter().any(|it| it[ours] == row[theirs])
+    });
+    let rows = own.map(|mut row| {
+        let command = row.split_off(titles.len() - 1).join(" ");
+        row.push(command);
+        row
+    });
+    Ok(ProcessTable {
+        rows: rows.collect(),
+        titles,
+    })
 }

@@ -69,6 +69,17 @@ pub(super) async fn start(state: Arc<State>, exec: Arc<Exec>, detach: bool) -> R
                 let _ = started.send(Ok(streams));
                 (process.forward(&output, runs).await, None)
             }
+            // The docker command doesn't show the message of a refused upgrade.
+            Err(error) if !detach && error.status == http::StatusCode::BAD_REQUEST => {
+                record_exit(&state, &exec, NOT_EXECUTABLE);
+                let (sender, output) = mpsc::channel(1);
+                let _ = sender.try_send((LogStream::Stderr, format!("{error}\n").into_bytes()));
+                return drop(started.send(Ok(Streams {
+                    input: None,
+                    output,
+                    keys: None,
+                })));
+            }
             Err(error) => (NOT_EXECUTABLE, Some((started, error))),
         };
         record_exit(&state, &exec, code);

@@ -50,7 +50,7 @@ pub(crate) struct Call {
     pub(crate) headers: HeaderMap,
     pub(crate) body: Body,
     /// Whether the client may only look.
-    pub(super) read_only: bool,
+    pub(crate) read_only: bool,
 }
 
 impl Call {

@@ -21,6 +21,7 @@ use tokio::time::{sleep, timeout};
 use super::frame::RAW_STREAM;
 use super::response::Response;
 use crate::descriptor;
+use crate::error::{ApiError, Result};
 
 /// How long to wait for a client on a Unix socket to read the head of the response.
 const MAX_READ_TIME: Duration = Duration::from_secs(1);
@@ -90,6 +91,35 @@ where
         ),
         false => format!("HTTP/1.1 200 OK\r\nContent-Type: {RAW_STREAM}\r\n\r\n"),
     };
+    with_head(head, session)
+}
+
+/// A response after which `serve` speaks HTTP/2 on the connection.
+pub(crate) fn http2<Served>(
+    request: &HeaderMap,
+    serve: impl FnOnce(Box<dyn Transport>) -> Served + Send + 'static,
+) -> Result<Response>
+where
+    Served: Future<Output = ()> + Send + 'static,
+{
+    if request.get(UPGRADE).is_none_or(|it| it != "h2c") {
+        return Err(ApiError::invalid(
+            "this request needs the header Upgrade: h2c",
+        ));
+    }
+    let head = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n";
+    Ok(with_head(head.to_owned(), |it| {
+        serve(Box::new(tokio::io::join(it.input, it.output)))
+    }))
+}
+
+fn with_head<Served>(
+    head: String,
+    session: impl FnOnce(Hijacked) -> Served + Send + 'static,
+) -> Response
+where
+    Served: Future<Output = ()> + Send + 'static,
+{
     let session: Session = Box::new(|connection| Box::pin(session(connection)));
     let session = Arc::new(Mutex::new(Some(session)));
     let mut response = Response::default();

@@ -18,15 +18,29 @@ pub(super) async fn pull(call: Call, name: String) -> Result<Response> {
     messages::stream(call, move |engine, messages| {
         let mut options = engine.pull_options(platform.as_deref())?;
         options.credentials = credentials;
-        let before = engine.image(&name).ok().map(|image| image.digest);
-        let progress = PullProgress::new(&reference, messages);
-        let digest = engine.pull(&name, &options, &progress)?.digest;
-        messages.send(json!({ "status": format!("Digest: {digest}") }));
-        let status = match before == Some(digest) {
-            true => format!("Status: Image is up to date for {reference}"),
-            false => format!("Status: Downloaded newer image for {reference}"),
+        // A name without a tag stands for all tags.
+        let names = match Reference::parse_repository(&name) {
+            Some(_) => images::remote_tags(&reference, &options)?
+                .iter()
+                .map(|tag| with_tag(&name, Some(tag)))
+                .collect(),
+            None => vec![name.clone()],
         };
-        messages.send(json!({ "status": status }));
+        if names.is_empty() {
+            return Err(ApiError::no_such("image", &name));
+        }
+        for name in names {
+            let reference: Reference = name.parse().map_err(ApiError::invalid)?;
+            let before = engine.image(&name).ok().map(|image| image.digest);
+            let progress = PullProgress::new(&reference, messages);
+            let digest = engine.pull(&name, &options, &progress)?.digest;
+            messages.send(json!({ "status": format!("Digest: {digest}") }));
+            let status = match before == Some(digest) {
+                true => format!("Status: Image is up to date for {reference}"),
+                false => format!("Status: Downloaded newer image for {reference}"),
+            };
+            messages.send(json!({ "status": status }));
+        }
         Ok(())
     })
     .await

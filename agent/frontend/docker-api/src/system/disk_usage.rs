@@ -84,7 +84,7 @@ fn build_cache(engine: &Engine) -> Result<Vec<Value>> {
         let is_step = item.kind == CacheKind::Step;
         json!({
             "ID": item.id,
-            "Type": if is_step { "regular" } else { "exec.cachemount" },
+            "Type": item.kind.record_type(),
             "Description": item.description,
             "InUse": !is_step && !item.used_by.is_empty(),
             "Shared": is_step && !item.used_by.is_empty(),

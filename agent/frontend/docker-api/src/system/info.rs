@@ -73,6 +73,11 @@ fn of_host(engine: &Engine) -> Result<Value> {
         "SecurityOptions": security,
         "Warnings": response::null_if_empty(rootless::problems(config)),
     });
+    info["RegistryConfig"] = registries(engine.pull_options(None)?);
+    info["NFd"] = json!(sys::files::names("/proc/self/fd".as_ref())?.len());
+    for name in ["Debug", "ExperimentalBuild"] {
+        info[name] = json!(false);
+    }
     for name in LIMITS {
         info[name] = json!(has_cgroups);
     }
@@ -87,4 +92,23 @@ fn of_host(engine: &Engine) -> Result<Value> {
 fn id() -> String {
     let machine = fs::read("/etc/machine-id").unwrap_or_else(|_| system::name().into());
     Digest::of(&machine).hex()[..32].to_owned()
+}
+
+fn registries(mut options: images::PullOptions) -> Value {
+    let (mut networks, hosts): (Vec<_>, Vec<_>) = options
+        .insecure
+        .iter()
+        .map(String::as_str)
+        .partition(|it| it.contains('/'));
+    networks.extend(["::1/128", "127.0.0.0/8"]);
+    let hosts = serde_json::Map::from_iter(
+        hosts
+            .into_iter()
+            .map(|it| (it.to_owned(), json!({ "Name": it, "Secure": false }))),
+    );
+    let mirrors = options
+        .mirrors
+        .remove(images::DEFAULT_REGISTRY)
+        .unwrap_or_default();
+    json!({ "Mirrors": mirrors, "InsecureRegistryCIDRs": networks, "IndexConfigs": hosts })
 }

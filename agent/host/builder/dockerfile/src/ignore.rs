@@ -10,6 +10,8 @@ pub struct Ignore(Vec<Rule>);
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Rule {
     pattern: Pattern,
+    /// As it was written, with a clean path.
+    text: String,
     /// It begins with `!`, and includes files again.
     is_exception: bool,
 }
@@ -36,11 +38,17 @@ impl Ignore {
             if !cleaned.is_empty() {
                 rules.push(Rule {
                     pattern: Pattern::for_paths(&cleaned)?,
+                    text: format!("{}{cleaned}", exception.map_or("", |_| "!")),
                     is_exception: exception.is_some(),
                 });
             }
         }
         Ok(Ignore(rules))
+    }
+
+    /// The patterns in their order, with clean paths.
+    pub fn patterns(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|rule| &*rule.text)
     }
 
     /// Whether a relative path is excluded. The root, whose path is empty, never is.

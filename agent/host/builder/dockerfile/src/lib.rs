@@ -27,6 +27,7 @@ pub use chmod::{Chmod, ChmodError};
 pub use config::{Config, apply_changes, health_json};
 pub use error::{Error, Lines};
 pub use ignore::Ignore;
+pub use lines::check_frontend;
 pub use mount::{CacheSharing, Mount, MountKind, Permissions};
 pub use parse::Dockerfile;
 pub use pattern::{Pattern, PatternError};

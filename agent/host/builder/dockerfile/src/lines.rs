@@ -11,8 +11,8 @@ use crate::words;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Directives {
     pub(crate) escape: char,
-    /// The frontend image that BuildKit would use.
-    pub(crate) syntax: Option<String>,
+    /// BuildKit would fail if one of its lint rules is broken.
+    pub(crate) enforces_checks: bool,
 }
 
 /// An instruction before it is parsed.
@@ -64,11 +64,24 @@ pub(crate) fn read(text: &str) -> Result<(Directives, Vec<Statement>), Error> {
     Ok((directives, statements))
 }
 
+/// Refuses a frontend image of BuildKit other than that for Dockerfiles.
+///
+/// # Errors
+/// It would give the file another meaning.
+pub fn check_frontend(image: &str) -> Result<(), Error> {
+    match image.contains("docker/dockerfile") {
+        true => Ok(()),
+        false => Err(Error::new(format!(
+            "the frontend {image} can't be run here; only the syntax of docker/dockerfile is understood"
+        ))),
+    }
+}
+
 /// Directives end at the first line that isn't one, even if that is empty or a comment.
 fn directives(lines: &mut Numbered<'_>) -> Result<Directives, Error> {
     let mut directives = Directives {
         escape: '\\',
-        syntax: None,
+        enforces_checks: false,
     };
     let mut seen = Vec::new();
     while let Some(&(number, line)) = lines.peek() {
@@ -94,9 +107,8 @@ fn directives(lines: &mut Numbered<'_>) -> Result<Directives, Error> {
                     "{other:?} is not a valid escape character; use \\ or `"
                 )));
             }
-            ("syntax", image) => directives.syntax = Some(image.to_owned()),
-            // It configures BuildKit's lint rules, which we don't have.
-            ("check", _) => {}
+            ("syntax", image) => check_frontend(image).map_err(|error| fail(error.message))?,
+            ("check", rules) => directives.enforces_checks = rules.contains("error=true"),
             _ => break,
         }
         seen.push(name);

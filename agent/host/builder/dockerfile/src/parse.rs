@@ -12,7 +12,7 @@ use crate::words::{self, Flags};
 #[derive(Debug, Clone, PartialEq)]
 pub struct Dockerfile {
     pub(crate) escape: char,
-    pub(crate) syntax: Option<String>,
+    pub(crate) enforces_checks: bool,
     /// The `ARG` instructions before the first stage.
     pub(crate) arguments: Vec<Instruction>,
     pub(crate) stages: Vec<StageText>,
@@ -74,7 +74,7 @@ impl Dockerfile {
         let (directives, statements) = lines::read(text)?;
         let mut file = Dockerfile {
             escape: directives.escape,
-            syntax: directives.syntax,
+            enforces_checks: directives.enforces_checks,
             arguments: Vec::new(),
             stages: Vec::new(),
         };

@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::chmod::Chmod;
 use crate::config::Config;
 use crate::error::{Error, Lines};
-use crate::mount::Mount;
+use crate::mount::{Mount, MountKind};
 use crate::url::GitSource;
 
 /// The stages that a target needs.
@@ -188,6 +188,32 @@ pub enum Source {
 }
 
 impl Action {
+    /// The paths that it reads, each with its input. Those of `COPY` may have wildcards.
+    pub fn paths(&self) -> Vec<(&Input, &str)> {
+        match self {
+            Action::Run(run) => run
+                .mounts
+                .iter()
+                .zip(&run.mount_inputs)
+                .filter_map(|(mount, input)| match &mount.kind {
+                    MountKind::Bind { source } | MountKind::Cache { source, .. } => {
+                        Some((input.as_ref()?, &**source))
+                    }
+                    _ => None,
+                })
+                .collect(),
+            Action::Copy(copy) => copy
+                .sources
+                .iter()
+                .filter_map(|source| match source {
+                    Source::Path { pattern, .. } => Some((&copy.from, &**pattern)),
+                    _ => None,
+                })
+                .collect(),
+            Action::MakeDirectory { .. } => Vec::new(),
+        }
+    }
+
     /// The inputs that it reads, besides the layers below it.
     pub fn inputs(&self) -> Vec<&Input> {
         match self {

@@ -11,4 +11,5 @@ mod write;
 pub(crate) use checksum::{Checksums, hash_file};
 pub(crate) use select::{Query, Selected, select};
 pub(crate) use tree::Tree;
+pub use tree::is_image_attribute;
 pub(crate) use write::Writer;

@@ -91,7 +91,7 @@ fn missing(tree: &Tree, path: &str) -> Error {
     let exists = || tree.stat(&tree.resolve(path).ok()?).ok()?;
     Error::Invalid(if tree.has_owners {
         format!("the stage or image has no file {path}; paths start at its root, not at WORKDIR")
-    } else if exists().is_some() {
+    } else if exists().is_some() || tree.ignore.excludes(&clean(path)) {
         format!(
             "{path} is excluded by .dockerignore; add the line !{} there",
             clean(path)

@@ -175,12 +175,13 @@ impl Tree {
 /// Names and values of extended attributes.
 pub(crate) type Attributes = Vec<(CString, Vec<u8>)>;
 
-/// Keeps the attributes that belong in an image: capabilities, and those of users.
 pub(crate) fn for_image(mut attributes: Attributes) -> Attributes {
-    attributes.retain(|(name, _)| {
-        let name = name.to_bytes();
-        name == b"security.capability"
-            || name.starts_with(b"user.") && !name.starts_with(b"user.overlay.")
-    });
+    attributes.retain(|(name, _)| is_image_attribute(name.to_bytes()));
     attributes
+}
+
+/// Whether an extended attribute belongs in an image: capabilities, and those of users.
+pub fn is_image_attribute(name: &[u8]) -> bool {
+    name == b"security.capability"
+        || name.starts_with(b"user.") && !name.starts_with(b"user.overlay.")
 }

@@ -1,6 +1,5 @@
 //! `RUN`: runs a command in a container, and makes a layer of its changes.
 
-mod cache_mount;
 mod emulation;
 mod mounts;
 mod ssh;
@@ -28,6 +27,8 @@ use mounts::Mounts;
 
 /// The same in every build, because commands write it into files.
 const HOSTNAME: &str = "build";
+/// The build argument that sets another name.
+pub(crate) const HOSTNAME_ARGUMENT: &str = "BUILDKIT_SANDBOX_HOSTNAME";
 /// The engine mounts these in every step.
 const MOUNT_POINTS: [&str; 5] = ["/dev", "/proc", "/sys", "/etc/hosts", "/etc/resolv.conf"];
 /// With fewer free bytes, a command has probably failed because of the disk. Not every program says
@@ -136,7 +137,13 @@ fn container(request: &Request, run: &Run, mounts: &Mounts) -> RunSpec {
             env: run.env.clone(),
             user: Some(run.user.clone()).filter(|user| !user.is_empty()),
             workdir: Some(run.workdir.clone()),
-            hostname: has_own_name.then(|| HOSTNAME.to_owned()),
+            hostname: has_own_name.then(|| {
+                request
+                    .args
+                    .get(HOSTNAME_ARGUMENT)
+                    .map_or(HOSTNAME, String::as_str)
+                    .to_owned()
+            }),
             mounts: mounts.specs.clone(),
             privileged: run.privileged,
             extra_hosts: request.extra_hosts.clone(),

@@ -10,14 +10,13 @@ use dockerfile::{Input, Mount, MountKind, Permissions, Run};
 use engine::BuildWorkspace;
 use spec::mount::{MountSource, MountSpec};
 
-use super::cache_mount;
-use super::ssh::Agent;
-use crate::cache;
+use super::ssh::{Agent, Upstream};
 use crate::error::{Error, Result};
 use crate::files::{Query, Selected, Tree, Writer, select};
 use crate::progress::Running;
 use crate::request::Secret;
 use crate::session::Session;
+use crate::{cache, cache_directory};
 
 /// The mounts of one command.
 #[derive(Default)]
@@ -130,7 +129,15 @@ impl Preparer<'_> {
                         set_permissions(path, permissions)
                     };
                     let (session, step) = (self.session, self.step);
-                    let locked = cache_mount::lock(session, &key, id, *sharing, fill, step)?;
+                    let locked = cache_directory::lock(
+                        session.engine,
+                        &session.cache.mounts(),
+                        &key,
+                        id,
+                        *sharing,
+                        fill,
+                        step,
+                    )?;
                     self.mounts.caches.insert(key.clone(), locked);
                 }
                 Some(self.mounts.caches[&key].0.clone())
@@ -187,6 +194,11 @@ impl Preparer<'_> {
     }
 
     fn secret(&self, id: &str, required: bool) -> Result<Option<Vec<u8>>> {
+        if let Some(client) = &self.session.request.client
+            && let Some(value) = client.secret(id).map_err(Error::io("get the secret", id))?
+        {
+            return Ok(Some(value));
+        }
         match self.session.request.secrets.get(id) {
             Some(Secret::File(path)) => {
                 let value = fs::read(path).map_err(Error::io("read the secret", path))?;
@@ -214,8 +226,23 @@ impl Preparer<'_> {
         permissions: &Permissions,
         name: &str,
     ) -> Result<Option<PathBuf>> {
-        let socket = match self.session.request.ssh.get(id) {
-            Some(socket) => socket.as_deref(),
+        let request = self.session.request;
+        let upstream = match &request.client {
+            Some(client)
+                if client
+                    .has_agent(id)
+                    .map_err(Error::io("find the SSH agent", id))? =>
+            {
+                Some(Upstream::Client(client.clone(), id.to_owned()))
+            }
+            _ => request
+                .ssh
+                .get(id)
+                .map(|socket| Upstream::socket(socket.as_deref()))
+                .transpose()?,
+        };
+        let upstream = match upstream {
+            Some(upstream) => upstream,
             None if required => {
                 return Err(Error::Invalid(format!(
                     "the SSH agent {id} is required; build with --ssh {id}"
@@ -229,7 +256,7 @@ impl Preparer<'_> {
             let variable = targets.map(|target| format!("SSH_AUTH_SOCK={target}"));
             self.mounts.env.extend(variable);
         }
-        let agent = Agent::listen(socket, &directory, name)?;
+        let agent = Agent::listen(upstream, &directory, name)?;
         self.mounts.agents.push(agent);
         let path = directory.join(name);
         set_permissions(&path, permissions)?;

@@ -8,21 +8,30 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::thread;
 
 use sys::files::beneath;
 
+use crate::client::Client;
 use crate::error::{Error, Result};
 
 /// A socket whose connections are forwarded to an agent.
 pub(super) struct Agent {
     listener: UnixListener,
-    agent: PathBuf,
+    upstream: Upstream,
 }
 
-impl Agent {
-    /// Listens on `name` in `directory`. Without a socket, the agent is that of `$SSH_AUTH_SOCK`.
-    pub(super) fn listen(socket: Option<&Path>, directory: &Path, name: &str) -> Result<Agent> {
+/// Where an agent is.
+pub(super) enum Upstream {
+    Socket(PathBuf),
+    /// By its ID there.
+    Client(Arc<dyn Client>, String),
+}
+
+impl Upstream {
+    /// Without a socket, the agent is that of `$SSH_AUTH_SOCK`.
+    pub(super) fn socket(socket: Option<&Path>) -> Result<Upstream> {
         let from_environment = || std::env::var_os("SSH_AUTH_SOCK").map(PathBuf::from);
         let Some(agent) = socket.map(Path::to_owned).or_else(from_environment) else {
             return Err(Error::Invalid(
@@ -37,6 +46,13 @@ impl Agent {
                 agent.display()
             )));
         }
+        Ok(Upstream::Socket(agent))
+    }
+}
+
+impl Agent {
+    /// Listens on `name` in `directory`.
+    pub(super) fn listen(upstream: Upstream, directory: &Path, name: &str) -> Result<Agent> {
         let listen = || -> io::Result<UnixListener> {
             // The whole path may be too long for the address of a socket.
             let directory = File::open(directory)?;
@@ -45,17 +61,20 @@ impl Agent {
             Ok(listener)
         };
         let listener = listen().map_err(Error::io("create a socket in", directory))?;
-        Ok(Agent { listener, agent })
+        Ok(Agent { listener, upstream })
     }
 
     /// Forwards the connections that are waiting. If the agent doesn't answer, the command sees a
     /// closed connection.
     pub(super) fn accept(&self) {
         while let Ok((client, _)) = self.listener.accept() {
-            let _ = UnixStream::connect(&self.agent).and_then(|agent| {
-                forward(client.try_clone()?, agent.try_clone()?)?;
-                forward(agent, client)
-            });
+            let _ = match &self.upstream {
+                Upstream::Client(owner, id) => owner.forward_agent(id, client),
+                Upstream::Socket(path) => UnixStream::connect(path).and_then(|agent| {
+                    forward(client.try_clone()?, agent.try_clone()?)?;
+                    forward(agent, client)
+                }),
+            };
         }
     }
 }

@@ -40,6 +40,8 @@ pub(super) fn host_config(container: &Container) -> Value {
         "OomScoreAdj": request.oom_score_adj.unwrap_or(0),
         "ShmSize": request.shm_size.map_or(SHM_SIZE, |size| size.0),
         "Binds": null,
+        "Isolation": "",
+        "Annotations": BTreeMap::from_iter(spec.annotations.iter().filter_map(|it| it.split_once('='))),
         "Mounts": each(&request.mounts, mount),
         "VolumesFrom": each(&spec.volumes_from, |from| match from.read_only {
             Some(read_only) => json!(format!("{}:{}", from.container, if read_only { "ro" } else { "rw" })),
@@ -153,7 +155,7 @@ fn limits(request: &ContainerConfig) -> Value {
         "CpuRealtimeRuntime": limits.cpu_rt_runtime.unwrap_or(0),
         "CpusetCpus": limits.cpuset_cpus.as_ref().map_or("", |list| &list.0),
         "CpusetMems": limits.cpuset_mems.as_ref().map_or("", |list| &list.0),
-        "PidsLimit": limits.pids_limit.and_then(|limit| limit.0),
+        "PidsLimit": limits.pids_limit.map(|limit| limit.0.unwrap_or(0)),
         "BlkioWeight": limits.blkio_weight.unwrap_or(0),
         "BlkioWeightDevice": each(&limits.blkio_weight_device, |one| json!({ "Path": one.device, "Weight": one.rate })),
         "BlkioDeviceReadBps": each(&limits.device_read_bps, rate),

@@ -135,7 +135,7 @@ fn config(container: &Container) -> Value {
         "Tty": process.tty,
         "OpenStdin": process.stdin,
         "StdinOnce": client.stdin_once,
-        "Env": process.env,
+        "Env": Vec::from_iter(process.env.iter().chain(&request.unset_env)),
         "Cmd": process.command,
         "Entrypoint": process.entrypoint,
         "Image": record.image,

@@ -34,6 +34,9 @@ const MOUNT_POINTS: [(&str, Needs); 7] = [
     ("/etc/resolv.conf", Needs::File),
 ];
 
+/// Programs look for this empty file to see whether they run in a container.
+pub(crate) const DOCKERENV: &str = ".dockerenv";
+
 /// The paths at which every container has a mount.
 pub(crate) fn paths() -> impl Iterator<Item = &'static str> {
     let mounted = MOUNT_POINTS

@@ -37,6 +37,22 @@ impl Engine {
         Ok(snapshot.changes(&own_mount_points(&record, &snapshot)?)?)
     }
 
+    /// Creates the path below the data root at which cAdvisor looks for Docker's containers.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn link_for_monitors(&self) -> Result<()> {
+        let (path, target) = self.layout.layer_ids();
+        match crate::private_directory(&path.with_file_name(""))
+            .and_then(|()| std::os::unix::fs::symlink(target, &path))
+        {
+            Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => {
+                Err(Error::io("create", &path)(error))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Measures the files of a container; `None` if it was removed meanwhile.
     ///
     /// # Errors
@@ -67,15 +83,16 @@ impl Engine {
     }
 }
 
-/// The mount points that the runtime creates in the writable layer without being asked. They are
-/// not changes of the container.
+/// The mount points that the runtime creates in the writable layer without being asked, and
+/// `/.dockerenv`. They are not changes of the container.
 pub(crate) fn own_mount_points(record: &Record, snapshot: &Snapshot) -> Result<Vec<PathBuf>> {
     let root = rootfs::open(snapshot)?;
     let init = record.spec.container.init.then_some(oci::mounts::INIT);
     mount_points::paths()
         .chain(init)
+        .chain([mount_points::DOCKERENV])
         .map(|path| {
-            in_root::resolve_parent(&root, Path::new(path))
+            in_root::resolve_parent(&root, &Path::new("/").join(path))
                 .map_err(Error::io("look up in the container", path))
         })
         .collect()

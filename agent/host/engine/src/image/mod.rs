@@ -41,9 +41,8 @@ impl Engine {
     /// How to pull, with this engine's settings; `platform` is `os/arch[/variant]`.
     pub fn pull_options(&self, platform: Option<&str>) -> Result<PullOptions> {
         let mut options = PullOptions {
-            insecure: self.config.insecure_registries.clone(),
             credentials: self.credentials.clone(),
-            ..PullOptions::default()
+            ..self.config.pull_options()?
         };
         if let Some(platform) = platform {
             options.platform = platform.parse().map_err(images::Error::from)?;
@@ -134,10 +133,8 @@ impl Engine {
 
     /// The image of this reference, id, or beginning of an id.
     pub fn image(&self, name: &str) -> Result<Image> {
-        self.find_image(name)?.ok_or_else(|| Error::NotFound {
-            what: "image",
-            name: format!("{name}; pull it with `minictl pull {name}`"),
-        })
+        self.find_image(name)?
+            .ok_or_else(|| Error::NoImage(name.to_owned()))
     }
 
     /// The paths at which containers of an image get anonymous volumes.

@@ -45,20 +45,8 @@ impl Engine {
         Ok(pushed)
     }
 
-    /// Pushes images for several platforms under one name.
-    pub fn push_index(
-        &self,
-        reference: &Reference,
-        images: &[Image],
-        progress: &dyn Fn(PushEvent),
-    ) -> Result<Pushed> {
-        let options = self.pull_options(None)?;
-        let pushed = images::push_index(self.store()?, reference, images, &options, progress)?;
-        self.record_push(reference);
-        Ok(pushed)
-    }
-
-    fn record_push(&self, reference: &Reference) {
+    /// Records the event of a push.
+    pub fn record_push(&self, reference: &Reference) {
         let name = reference.to_string();
         self.record_event(Event::image("push", &name, &name));
     }

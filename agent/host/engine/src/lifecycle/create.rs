@@ -26,6 +26,7 @@ use crate::container::{Mount, MountKind, Record};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::Event;
+use crate::files::mount_points::DOCKERENV;
 use crate::files::rootfs;
 use crate::host;
 use crate::image;
@@ -174,6 +175,11 @@ fn make(
     let rootfs = layout.file(id, "rootfs");
     fs::create_dir(&rootfs).map_err(Error::io("make", &rootfs))?;
     let snapshot = engine.store()?.prepare(id, image)?;
+    if !spec.build_step {
+        for path in [snapshot.upper.join(DOCKERENV), layout.layer_id(id)] {
+            fs::write(&path, "").map_err(Error::io("create", &path))?;
+        }
+    }
     // These locks keep the volumes until the record says that they are in use.
     let mut reserved = Vec::new();
     let mounts = mounts(engine, spec, &merged.volumes, id, &mut reserved)?;

@@ -59,6 +59,19 @@ impl Layout {
         self.container(id).join("container.json")
     }
 
+    /// cAdvisor skips a container without this file, which it finds through [`Layout::layer_ids`].
+    pub(crate) fn layer_id(&self, id: &str) -> PathBuf {
+        self.container(id).join("mount-id")
+    }
+
+    /// Where Docker has a directory for each container, and the target of our link there.
+    pub(crate) fn layer_ids(&self) -> (PathBuf, &'static str) {
+        (
+            self.data.join("image/overlay2/layerdb/mounts"),
+            "../../../containers",
+        )
+    }
+
     /// What `record` becomes when the removal begins.
     pub(crate) fn removed_record(&self, id: &str) -> PathBuf {
         self.container(id).join("removed.json")

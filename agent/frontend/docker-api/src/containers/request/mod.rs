@@ -25,7 +25,9 @@ use crate::error::{ApiError, Result};
 use crate::fields::Fields;
 
 /// The fields of `HostConfig` that `inspect` repeats: see [`DockerOptions::as_given`].
-const AS_GIVEN: [&str; 7] = [
+const AS_GIVEN: [&str; 9] = [
+    "MaskedPaths",
+    "ReadonlyPaths",
     "Binds",
     "Mounts",
     "Tmpfs",
@@ -75,6 +77,8 @@ pub(crate) fn create(
     )?;
     // The client writes this file itself.
     host.skip(&["ContainerIDFile"]);
+    // `inspect` shows these, and tools create a container from what it shows.
+    host.skip(&["CgroupPath", "IDMappings"]);
     // The first three are for builds. dockerode repeats the parameters of the request here.
     body.skip(&["OnBuild", "Shell", "ArgsEscaped", "name", "platform"]);
     host.finish(&mut warnings);
@@ -94,13 +98,20 @@ pub(crate) fn update(mut body: Fields) -> Result<(Resources, Option<RestartPolic
 
 fn client_options(body: &mut Fields, host: &mut Fields) -> Result<DockerOptions> {
     let as_given = AS_GIVEN.map(|name| (name.to_owned(), json!(host.peek(name))));
+    let synonyms = [("IpcMode", "shareable"), ("Isolation", "default")]
+        .map(|(name, value)| (name.to_owned(), json!(value)));
+    let synonyms = Vec::from_iter(
+        synonyms
+            .into_iter()
+            .filter(|(name, value)| host.peek(name) == Some(value)),
+    );
     Ok(DockerOptions {
         attach_stdin: body.get("AttachStdin")?,
         attach_stdout: body.get("AttachStdout")?,
         attach_stderr: body.get("AttachStderr")?,
         stdin_once: body.get("StdinOnce")?,
         console_size: host.get("ConsoleSize")?,
-        as_given: as_given.into_iter().collect(),
+        as_given: as_given.into_iter().chain(synonyms).collect(),
     })
 }
 

@@ -164,12 +164,10 @@ fn declared(instruction: &Instruction) -> &[(String, Option<String>)] {
 
 fn warnings(file: &Dockerfile, options: &Options) -> Vec<Error> {
     let mut warnings = Vec::new();
-    if let Some(syntax) = &file.syntax
-        && !syntax.contains("docker/dockerfile")
-    {
-        warnings.push(Error::new(format!(
-            "the frontend {syntax} is not used; the file is read as an ordinary Dockerfile"
-        )));
+    if file.enforces_checks {
+        warnings.push(Error::new(
+            "the directive check=error=true has no effect: there are no lint rules here".to_owned(),
+        ));
     }
     let in_stages = file.stages.iter().flat_map(|stage| &stage.instructions);
     let arguments = file.arguments.iter().chain(in_stages).flat_map(declared);
@@ -284,8 +282,13 @@ impl Planner<'_> {
     ) -> Result<Input, Error> {
         let contexts = &self.options.contexts;
         let short = name.strip_suffix(":latest").unwrap_or(name);
-        let context = contexts.get_key_value(name);
-        let reference = match context.or_else(|| contexts.get_key_value(short)) {
+        let familiar = short
+            .strip_prefix("docker.io/")
+            .map_or(short, |it| it.trim_start_matches("library/"));
+        let context = [name, short, familiar]
+            .into_iter()
+            .find_map(|it| contexts.get_key_value(it));
+        let reference = match context {
             Some((name, None)) => return Ok(Input::Context(Some(name.clone()))),
             Some((_, Some(image))) => image,
             None => match find_stage(self.file, name, index) {

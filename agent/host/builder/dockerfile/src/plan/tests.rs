@@ -294,10 +294,10 @@ fn triggers_fire_once() {
 
 #[test]
 fn likely_mistakes_are_warned_about() {
-    let text = "# syntax=other/frontend\nFROM base\nARG VERSION\nCOPY --chmod=644 f /n1/n2/";
+    let text = "# check=error=true\nFROM base\nARG VERSION\nCOPY --chmod=644 f /n1/n2/";
     let plan = try_plan(text, &options(&[("VERSIONS", "1")])).unwrap();
     assert_eq!(plan.warnings.len(), 3);
-    for (warning, expected) in plan.warnings.iter().zip(["frontend", "VERSION", "u=rwX"]) {
+    for (warning, expected) in plan.warnings.iter().zip(["lint", "VERSION", "u=rwX"]) {
         assert!(warning.message.contains(expected), "{warning}");
     }
 }

@@ -1,4 +1,4 @@
-//! The directories of `RUN --mount=type=cache`.
+//! The directories of `RUN --mount=type=cache`, and the copies of clients' contexts.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -7,17 +7,18 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use dockerfile::CacheSharing;
+use engine::Engine;
 use sys::files::if_there;
 
 use crate::cache::retry;
 use crate::error::{Error, Result};
 use crate::progress::Running;
-use crate::session::Session;
 
-/// Locks a cache directory, and returns the path to mount with the lock. If it is missing, `fill`
+/// Locks a directory in `place`, and returns the path to mount with the lock. If it is missing, `fill`
 /// creates its content.
-pub(super) fn lock(
-    session: &Session<'_>,
+pub(crate) fn lock(
+    engine: &Engine,
+    place: &Path,
     key: &str,
     id: &str,
     sharing: CacheSharing,
@@ -26,9 +27,9 @@ pub(super) fn lock(
 ) -> Result<(PathBuf, File)> {
     let mut copy = 0;
     retry(step, || {
-        let directory = session.cache.mounts().join(format!("{key}-{copy}"));
+        let directory = place.join(format!("{key}-{copy}"));
         if !directory.exists() {
-            create(session, &directory, id, &fill)?;
+            create(engine, &directory, id, &fill)?;
         }
         let lock = try_lock(&directory, sharing).map_err(Error::io("lock", &directory))?;
         if lock.is_none() && sharing == CacheSharing::Private {
@@ -40,12 +41,12 @@ pub(super) fn lock(
 
 /// The directory gets its name when it is complete.
 fn create(
-    session: &Session<'_>,
+    engine: &Engine,
     directory: &Path,
     id: &str,
     fill: impl Fn(&Path) -> Result<()>,
 ) -> Result<()> {
-    let workspace = session.engine.build_workspace()?;
+    let workspace = engine.build_workspace()?;
     let draft = workspace.directory().join("cache");
     fs::create_dir(&draft)
         .and_then(|()| fs::write(draft.join("id"), id))

@@ -1,0 +1,244 @@
+//! What a build hands out: an image, or an index of images for several platforms.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufReader};
+
+use flate2::bufread::MultiGzDecoder;
+use serde_json::{Value, json};
+
+use crate::digest::Digest;
+use crate::error::Result;
+use crate::manifest::{Blob, oci_manifest};
+use crate::media_type::{OCI_CONFIG, OCI_INDEX, OCI_LAYER_ZSTD, OCI_MANIFEST};
+use crate::platform::Platform;
+use crate::reference::Reference;
+use crate::store::{
+    Image, ImageCommit, ImageContent, Layer, Lease, Store, StoreError, StoreResult, hash_file,
+};
+
+/// Documents and layers that the store keeps as long as the lease that they were made with. No
+/// command lists or removes them.
+#[derive(Debug)]
+pub struct Artifact {
+    /// The index, or else the only manifest.
+    pub root: Blob,
+    pub(crate) images: Vec<ImageContent>,
+}
+
+/// One image of a new [`Artifact`].
+#[derive(Debug)]
+pub struct ImageDraft {
+    /// What it is listed for in an index.
+    pub platform: Platform,
+    /// Its configuration (image-spec, config.md), without `rootfs`.
+    pub config: Value,
+    /// Bottom first.
+    pub layers: Vec<Layer>,
+}
+
+/// An annotation (image-spec, annotations.md).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Annotation {
+    /// Where it is written.
+    pub level: AnnotationLevel,
+    /// The only image that gets it; `None` is all.
+    pub platform: Option<Platform>,
+    /// Such as `org.opencontainers.image.source`.
+    pub key: String,
+    /// Any text.
+    pub value: String,
+}
+
+/// The places for an [`Annotation`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AnnotationLevel {
+    /// The manifest of an image.
+    Manifest,
+    /// Its entry in the index.
+    ManifestDescriptor,
+    /// The index.
+    Index,
+}
+
+impl Artifact {
+    /// Writes the documents. There is an index if there are several images, or annotations for it.
+    ///
+    /// # Errors
+    /// An invalid configuration, or I/O errors.
+    pub fn new(
+        drafts: Vec<ImageDraft>,
+        annotations: &[Annotation],
+        lease: &Lease,
+    ) -> StoreResult<Artifact> {
+        let annotated = |mut document: Value, level, platform: Option<&Platform>| {
+            let own = annotations.iter().filter(|it| {
+                it.level == level && it.platform.as_ref().is_none_or(|it| Some(it) == platform)
+            });
+            let own = BTreeMap::from_iter(own.map(|it| (&it.key, &it.value)));
+            if !own.is_empty() {
+                document["annotations"] = json!(own);
+            }
+            document
+        };
+        let put = |media_type, document: &Value| -> StoreResult<Blob> {
+            let bytes = document.to_string().into_bytes();
+            let blob = Blob::of(media_type, &bytes);
+            lease.add([&blob.digest])?;
+            lease.store().put_blob(&blob.digest, &bytes).map(|()| blob)
+        };
+        let (mut images, mut entries) = (Vec::new(), Vec::new());
+        for ImageDraft {
+            platform,
+            config,
+            layers,
+        } in drafts
+        {
+            lease.keep(&layers)?;
+            let config = put(OCI_CONFIG, &with_rootfs(config, &layers)?)?;
+            let layers = Vec::from_iter(layers.iter().map(Layer::descriptor));
+            let manifest = annotated(
+                oci_manifest(&config, &layers),
+                AnnotationLevel::Manifest,
+                Some(&platform),
+            );
+            let mut entry = json!(put(OCI_MANIFEST, &manifest)?);
+            entry["platform"] = json!({"os": platform.os, "architecture": platform.architecture});
+            if let Some(variant) = &platform.variant {
+                entry["platform"]["variant"] = json!(variant);
+            }
+            entries.push(annotated(
+                entry,
+                AnnotationLevel::ManifestDescriptor,
+                Some(&platform),
+            ));
+            images.push(ImageContent {
+                manifest: manifest.to_string().into_bytes(),
+                media_type: OCI_MANIFEST,
+                config,
+                layers,
+            });
+        }
+        let root = match &images[..] {
+            [only]
+                if annotations
+                    .iter()
+                    .all(|it| it.level == AnnotationLevel::Manifest) =>
+            {
+                only.descriptor()
+            }
+            _ => {
+                let index =
+                    json!({"schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": entries});
+                put(OCI_INDEX, &annotated(index, AnnotationLevel::Index, None))?
+            }
+        };
+        Ok(Artifact { root, images })
+    }
+
+    /// The ID of its image, unless it has several.
+    pub fn id(&self) -> Option<&Digest> {
+        match &self.images[..] {
+            [only] => Some(&only.config.digest),
+            _ => None,
+        }
+    }
+
+    /// Makes the draft at `position` an image of the store. Without a name, it is untagged.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn commit(
+        &self,
+        store: &Store,
+        position: usize,
+        names: &[Reference],
+    ) -> StoreResult<Image> {
+        let content = &self.images[position];
+        let image = store.commit_image(ImageCommit {
+            reference: names.first(),
+            target: &self.root.digest,
+            manifest: &content.descriptor().digest,
+            layers: content.layers.iter().map(|_| None).collect(),
+        })?;
+        names
+            .iter()
+            .skip(1)
+            .try_for_each(|name| store.tag(&image, name))?;
+        Ok(image)
+    }
+
+    /// All its blobs, each after those that it refers to.
+    pub(crate) fn blobs(&self) -> Vec<Blob> {
+        let of_images = self.images.iter().flat_map(|it| {
+            it.layers
+                .iter()
+                .cloned()
+                .chain([it.config.clone(), it.descriptor()])
+        });
+        let mut blobs = Vec::new();
+        for blob in of_images.chain([self.root.clone()]) {
+            if !blobs.contains(&blob) {
+                blobs.push(blob);
+            }
+        }
+        blobs
+    }
+}
+
+fn with_rootfs(mut config: Value, layers: &[Layer]) -> StoreResult<Value> {
+    if !config.is_object() {
+        return Err(StoreError::malformed(
+            "image configuration",
+            "not an object",
+        ));
+    }
+    let diff_ids = Vec::from_iter(layers.iter().map(|layer| &layer.diff_id));
+    config["rootfs"] = json!({"type": "layers", "diff_ids": diff_ids});
+    Ok(config)
+}
+
+impl Layer {
+    fn descriptor(&self) -> Blob {
+        Blob {
+            digest: self.blob.clone(),
+            size: self.blob_size,
+            media_type: self.media_type.clone(),
+        }
+    }
+
+    /// The same layer with a blob that zstd has compressed at `level`; 0 is its default. The blob is
+    /// added to the lease.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn with_zstd(&self, level: i32, lease: &Lease) -> Result<Layer> {
+        if self.media_type.ends_with("zstd") {
+            return Ok(self.clone());
+        }
+        let store = lease.store();
+        let (staging, source) = (
+            store.staging()?,
+            BufReader::new(store.existing_blob(&self.blob)?),
+        );
+        let path = staging.path().join("blob");
+        let compress = || -> io::Result<u64> {
+            let file = File::create_new(&path)?;
+            match self.media_type.ends_with("gzip") {
+                true => zstd::stream::copy_encode(MultiGzDecoder::new(source), &file, level)?,
+                false => zstd::stream::copy_encode(source, &file, level)?,
+            }
+            Ok(file.metadata()?.len())
+        };
+        let blob_size = compress().map_err(StoreError::io("write", &path))?;
+        let blob = hash_file(&path)?.parse()?;
+        lease.add([&blob])?;
+        store.adopt_blob(&blob, &path)?;
+        Ok(Layer {
+            blob,
+            blob_size,
+            media_type: OCI_LAYER_ZSTD.to_owned(),
+            ..self.clone()
+        })
+    }
+}
