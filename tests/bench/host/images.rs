@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use tests::command::run;
+use tests::docker_socket::DockerSocket;
 use tests::images::{busybox, repository};
 use tests::registry::Registry;
 use tests::{Running, eventually};
@@ -73,6 +74,70 @@ pub(crate) fn build(bench: &Bench<'_>) -> Vec<Row> {
     let [dockerd, _] = bench.docker.daemons();
     rows.push(memory_row("build", ours, "dockerd", peak_memory(dockerd)));
     rows
+}
+
+/// The same three builds by `docker build` on our socket and on dockerd's, and one on a host that
+/// has only the base image. That takes its cache from the pushed image, the only kind that dockerd
+/// can write to a registry.
+pub(crate) fn docker_build(bench: &Bench<'_>) -> Vec<Row> {
+    let (_mirror, base, server) = (
+        serve_packages(bench),
+        base_image(bench),
+        DockerSocket::start(bench.host),
+    );
+    let path = write_context(bench, &base).display().to_string();
+    let sockets = [
+        ("ours", server.path().to_owned()),
+        ("theirs", bench.docker.socket()),
+    ];
+    let both = |line: &str| {
+        sockets.each_ref().map(|(side, socket)| {
+            let line = line.replace("NAME", &format!("127.0.0.1:5000/{side}"));
+            after_sync(
+                bench,
+                bench.docker.client_at(
+                    bench.host,
+                    socket,
+                    &Vec::from_iter(line.split_whitespace()),
+                ),
+            )
+        })
+    };
+    let build = |options: &str| both(&format!("build --network=host -t NAME {options} {path}"));
+    let change = || {
+        bench
+            .host
+            .sh(&format!("echo // >>{path}/app/src/0/0.js"))
+            .ok()
+    };
+    let forget = || ["rmi NAME", "image prune -f", "builder prune -af"].map(both);
+    both(&format!("pull {base}"));
+    let rounds = Vec::from_iter((0..scaled(ROUNDS)).map(|_| {
+        let (from_nothing, unchanged) = (build(""), build(""));
+        change();
+        let changed = build("");
+        build("--push --cache-to type=inline");
+        forget();
+        change();
+        let cached = build("--cache-from type=registry,ref=NAME");
+        forget();
+        [from_nothing, unchanged, changed, cached]
+    }));
+    let works = [
+        ("docker build of the demo image from nothing", 0.45),
+        ("the same again, nothing changed", 0.4),
+        ("the same, one of 20,000 files changed", 0.4),
+        ("the same on a fresh host, with a cache in a registry", 0.5),
+    ];
+    let row = |(phase, (work, bar))| {
+        time_row(
+            work,
+            "dockerd",
+            bar,
+            rounds.iter().map(|it: &[_; 4]| it[phase]),
+        )
+    };
+    works.into_iter().enumerate().map(row).collect()
 }
 
 /// Removes the images, caches and context of a round. Five rounds would fill the disk.

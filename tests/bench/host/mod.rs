@@ -21,7 +21,7 @@ use crate::row::{self, Row};
 type Measure = fn(&rows::Bench<'_>) -> Vec<Row>;
 
 /// Every row, by the name that selects it.
-pub(crate) const ROWS: [(&str, Measure); 13] = [
+pub(crate) const ROWS: [(&str, Measure); 14] = [
     ("none", rows::none),
     ("bridge", rows::bridge),
     ("memory", rows::memory),
@@ -33,6 +33,7 @@ pub(crate) const ROWS: [(&str, Measure); 13] = [
     ("logs", containers::logs),
     ("api", api::all),
     ("build", images::build),
+    ("docker-build", images::docker_build),
     ("push", images::push),
     ("pull", images::pull),
 ];
