@@ -96,6 +96,8 @@ pub struct HostOptions {
     pub ipc_of: Option<Owner>,
     /// The containers whose volumes it mounts, and whether read-only.
     pub volumes_from: Vec<(Owner, Option<bool>)>,
+    /// The subpaths of its volume mounts, by their targets.
+    pub subpaths: BTreeMap<PathBuf, PathBuf>,
     /// Limits other than `cpus`, `memory`, `memory_swap` and `pids_limit`, which are in the spec.
     pub resources: Resources,
     /// UTS namespace.

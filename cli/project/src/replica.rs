@@ -440,6 +440,7 @@ fn same_volume(mount: &engine::Mount) -> Option<(String, MountSpec)> {
         target: mount.target.clone(),
         read_only: mount.read_only,
         propagation: None,
+        subpath: mount.subpath.clone(),
     };
     Some((name.clone(), spec))
 }

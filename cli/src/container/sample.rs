@@ -32,6 +32,7 @@ pub(crate) fn container() -> Container {
                 target: "/srv/data".into(),
                 read_only: false,
                 propagation: "rprivate".to_owned(),
+                subpath: None,
             }],
             health: None,
             spec: RunSpec::new("registry.example/shop:2"),

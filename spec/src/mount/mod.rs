@@ -50,6 +50,12 @@ pub enum MountError {
         "{0:?} is not a valid volume name: use letters, digits and _ . -, and begin with a letter or a digit; for a directory of the host, use an absolute path"
     )]
     VolumeName(String),
+    /// The subpath is absolute, or has `..`.
+    #[error("the subpath {0:?} must be a relative path within the volume")]
+    Subpath(PathBuf),
+    /// An anonymous volume has a subpath.
+    #[error("a subpath needs a named volume, because an anonymous one is empty")]
+    AnonymousSubpath,
     /// An option of a tmpfs is unknown.
     #[error("the option {0:?} is unknown")]
     TmpfsOption(String),
@@ -77,6 +83,9 @@ pub struct MountSpec {
     /// `rprivate`, `rshared`, `rslave` or the three without `r`; `None` is `rprivate`.
     #[serde(default)]
     pub propagation: Option<String>,
+    /// Of a volume: the file or directory in it that is mounted; `None` for all of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subpath: Option<PathBuf>,
 }
 
 /// What is mounted.
@@ -158,6 +167,7 @@ impl MountSpec {
             target,
             read_only: false,
             propagation: None,
+            subpath: None,
         };
         for option in options.split(',').filter(|option| !option.is_empty()) {
             match (option, &mut spec.source) {
@@ -188,6 +198,18 @@ impl MountSpec {
             .map_err(|why| ParseError::new("mount", text, why, MOUNT_EXAMPLE))
     }
 
+    /// Mounts only a part of the volume.
+    pub fn with_subpath(mut self, subpath: PathBuf) -> Result<MountSpec, MountError> {
+        let leaves = subpath.is_absolute() || subpath.iter().any(|part| part == "..");
+        match self.source {
+            MountSource::Volume { name: None, .. } => return Err(MountError::AnonymousSubpath),
+            MountSource::Volume { .. } if leaves => return Err(MountError::Subpath(subpath)),
+            MountSource::Volume { .. } => self.subpath = Some(subpath),
+            _ => return Err(MountError::OtherType("a subpath")),
+        }
+        Ok(self)
+    }
+
     /// Reads `--tmpfs`: `TARGET[:OPTIONS]`.
     pub fn parse_tmpfs(text: &str) -> Result<MountSpec, ParseError> {
         let fail = |why: MountError| ParseError::new("tmpfs", text, why, TMPFS_EXAMPLE);
@@ -211,6 +233,7 @@ impl MountSpec {
             target: absolute(target).map_err(fail)?,
             read_only,
             propagation: None,
+            subpath: None,
         })
     }
 }
@@ -235,6 +258,8 @@ pub struct MountKeys {
     pub create: bool,
     /// Of a volume: without the image's files.
     pub nocopy: bool,
+    /// Of a volume: as in [`MountSpec::subpath`].
+    pub subpath: Option<PathBuf>,
     /// Of a volume: labels of a new one.
     pub labels: BTreeMap<String, String>,
     /// Of a volume: options of the driver for a new one.
@@ -319,12 +344,17 @@ impl MountKeys {
                     .collect::<Result<_, _>>()?,
             },
         };
-        Ok(MountSpec {
+        let mount = MountSpec {
             source,
             target,
             read_only: self.read_only,
             propagation: self.propagation,
-        })
+            subpath: None,
+        };
+        match self.subpath {
+            Some(subpath) => mount.with_subpath(subpath),
+            None => Ok(mount),
+        }
     }
 }
 
@@ -364,6 +394,7 @@ fn read(text: &str, current_dir: Option<&Path>) -> Result<MountKeys, MountError>
             "bind-propagation" => keys.propagation = Some(needed(&key, value)?),
             "bind-nonrecursive" => keys.not_recursive = flag(&key, value.as_deref())?,
             "volume-nocopy" => keys.nocopy = flag(&key, value.as_deref())?,
+            "volume-subpath" => keys.subpath = Some(needed(&key, value)?.into()),
             "volume-label" => keys.labels.extend([pair(&needed(&key, value)?)?]),
             "volume-opt" => keys.options.extend([pair(&needed(&key, value)?)?]),
             "volume-driver" => match needed(&key, value)?.as_str() {

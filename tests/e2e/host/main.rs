@@ -42,6 +42,7 @@ mod runtimes;
 mod security;
 mod snapshots;
 mod state;
+mod subpaths;
 mod terminal;
 mod trees;
 mod userns;

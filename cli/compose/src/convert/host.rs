@@ -66,6 +66,7 @@ pub(super) fn options(
         pid_of,
         ipc_of,
         volumes_from,
+        subpaths: fields.or_default("volumes", |view| tables.volumes.subpaths(view))?,
         resources: resources(fields)?,
         uts: fields.or_default("uts", View::parse)?,
         cgroupns: fields.or_default("cgroup", View::parse)?,

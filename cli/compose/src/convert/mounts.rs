@@ -1,6 +1,7 @@
 //! Volumes, volume mounts and bind mounts.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use model::{MountKind, MountSpec, StackSpec, VolumePolicy};
 use spec::suggest::did_you_mean;
@@ -108,6 +109,23 @@ impl Volumes {
 
     pub(super) fn mounts(&self, view: &View<'_>) -> Result<Vec<MountSpec>> {
         view.items()?.iter().map(|item| self.mount(item)).collect()
+    }
+
+    /// The subpaths in the `volumes` of a service, by their targets.
+    pub(super) fn subpaths(&self, view: &View<'_>) -> Result<BTreeMap<PathBuf, PathBuf>> {
+        let mut found = BTreeMap::new();
+        for item in view.items()? {
+            let read = |volume: &View<'_>| volume.fields()?.or_default("subpath", View::string);
+            let subpath = item.fields()?.or_default("volume", read)?;
+            if !subpath.is_empty() {
+                let whole = self.mount(&item)?.config().map_err(|why| item.fault(why))?;
+                let part = whole
+                    .with_subpath(subpath.into())
+                    .map_err(|why| item.fault(why))?;
+                found.extend(part.subpath.map(|subpath| (part.target, subpath)));
+            }
+        }
+        Ok(found)
     }
 
     fn mount(&self, view: &View<'_>) -> Result<MountSpec> {
@@ -268,8 +286,10 @@ fn options(view: &View<'_>, mount: &mut MountSpec) -> Result<(), Fault> {
     let fields = view.fields()?;
     mount.no_copy = fields.or_default("nocopy", View::boolean)?;
     mount.labels = fields.or_default("labels", View::pairs)?;
-    if let Some(subpath) = fields.get("subpath") {
-        return Err(subpath.fault("only a whole volume can be mounted"));
+    if let Some(subpath) = fields.get("subpath")
+        && !view.on_host()
+    {
+        return Err(subpath.fault("only a whole volume can be mounted in a cluster"));
     }
     fields.finish()
 }

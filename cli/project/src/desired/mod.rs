@@ -227,6 +227,7 @@ impl Template<'_> {
             pid_of,
             ipc_of,
             volumes_from,
+            subpaths,
             resources,
             uts,
             cgroupns,
@@ -253,6 +254,9 @@ impl Template<'_> {
             .map_err(|why| Error::Invalid(why.to_string()))?;
         container.resources = requested.resources(limits, resources.clone());
         container.labels.extend(hooks::labels(&self.service.host));
+        for mount in &mut container.mounts {
+            mount.subpath = subpaths.get(&mount.target).cloned();
+        }
         for file in files(self.project, self.service)? {
             let source = match file.original {
                 Some(original) => {

@@ -89,7 +89,17 @@ pub(super) fn host(text: &str) -> Result<String, ParseError> {
 
 /// `--mount`.
 pub(super) fn mount(text: &str) -> Result<MountSpec, ParseError> {
-    spec::mount::MountSpec::parse_mount(text, None).map(MountSpec::from)
+    let mount = spec::mount::MountSpec::parse_mount(text, None)?;
+    if mount.subpath.is_some() {
+        let why = "a service can only mount a whole volume";
+        return Err(ParseError::new(
+            "mount",
+            text,
+            why,
+            "source=data,target=/data",
+        ));
+    }
+    Ok(mount.into())
 }
 
 #[cfg(test)]

@@ -224,6 +224,7 @@ impl MountSpec {
             not_recursive: *not_recursive,
             create: *create_source,
             nocopy: *no_copy,
+            subpath: None,
             labels: labels.clone(),
             options: driver_options.clone(),
             size: positive(*tmpfs_bytes).map(ByteSize),

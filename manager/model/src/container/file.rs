@@ -61,6 +61,7 @@ impl MountedFile {
             target,
             read_only: true,
             propagation: None,
+            subpath: None,
         }
     }
 }

@@ -79,6 +79,7 @@ impl Mounts {
             target: target.into(),
             read_only,
             propagation: None,
+            subpath: None,
         });
     }
 }

@@ -165,6 +165,9 @@ pub struct Mount {
     pub read_only: bool,
     /// `rprivate` by default.
     pub propagation: String,
+    /// Of a volume: the file or directory in it that is mounted; `None` for all of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subpath: Option<PathBuf>,
 }
 
 /// The type of a mount.

@@ -79,6 +79,9 @@ fn mount(mount: &MountSpec) -> Value {
             json!({ "Type": "tmpfs", "TmpfsOptions": { "SizeBytes": size, "Mode": mode } })
         }
     };
+    if let Some(subpath) = &mount.subpath {
+        object["VolumeOptions"] = json!({ "Subpath": subpath });
+    }
     object["Target"] = json!(mount.target);
     object["ReadOnly"] = json!(mount.read_only);
     object

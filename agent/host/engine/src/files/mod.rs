@@ -8,6 +8,7 @@
 pub(crate) mod in_root;
 pub(crate) mod mount_points;
 mod plan;
+pub(crate) mod private_mounts;
 pub(crate) mod rootfs;
 pub(crate) mod users;
 mod view;

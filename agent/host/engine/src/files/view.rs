@@ -6,19 +6,18 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
 use nix::fcntl::OFlag;
-use nix::mount::{MsFlags, mount};
-use nix::sched::{CloneFlags, unshare};
-use rustix::mount::{MoveMountFlags, move_mount};
+use nix::mount::MsFlags;
 use sys::files::{beneath, if_there};
 
 use crate::container::{IdRange, MountKind, Record};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::files::in_root;
+use crate::files::private_mounts::{attach, change, enter_new_namespace, path_of};
 use crate::files::rootfs;
 use crate::lifecycle::orphan;
 use crate::lifecycle::start;
@@ -125,12 +124,6 @@ fn assemble(
     Ok(namespace)
 }
 
-fn enter_new_namespace() -> io::Result<File> {
-    unshare(CloneFlags::CLONE_NEWNS)?;
-    change(Path::new("/"), MsFlags::MS_REC | MsFlags::MS_PRIVATE)?;
-    File::open("/proc/thread-self/ns/mnt")
-}
-
 /// The mounts of a container whose content outlasts a stop, parents first.
 fn detached_mounts(
     engine: &Engine,
@@ -169,8 +162,10 @@ fn detached_mounts(
             MountKind::Volume { name, .. } => {
                 let data = volume::data(&engine.layout.volumes(), name);
                 let mounted = volumes.sources.get(name);
+                let open = |subpath| mounted::open_subpath(&data, name, subpath);
+                let part = requested.subpath.as_deref().map(open).transpose()?;
                 bind(
-                    &data,
+                    &part.as_ref().map_or(data, path_of),
                     target,
                     true,
                     read_only || mounted.is_some_and(|volume| volume.read_only),
@@ -196,26 +191,4 @@ fn mount_point(root: &OwnedFd, target: &Path, mount: &OwnedFd) -> io::Result<Own
     let parent = in_root::create_directories(root, target.parent().unwrap_or(&target))?;
     let name = target.file_name().unwrap_or_default();
     Ok(File::create_new(beneath(&parent, name))?.into())
-}
-
-/// Attaches a mount, and makes it private: mounts below the clone of a shared mount would also
-/// appear on the host.
-fn attach(mount: &OwnedFd, point: impl AsFd) -> io::Result<()> {
-    let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH | MoveMountFlags::MOVE_MOUNT_T_EMPTY_PATH;
-    move_mount(mount, "", point, "", flags)?;
-    change(&path_of(mount), MsFlags::MS_REC | MsFlags::MS_PRIVATE)
-}
-
-fn change(path: &Path, flags: MsFlags) -> io::Result<()> {
-    Ok(mount(
-        None::<&str>,
-        path,
-        None::<&str>,
-        flags,
-        None::<&str>,
-    )?)
-}
-
-fn path_of(file: &OwnedFd) -> PathBuf {
-    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
 }

@@ -306,6 +306,7 @@ fn mounts(
             target: target.clone(),
             read_only: false,
             propagation: None,
+            subpath: None,
         };
         mounts.push(mount(engine, &anonymous, id, reserved)?);
     }
@@ -356,6 +357,7 @@ fn mount(
         kind,
         target: requested.target.clone(),
         read_only: requested.read_only,
+        subpath: requested.subpath.clone(),
         propagation: requested
             .propagation
             .clone()
@@ -395,11 +397,11 @@ fn fill_volumes(
                 && matches!(requested.source, MountSource::Volume { nocopy: true, .. })
         })
     };
-    let volumes: Vec<(&Path, &str)> = mounts
+    let volumes: Vec<(&Mount, &str)> = mounts
         .iter()
         .filter(|mount| !nocopy(&mount.target))
         .filter_map(|mount| match &mount.kind {
-            MountKind::Volume { name, .. } => Some((mount.target.as_path(), name.as_str())),
+            MountKind::Volume { name, .. } => Some((mount, name.as_str())),
             _ => None,
         })
         .collect();
@@ -407,15 +409,16 @@ fn fill_volumes(
         return Ok(());
     }
     let root = rootfs::open(snapshot)?;
-    for (target, name) in volumes {
-        if let Some(source) = copy_up::source(&root, target)? {
-            fill(engine, &source, target, name)?;
+    for (mount, name) in volumes {
+        if let Some(source) = copy_up::source(&root, &mount.target)? {
+            fill(engine, &source, mount, name)?;
         }
     }
     Ok(())
 }
 
-fn fill(engine: &Engine, source: &OwnedFd, target: &Path, name: &str) -> Result<()> {
+fn fill(engine: &Engine, source: &OwnedFd, mount: &Mount, name: &str) -> Result<()> {
+    let target = &mount.target;
     let volumes = engine.layout.volumes();
     let path = volumes.join(name);
     let missing = || missing_volume(name);
@@ -424,7 +427,11 @@ fn fill(engine: &Engine, source: &OwnedFd, target: &Path, name: &str) -> Result<
     if volume.options.is_read_only() {
         return Ok(());
     }
-    match mounted::mount(engine, &volume)? {
+    let mounted = match &mount.subpath {
+        Some(path) => Some(mounted::mount_subpath(engine, &volume, path)?),
+        None => mounted::mount(engine, &volume)?,
+    };
+    match mounted {
         Some(mount) => {
             let data = format!("/proc/self/fd/{}/.", mount.as_raw_fd());
             copy_up::copy_up_shared(source, target, Path::new(&data))

@@ -37,7 +37,6 @@ use crate::oci::run;
 use crate::oci::{self, Input, Namespaces, RootSource};
 use crate::state::json;
 use crate::state::lock::{self, Lock};
-use crate::volume::MountedVolumes;
 use crate::volume::mounted::{self, PreparedVolumes};
 
 /// A started container.
@@ -230,7 +229,7 @@ fn run_once(
     engine: &Engine,
     record: &Record,
     stdio: Stdio,
-    volumes: PreparedVolumes,
+    mut volumes: PreparedVolumes,
 ) -> Result<(Option<AttachClient>, Vec<String>)> {
     let layout = &engine.layout;
     let id = &record.id;
@@ -249,7 +248,7 @@ fn run_once(
     }
 
     check_sources(record)?;
-    let mut inherited = volumes.descriptors;
+    let mut inherited = std::mem::take(&mut volumes.descriptors);
     let (mut network, namespaces) = namespaces::set_up(engine, record, &mut inherited)?;
     let files = write_files(engine, record, &network)?;
     write_spec(
@@ -259,7 +258,7 @@ fn run_once(
         &network.hostname,
         &namespaces,
         &files,
-        &volumes.sources,
+        &volumes,
     )?;
     let probed = write_health_check(engine, record, &mut network.warnings)?;
     let attach = launch::launch(Launch {
@@ -389,7 +388,7 @@ fn write_spec(
     hostname: &str,
     namespaces: &Namespaces,
     files: &Path,
-    mounted: &MountedVolumes,
+    volumes: &PreparedVolumes,
 ) -> Result<()> {
     let request = &record.spec;
     let snapshot = rootfs::snapshot(engine, record, "start")?;
@@ -418,7 +417,8 @@ fn write_spec(
         },
         files,
         volumes: &engine.layout.volumes(),
-        mounted,
+        mounted: &volumes.sources,
+        subpaths: &volumes.subpaths,
         hostname,
         namespaces,
         host: engine.host()?,

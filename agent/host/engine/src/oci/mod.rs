@@ -41,6 +41,8 @@ pub(crate) struct Input<'a> {
     pub(crate) volumes: &'a Path,
     /// The volumes that have a mount of their own.
     pub(crate) mounted: &'a MountedVolumes,
+    /// The sources of the mounts that have a subpath, by their targets.
+    pub(crate) subpaths: &'a BTreeMap<PathBuf, PathBuf>,
     pub(crate) hostname: &'a str,
     pub(crate) namespaces: &'a Namespaces,
     pub(crate) host: &'a Host,

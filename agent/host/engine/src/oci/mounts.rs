@@ -201,7 +201,9 @@ fn requested_mount(requested: &Mount, input: &Input<'_>) -> OciMount {
         MountKind::Bind { source, recursive } => bind(source.clone(), *recursive),
         MountKind::Volume { name, .. } => {
             let own = || volume::data(input.volumes, name);
-            bind(mounted.map_or_else(own, |source| source.path.clone()), true)
+            let part = input.subpaths.get(&requested.target);
+            let source = part.or(mounted.map(|source| &source.path));
+            bind(source.cloned().unwrap_or_else(own), true)
         }
         MountKind::Tmpfs { options } => {
             let mut options = options.clone();

@@ -27,6 +27,7 @@ fn generate_with(record: &Record, namespaces: &Namespaces) -> Spec {
         },
         files: Path::new("/c"),
         volumes: Path::new("/v"),
+        subpaths: &Default::default(),
         mounted: &MountedVolumes::from([(
             "share".to_owned(),
             MountedVolume {
@@ -160,6 +161,7 @@ fn asked_mounts_take_the_place_of_ours() {
         target: target.into(),
         read_only,
         propagation: "rslave".to_owned(),
+        subpath: None,
     };
     record.mounts = vec![
         mount(

@@ -15,7 +15,8 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use nix::fcntl::OFlag;
+use nix::errno::Errno;
+use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
 use nix::sched::{CloneFlags, setns, unshare};
 use oci_spec::runtime::Spec;
 use spec::mount::MountSource;
@@ -26,6 +27,7 @@ use crate::container::records;
 use crate::container::{MountKind, Record};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::files::private_mounts::{attach, enter_new_namespace, path_of};
 use crate::oci::run;
 use crate::state::json;
 use crate::state::lock::Lock;
@@ -34,6 +36,8 @@ use crate::state::lock::Lock;
 #[derive(Debug)]
 pub(crate) struct PreparedVolumes {
     pub(crate) sources: MountedVolumes,
+    /// Where the monitor finds the mounts of subpaths, by their targets.
+    pub(crate) subpaths: BTreeMap<PathBuf, PathBuf>,
     /// Descriptors that the monitor inherits.
     pub(crate) descriptors: Vec<OwnedFd>,
     /// Held until the container runs, so that others find its mounts.
@@ -64,14 +68,15 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
         by_name.insert(name, volume);
     }
     if let Some((name, _)) = by_name.iter().find(|(_, it)| !it.options.is_empty()) {
-        check_shareable(record, name)?;
+        check_shareable(record, name, "has mount options")?;
     }
     let mut mounted = PreparedVolumes {
         sources: MountedVolumes::new(),
+        subpaths: BTreeMap::new(),
         descriptors: Vec::new(),
         locks: Vec::new(),
     };
-    for (name, volume) in by_name {
+    for (&name, volume) in &by_name {
         if volume.options.is_empty() {
             // It must not get a new writer while it is copied or replaced.
             mounted.locks.extend(Lock::share(&volumes.join(name))?);
@@ -85,7 +90,7 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
             continue;
         }
         mounted.locks.extend(Lock::wait(&volumes.join(name))?);
-        let Some(mount) = mount(engine, &volume)? else {
+        let Some(mount) = mount(engine, volume)? else {
             continue;
         };
         let source = MountedVolume {
@@ -95,19 +100,73 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
         mounted.descriptors.push(mount);
         mounted.sources.insert(name.clone(), source);
     }
+    for requested in &record.mounts {
+        if let (MountKind::Volume { name, .. }, Some(subpath)) =
+            (&requested.kind, &requested.subpath)
+        {
+            check_shareable(record, name, "is mounted with a subpath")?;
+            let mount = mount_subpath(engine, &by_name[name], subpath)?;
+            mounted
+                .subpaths
+                .insert(requested.target.clone(), path_of(&mount));
+            mounted.descriptors.push(mount);
+        }
+    }
     Ok(mounted)
 }
 
-/// Containers share the mount of a volume with options by its descriptor. That can't be mapped to
-/// the IDs of one of them, nor be given to another runtime.
-fn check_shareable(record: &Record, volume: &str) -> Result<()> {
+/// Mounts a file or directory of a volume, detached. Its path is looked up only once, so a
+/// container that replaces it by a link meanwhile gains nothing. The caller holds the volume's lock.
+pub(crate) fn mount_subpath(engine: &Engine, volume: &Volume, subpath: &Path) -> Result<OwnedFd> {
+    let data = super::data(&engine.layout.volumes(), &volume.name);
+    let whole = mount(engine, volume)?;
+    on_own_thread(|| {
+        let failed = || Error::io("mount a subpath of volume", &volume.name);
+        if let Some(whole) = &whole {
+            // Before Linux 6.15, only an attached mount can be cloned.
+            enter_new_namespace()
+                .and_then(|_| attach(whole, File::open(&data)?))
+                .map_err(failed())?;
+        }
+        let part = open_subpath(&data, &volume.name, subpath)?;
+        runtime::clone_mount(&part)
+            .map_err(io::Error::other)
+            .map_err(failed())
+    })
+}
+
+/// Opens a path below `data`, which has the files of a volume. Links must stay inside it.
+pub(crate) fn open_subpath(data: &Path, volume: &str, subpath: &Path) -> Result<OwnedFd> {
+    let root = File::open(data).map_err(Error::io("open", data))?;
+    let how = OpenHow::new()
+        .flags(OFlag::O_PATH | OFlag::O_CLOEXEC)
+        .resolve(ResolveFlag::RESOLVE_BENEATH | ResolveFlag::RESOLVE_NO_MAGICLINKS);
+    let why = loop {
+        match openat2(&root, subpath, how) {
+            // A concurrent rename interferes with the lookup of `..`.
+            Err(Errno::EAGAIN) => {}
+            Err(Errno::EXDEV) => break "leads out of the volume",
+            Err(Errno::ENOENT) => break "does not exist; create it first",
+            other => {
+                return other.map_err(|errno| Error::io("open", data.join(subpath))(errno.into()));
+            }
+        }
+    };
+    Err(Error::Invalid(format!(
+        "the subpath {subpath:?} of volume {volume} {why}"
+    )))
+}
+
+/// The mount of a subpath, or of a volume with options, is passed on by its descriptor. That can't
+/// be mapped to the IDs of a container, nor be given to another runtime.
+fn check_shareable(record: &Record, volume: &str, why: &str) -> Result<()> {
     let option = match (record.id_range, &record.spec.runtime) {
         (Some(_), _) => "--userns auto",
         (_, Some(_)) => "another runtime",
         (None, None) => return Ok(()),
     };
     Err(Error::Invalid(format!(
-        "volume {volume} has mount options, so it can't be combined with {option}; mount it on the host and use a bind mount, or use a tmpfs"
+        "volume {volume} {why}, so it can't be combined with {option}; mount it on the host and use a bind mount, or use a tmpfs"
     )))
 }
 
@@ -189,7 +248,7 @@ fn mount_of(engine: &Engine, record: &Record, volume: &str) -> Option<OwnedFd> {
     let mount = record
         .mounts
         .iter()
-        .find(|mount| volume_of(mount) == Some(volume))?;
+        .find(|mount| volume_of(mount) == Some(volume) && mount.subpath.is_none())?;
     let running = run::status(&engine.runtime, &record.id)?;
     let bundle: Spec = json::read(&engine.layout.file(&record.id, "config.json")).ok()??;
     let mounts = bundle.mounts().iter().flatten();

@@ -42,6 +42,7 @@ pub(super) fn name_anonymous_volumes(
                 target,
                 read_only: false,
                 propagation: None,
+                subpath: None,
             });
         }
     }

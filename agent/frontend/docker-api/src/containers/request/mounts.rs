@@ -57,7 +57,6 @@ fn keys(mut mount: Fields) -> Result<MountKeys> {
         &recursion,
         "the mounts below a read-only one are read-only if the kernel can do that",
     )?;
-    volume.refuse(&["Subpath"], "mount the whole volume")?;
     driver.only("Name", &["local"], NO_PLUGINS)?;
     let tmpfs_options: Vec<Vec<String>> = tmpfs.get("Options")?;
     Ok(MountKeys {
@@ -69,6 +68,7 @@ fn keys(mut mount: Fields) -> Result<MountKeys> {
         not_recursive: bind.get("NonRecursive")?,
         create: bind.get("CreateMountpoint")?,
         nocopy: volume.get("NoCopy")?,
+        subpath: volume.nonzero("Subpath")?,
         labels: volume.get("Labels")?,
         options: driver.get("Options")?,
         size: tmpfs.nonzero("SizeBytes")?.map(ByteSize),
