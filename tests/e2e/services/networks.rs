@@ -84,7 +84,10 @@ fn tasks_reach_each_other_by_service_name() {
     on("network rm shop").ok();
     on("network ls --filter scope=swarm --format {{.Name}}")
         .ok()
-        .prints("open");
+        .prints("ingress\nopen");
+    on("network inspect -f {{.Ingress}} ingress")
+        .ok()
+        .prints("true");
     a_published_port_that_a_process_uses_is_reported(&cluster);
 }
 

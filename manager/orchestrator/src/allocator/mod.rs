@@ -28,7 +28,7 @@ pub use ingress::{
     INGRESS, attach_ingress, attached_networks, find_network, ingress_network, is_published,
     publishes,
 };
-pub use networks::{RangeError, check_pools};
+pub use networks::{RangeError, check_pools, new_ingress_network};
 pub(crate) use ports::{is_shareable, kept_ports, port_taken_error};
 
 /// Allocates what networks, nodes and services lack, and frees what they no longer need. Call it

@@ -162,7 +162,8 @@ fn needs_ingress(view: &View) -> bool {
     services.any(|service| !service.removing && is_on(service))
 }
 
-fn new_ingress_network() -> Network {
+/// The network `ingress` before it has a range.
+pub fn new_ingress_network() -> Network {
     Network {
         id: INGRESS.to_owned(),
         spec: NetworkSpec {

@@ -7,6 +7,7 @@ use api::v1::{
 };
 use ipnet::IpNet;
 use model::{Network, NetworkSpec, Peer, ServiceEndpoints, TaskSpec};
+use orchestrator::allocator::{INGRESS, new_ingress_network};
 use orchestrator::endpoints;
 use store::{Change, View};
 use tonic::Status;
@@ -45,12 +46,23 @@ pub(crate) async fn create(
 
 pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<NetworkReply, Status> {
     let view = manager.read().await?;
+    if let Some(ingress) = unused_ingress(&view).filter(|_| name_or_id == INGRESS) {
+        return Ok(show(&ingress));
+    }
     let network = find(view.networks(), name_or_id)?;
     Ok(NetworkReply {
         peers: peers(&view, network),
         services: services(&view, network),
         ..show(network)
     })
+}
+
+/// The network `ingress`, unless it is stored. It is always shown, as in Swarm, but it gets its
+/// range only when a service needs it: by then, the ranges that the nodes use are known.
+fn unused_ingress(view: &View) -> Option<Network> {
+    let mut network = new_ingress_network();
+    network.meta.created_ms = view.cluster()?.meta.created_ms;
+    view.networks().named(INGRESS).is_none().then_some(network)
 }
 
 /// The nodes that have parts of a network, by number.
@@ -98,7 +110,7 @@ pub(crate) async fn list(manager: &Manager) -> Result<ListNetworksReply, Status>
     let view = manager.read().await?;
     let networks = view.networks().iter().map(|network| (**network).clone());
     Ok(ListNetworksReply {
-        networks: networks.collect(),
+        networks: networks.chain(unused_ingress(&view)).collect(),
     })
 }
 
@@ -108,7 +120,9 @@ pub(crate) async fn remove(
     name_or_id: &str,
 ) -> Result<RemoveNetworkReply, Status> {
     manager
-        .change(request_id, |view| {
+        .change(request_id, |view| {if name_or_id == INGRESS && unused_ingress(view).is_some() {
+return Err(Status::invalid_argument("network ingress is predefined; to choose its settings, create a network with that name"));
+}
             let network = find(view.networks(), name_or_id)?;
             uses::refuse_if_used(view, &**network, |_, _| false, is_used)?;
             Ok(vec![Change::remove(&**network)])
