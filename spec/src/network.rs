@@ -1,12 +1,14 @@
 //! Networks, name servers and entries of /etc/hosts.
 
+use std::collections::BTreeMap;
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{AddrParseError, IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
 use crate::ParseError;
+use crate::fields::{fields, pair};
 
 /// Docker's name for the default network.
 pub const DEFAULT_NETWORK: &str = "bridge";
@@ -26,7 +28,7 @@ pub enum NetworkAttach {
 }
 
 /// How a network is joined.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetworkEndpoint {
     /// The network's name or id.
     pub network: String,
@@ -39,6 +41,18 @@ pub struct NetworkEndpoint {
     /// Its Ethernet address; `None` for one that follows from `ip`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mac: Option<MacAddress>,
+    /// Its IPv6 address; `None` for a free one, if the network has IPv6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ip6: Option<Ipv6Addr>,
+    /// Further addresses, in 169.254.0.0/16 or fe80::/10.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub link_local_ips: Vec<IpAddr>,
+    /// Its own names for other containers on the network.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub links: Vec<ContainerLink>,
+    /// Driver options as given: see [`crate::network_driver::InterfaceOptions`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub options: BTreeMap<String, String>,
 }
 
 impl NetworkEndpoint {
@@ -46,9 +60,7 @@ impl NetworkEndpoint {
     pub fn new(network: impl Into<String>) -> Self {
         NetworkEndpoint {
             network: network.into(),
-            aliases: Vec::new(),
-            ip: None,
-            mac: None,
+            ..NetworkEndpoint::default()
         }
     }
 }
@@ -87,22 +99,23 @@ impl FromStr for NetworkAttach {
             return Ok(NetworkAttach::Network(NetworkEndpoint::new(text)));
         }
         let mut endpoint = NetworkEndpoint::new("");
-        for part in text.split(',') {
-            match part.split_once('=') {
+        for (key, value) in fields(text).map_err(|why| fail(why.into()))? {
+            match value.as_deref().map(|value| (key.as_str(), value)) {
                 Some(("name", name)) => endpoint.network = name.to_owned(),
                 Some(("alias", alias)) if !alias.is_empty() => {
                     endpoint.aliases.push(alias.to_owned())
                 }
-                Some(("ip", ip)) => {
-                    endpoint.ip = Some(
-                        ip.parse()
-                            .map_err(|_| fail(format!("{ip:?} is not an IPv4 address")))?,
-                    );
+                Some(("ip", ip)) => endpoint.ip = Some(address(ip)?),
+                Some(("ip6", ip)) => endpoint.ip6 = Some(address(ip)?),
+                Some(("link-local-ip", ip)) => endpoint.link_local_ips.push(address(ip)?),
+                Some(("driver-opt", option)) => {
+                    let option = pair(option).map_err(|why| fail(why.into()))?;
+                    endpoint.options.extend([option]);
                 }
                 Some(("mac-address", mac)) => endpoint.mac = Some(mac.parse()?),
                 _ => {
                     return Err(fail(format!(
-                        "{part:?} is not name=, alias=, ip= or mac-address="
+                        "{key:?} is not name=, alias=, ip=, ip6=, link-local-ip=, driver-opt= or mac-address="
                     )));
                 }
             }
@@ -111,6 +124,38 @@ impl FromStr for NetworkAttach {
             true => Err(fail("name= is missing".to_owned())),
             false => Ok(NetworkAttach::Network(endpoint)),
         }
+    }
+}
+
+/// Parses an IPv4 address, an IPv6 address, or either.
+pub fn address<T: FromStr<Err = AddrParseError>>(text: &str) -> Result<T, ParseError> {
+    let example = "10.20.0.5 for IPv4, or fd00::5 for IPv6";
+    T::from_str(text).map_err(|why| ParseError::new("address", text, why.to_string(), example))
+}
+
+/// `--link CONTAINER[:ALIAS]`: a name that one container has for another.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ContainerLink {
+    /// The name or ID of the other container.
+    pub container: String,
+    /// What it is called.
+    pub alias: String,
+}
+
+impl FromStr for ContainerLink {
+    type Err = ParseError;
+
+    /// Also reads `/db:/web/alias`, as `inspect` shows it.
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        let (container, alias) = text.split_once(':').unwrap_or((text, text));
+        let container = container.trim_start_matches('/').to_owned();
+        let alias = alias.rsplit('/').next().unwrap_or_default().to_owned();
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
+        if container.is_empty() || alias.is_empty() || !alias.chars().all(is_plain) {
+            let why = "it is not CONTAINER or CONTAINER:ALIAS";
+            return Err(ParseError::new("link", text, why, "postgres:db"));
+        }
+        Ok(ContainerLink { container, alias })
     }
 }
 
@@ -256,7 +301,7 @@ mod tests {
                 network: "shop".to_owned(),
                 aliases: vec!["db".to_owned(), "sql".to_owned()],
                 ip: Some(Ipv4Addr::new(10, 1, 2, 3)),
-                mac: None,
+                ..NetworkEndpoint::default()
             })),
         );
         check("", None);

@@ -22,7 +22,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("mirror", &[]),
     ("backup", &["mirror", "spec"]),
     ("connections", &[]),
-    ("network", &["proxy"]),
+    ("network", &["proxy", "spec"]),
     ("fabric", &["network"]),
     (
         "engine",

@@ -56,7 +56,7 @@ minictl inspect --type thing nothing
 minictl pull 'Not An Image'
 minictl rmi nothing
 minictl network create --subnet 10.0.0.0 own
-minictl network create --driver macvlan own
+minictl network create --driver weave own
 minictl network create bridge
 minictl network rm nothing
 minictl network rm bridge

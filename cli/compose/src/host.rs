@@ -10,11 +10,13 @@ use model::{ConfigSpec, DependencyCondition, SecretSpec, ServiceSpec};
 use serde::{Deserialize, Serialize};
 use spec::limit::Ulimit;
 use spec::mode::{CgroupMode, UsernsMode, UtsMode};
-use spec::network::{ExtraHost, MacAddress, NetworkAttach};
+use spec::network::{ContainerLink, ExtraHost, MacAddress, NetworkAttach, NetworkEndpoint};
+use spec::network_driver::Driver;
 use spec::port::{ExposedPort, PortSpec};
 use spec::resources::Resources;
 use spec::restart::RestartPolicy;
 use spec::size::ByteSize;
+use spec::subnet::Subnet;
 use spec::volume::VolumeSpec;
 
 /// The services of compose files, and what they use.
@@ -110,8 +112,13 @@ pub struct HostOptions {
     pub runtime: Option<String>,
     /// Its MAC address on its first network.
     pub mac_address: Option<MacAddress>,
-    /// Its MAC addresses, by the name of the network.
-    pub mac_addresses: BTreeMap<String, MacAddress>,
+    /// Its settings on each network, by the network's name. Aliases and the IPv4 address are in the
+    /// spec.
+    pub endpoints: BTreeMap<String, NetworkEndpoint>,
+    /// Links to containers outside the project.
+    pub external_links: Vec<ContainerLink>,
+    /// Links on the default network: services with their aliases. Other networks have aliases.
+    pub links: Vec<(String, String)>,
     /// Whether no log is kept (`logging.driver: none`).
     pub discard_logs: bool,
     /// Rules of the device cgroup, such as `c 42:* rmw`.
@@ -195,10 +202,12 @@ pub struct Network {
     pub external: bool,
     /// Whether it has no way out.
     pub internal: bool,
-    /// Its IPv4 range in CIDR notation.
-    pub subnet: Option<ipnet::Ipv4Net>,
-    /// The host's address in that range.
-    pub gateway: Option<std::net::Ipv4Addr>,
+    /// Any but `Overlay`.
+    pub driver: Driver,
+    /// Its subnets, as far as they are chosen.
+    pub subnets: Vec<Subnet>,
+    /// Whether it has IPv6.
+    pub ipv6: bool,
     /// Labels.
     pub labels: BTreeMap<String, String>,
     /// Options of the driver.

@@ -8,8 +8,9 @@ use std::path::Path;
 
 use compose::{Project, Service};
 use engine::copies::BackupSchedule;
-use engine::{ErrorKind, MountKind, NetworkSpec};
+use engine::{Driver, ErrorKind, MountKind, NetworkSpec};
 use model::MountedFile;
+use spec::network_driver::DriverOptions;
 use spec::volume::VolumeSpec;
 use sys::files::{Draft, Durable};
 
@@ -18,9 +19,6 @@ use crate::error::{Error, Result};
 use crate::labels;
 use crate::runner::Runner;
 use crate::site;
-
-/// The driver options that a bridge has.
-const NETWORK_OPTIONS: [&str; 2] = ["mtu", "com.docker.network.driver.mtu"];
 
 impl Runner<'_> {
     /// Creates what these services need, unless it exists.
@@ -84,15 +82,15 @@ impl Runner<'_> {
             name,
             external,
             internal,
-            subnet,
-            gateway,
+            driver,
+            subnets,
+            ipv6,
             labels,
             options: given,
         } = network;
         let mut options = given.clone();
-        options.retain(|option, _| NETWORK_OPTIONS.contains(&option.as_str()));
-        let settings = (internal, subnet, gateway, &options);
-        let hash = desired::digest(serde_json::json!(settings).to_string().as_bytes());
+        options.retain(|key, value| DriverOptions::default().set(*driver, key, value) != Ok(false));
+        let hash = network_hash(network, &options);
         let networks = self.engine.networks()?;
         if let Some(existing) = networks.iter().find(|other| other.name == *name) {
             // A network of Docker Compose has no hash.
@@ -121,8 +119,9 @@ impl Runner<'_> {
         labels.insert(labels::HASH.to_owned(), hash);
         self.engine.create_network(&NetworkSpec {
             name: name.clone(),
-            subnet: *subnet,
-            gateway: *gateway,
+            driver: *driver,
+            subnets: subnets.clone(),
+            ipv6: *ipv6,
             internal: *internal,
             labels,
             options,
@@ -234,6 +233,18 @@ impl Runner<'_> {
 }
 
 type Labels = BTreeMap<String, String>;
+
+/// A bridge with at most one plain subnet has the hash that earlier versions gave it.
+fn network_hash(network: &compose::Network, options: &BTreeMap<String, String>) -> String {
+    let (subnets, first) = (&network.subnets, network.subnets.first());
+    let (cidr, gateway) = (first.map(|it| it.cidr), first.and_then(|it| it.gateway));
+    let mut settings = serde_json::json!((network.internal, cidr, gateway, options));
+    let is_divided = first.is_some_and(|it| it.ip_range.is_some() || !it.aux_addresses.is_empty());
+    if network.driver != Driver::Bridge || network.ipv6 || subnets.len() > 1 || is_divided {
+        settings = serde_json::json!((settings, network.driver, network.ipv6, subnets));
+    }
+    desired::digest(settings.to_string().as_bytes())
+}
 
 /// Writes a file to the disk, because a container that is restarted after a reboot needs it. Other
 /// users can't enter its directory.

@@ -243,7 +243,7 @@ fn what_docker_refuses_is_refused() {
     check("minictl rm", ErrorKind::MissingRequiredArgument);
     check("minictl frobnicate", ErrorKind::InvalidSubcommand);
     check(
-        "minictl network create -d macvlan n",
+        "minictl network create -d weave n",
         ErrorKind::ValueValidation,
     );
     check("minictl service create", ErrorKind::MissingRequiredArgument);

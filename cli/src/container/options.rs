@@ -209,6 +209,15 @@ pub(crate) struct NetworkOptions {
     /// Set the IPv4 address
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) ip: Option<String>,
+    /// Set the IPv6 address
+    #[arg(long, value_name = "ADDRESS")]
+    pub(crate) ip6: Option<String>,
+    /// Add a link-local address, such as 169.254.0.5
+    #[arg(long = "link-local-ip", value_name = "ADDRESS")]
+    pub(crate) link_local_ips: Vec<String>,
+    /// Reach another container by a name: CONTAINER[:ALIAS]
+    #[arg(long = "link", value_name = "LINK")]
+    pub(crate) links: Vec<String>,
     /// Set the Ethernet address: 02:42:ac:11:00:02
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) mac_address: Option<String>,

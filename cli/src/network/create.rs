@@ -1,7 +1,8 @@
-//! `minictl network create`: a bridge of one's own, or a network of the cluster.
+//! `minictl network create`: a network of this host, or of the cluster.
 
 use api::v1::CreateNetworkRequest;
-use engine::{NetworkSpec, predefined};
+use engine::{Driver, NetworkSpec, predefined};
+use spec::subnet::SubnetKeys;
 
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print_id};
@@ -13,31 +14,37 @@ use crate::remote::Client;
 #[command(after_help = "\
 Examples:
   minictl network create --subnet 10.20.0.0/24 backend
+  minictl network create -d macvlan -o parent=eth0 --subnet 192.168.1.0/24 --ip-range 192.168.1.192/27 lan
   minictl network create -d overlay shared
   minictl network create -d overlay --ipv6 shop
 
 Services on different nodes communicate over a network of the cluster (--driver overlay, --scope swarm or --attachable).")]
 pub(crate) struct Args {
-    /// Set the driver: bridge (on this host, the default) or overlay (in the cluster)
-    #[arg(short, long, value_name = "DRIVER", value_parser = driver)]
-    driver: Option<String>,
+    /// Set the driver: bridge (the default), macvlan or ipvlan on this host, or overlay in the
+    /// cluster
+    #[arg(short, long, value_name = "DRIVER")]
+    driver: Option<Driver>,
     /// Set the scope: local (this host) or swarm (the cluster)
     #[arg(long, value_name = "SCOPE", value_parser = ["local", "swarm"])]
     scope: Option<String>,
     /// Let standalone containers join the cluster's network
     #[arg(long)]
     attachable: bool,
-    /// Enable IPv6 on a network of the cluster
+    /// Enable IPv6 beside IPv4
     #[arg(long)]
     ipv6: bool,
-    /// Set the subnet, such as 10.20.0.0/24; with --ipv6 also fd00:1:2:3::/64 (default: the next
-    /// free one)
+    /// Add a subnet, such as 10.20.0.0/24 or fd00:1:2:3::/64 (default: the next free one)
     #[arg(long = "subnet", value_name = "CIDR")]
     subnets: Vec<String>,
-    /// Set the gateway, which is the host's address on the network (default: the first address of
-    /// the subnet)
-    #[arg(long, value_name = "ADDRESS")]
-    gateway: Option<String>,
+    /// Set the gateway of a subnet (default: its first address)
+    #[arg(long = "gateway", value_name = "ADDRESS")]
+    gateways: Vec<String>,
+    /// Take automatic addresses only from this part of a subnet
+    #[arg(long = "ip-range", value_name = "CIDR")]
+    ip_ranges: Vec<String>,
+    /// Keep an address from being given to containers: NAME=ADDRESS
+    #[arg(long = "aux-address", value_name = "ADDRESS", value_parser = spec::fields::pair)]
+    aux_addresses: Vec<(String, String)>,
     /// Block traffic between the network and the outside
     #[arg(long)]
     internal: bool,
@@ -65,28 +72,15 @@ pub(crate) fn create(args: Args, context: &Context) -> Outcome {
     }
 }
 
-fn driver(name: &str) -> Result<String, &'static str> {
-    match name {
-        "bridge" | "overlay" => Ok(name.to_owned()),
-        "macvlan" | "ipvlan" => Err(
-            "containers can't have addresses on the host's own network; publish ports with -p, or use --network host",
-        ),
-        _ => Err("use bridge for this host, or overlay for a cluster"),
-    }
-}
-
 impl Args {
     fn is_of_cluster(&self) -> Result<bool, Failure> {
-        let (driver, scope) = (self.driver.as_deref(), self.scope.as_deref());
-        let cluster = driver == Some("overlay") || scope == Some("swarm") || self.attachable;
-        let host = driver == Some("bridge") || scope == Some("local");
+        let (driver, scope) = (self.driver, self.scope.as_deref());
+        let cluster = driver == Some(Driver::Overlay) || scope == Some("swarm") || self.attachable;
+        let host = driver.is_some_and(|it| it != Driver::Overlay) || scope == Some("local");
         match (cluster, host) {
             (true, true) => Err(Failure::new(
                 "a network belongs to this host (--driver bridge, --scope local) or to the cluster (--driver overlay, --scope \
                  swarm, --attachable), not both",
-            )),
-            (false, _) if self.ipv6 => Err(Failure::new(
-                "--ipv6 needs --driver overlay, and so a cluster; `minictl cluster init` makes this host one",
             )),
             _ => Ok(cluster),
         }
@@ -94,29 +88,17 @@ impl Args {
 }
 
 fn of_host(args: Args, context: &Context) -> Outcome {
-    if args.subnets.len() > 1 {
-        return Err(Failure::new(
-            "a network of this host can only have one --subnet",
-        ));
-    }
-    let subnet = args.subnets.first().map(|text| {
-        text.parse().map_err(|_| {
-            Failure::new(format!(
-                "invalid --subnet {text:?}: use a range such as 10.20.0.0/24"
-            ))
-        })
-    });
-    let gateway = args.gateway.as_deref().map(|text| {
-        text.parse().map_err(|_| {
-            Failure::new(format!(
-                "invalid --gateway {text:?}: use an address such as 10.20.0.1"
-            ))
-        })
-    });
+    let keys = SubnetKeys {
+        subnets: args.subnets,
+        gateways: args.gateways,
+        ip_ranges: args.ip_ranges,
+        aux_addresses: args.aux_addresses,
+    };
     let spec = NetworkSpec {
         name: args.name,
-        subnet: subnet.transpose()?,
-        gateway: gateway.transpose()?,
+        driver: args.driver.unwrap_or_default(),
+        subnets: keys.check().map_err(|why| Failure::of(&why))?,
+        ipv6: args.ipv6,
         internal: args.internal,
         labels: pairs(&args.labels),
         options: pairs(&args.options),
@@ -130,9 +112,9 @@ fn of_host(args: Args, context: &Context) -> Outcome {
 }
 
 fn of_cluster(args: Args, context: &Context) -> Outcome {
-    if args.gateway.is_some() {
+    if !(args.gateways.is_empty() && args.ip_ranges.is_empty() && args.aux_addresses.is_empty()) {
         return Err(Failure::new(
-            "--gateway can't be used for a network of the cluster: the managers choose its addresses",
+            "--gateway, --ip-range and --aux-address can't be used for a network of the cluster: the managers choose its addresses",
         ));
     }
     let request = CreateNetworkRequest {
@@ -190,7 +172,7 @@ mod tests {
         check("--attachable n", Some(true));
         check("-d bridge --attachable n", None);
         check("-d overlay --scope local n", None);
-        check("--ipv6 n", None);
+        check("--ipv6 n", Some(false));
     }
 
     #[test]

@@ -26,6 +26,7 @@ mod limits;
 mod linger;
 mod logs;
 mod names;
+mod network_options;
 mod networks;
 mod options;
 mod ports;

@@ -30,16 +30,16 @@ fn a_subpath_shows_only_its_part_of_a_volume() {
         run("empty,dst=/etc", "true").ok();
 
         socket
-            .docker(format!("run -d --name c {} sleep 1000", part("a,dst=/m")))
+            .docker(format!("run -d --name web {} sleep 1000", part("a,dst=/m")))
             .ok();
-        host.minictl("exec c ls /m").ok().prints("file");
+        host.minictl("exec web ls /m").ok().prints("file");
         whole("test -f empty/passwd");
-        host.script("minictl stop -t0 c; minictl cp c:/m/file copy; cat copy")
+        host.script("minictl stop -t0 web; minictl cp web:/m/file copy; cat copy")
             .ok()
             .has("hello");
         whole("mv a b; ln -s / a");
-        host.minictl("start c").refused(1, &["leads out"]);
-        host.minictl("rm c").ok();
+        host.minictl("start web").refused(1, &["leads out"]);
+        host.minictl("rm web").ok();
     }
     host.write_file(
         "shop/compose.yaml",

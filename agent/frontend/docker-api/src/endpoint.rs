@@ -22,16 +22,15 @@ const OBSERVED: [&str; 10] = [
 /// Reads `EndpointSettings`. Fields that have no effect stay unread.
 pub(crate) fn read(network: String, fields: &mut Fields) -> Result<NetworkEndpoint> {
     let mut addresses = fields.object("IPAMConfig")?;
-    addresses.refuse(
-        &["IPv6Address", "LinkLocalIPs"],
-        "only the IPv4 address can be chosen",
-    )?;
-    fields.refuse(&["DriverOpts"], "endpoints have no driver options")?;
     fields.skip(&OBSERVED);
     Ok(NetworkEndpoint {
         network,
         aliases: fields.get("Aliases")?,
         ip: addresses.parsed("IPv4Address")?,
         mac: fields.parsed("MacAddress")?,
+        ip6: addresses.parsed("IPv6Address")?,
+        link_local_ips: addresses.parsed_list("LinkLocalIPs")?,
+        links: fields.parsed_list("Links")?,
+        options: fields.get("DriverOpts")?,
     })
 }

@@ -1,13 +1,12 @@
 //! `/networks`.
 
-use std::str::FromStr;
-
 use bollard_stubs::models::{NetworkCreateRequest, NetworkDisconnectRequest};
 use engine::docker::network::{FILTERS, describe, describe_predefined, of_host, retain};
 use engine::{NetworkSpec, PruneCondition, PruneSpec, predefined};
 use http::{Method, StatusCode};
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use spec::subnet::SubnetKeys;
 
 use crate::cluster::networks as overlay;
 use crate::endpoint;
@@ -80,38 +79,34 @@ async fn create(mut call: Call) -> Result<Response> {
         let id = overlay::create(&call.state, request).await?;
         return Ok(response::created(&json!({ "Id": id, "Warning": "" })));
     }
-    let spec = bridge_spec(request)?;
+    let spec = local_spec(request)?;
     let network = call.blocking(move |engine, _| Ok(engine.create_network(&spec)?));
     Ok(response::created(
         &json!({ "Id": network.await?.id, "Warning": "" }),
     ))
 }
 
-fn bridge_spec(request: NetworkCreateRequest) -> Result<NetworkSpec> {
+fn local_spec(request: NetworkCreateRequest) -> Result<NetworkSpec> {
     let ipam = request.ipam.unwrap_or_default();
-    let mut ranges = ipam.config.unwrap_or_default();
-    let range = ranges.pop().unwrap_or_default();
+    let mut keys = SubnetKeys::default();
+    for range in ipam.config.into_iter().flatten() {
+        let given = |text: Option<String>| text.filter(|text| !text.is_empty());
+        keys.subnets.extend(given(range.subnet));
+        keys.gateways.extend(given(range.gateway));
+        keys.ip_ranges.extend(given(range.ip_range));
+        keys.aux_addresses
+            .extend(range.auxiliary_addresses.into_iter().flatten());
+    }
     let is_other = |text: &Option<String>, known: &[&str]| {
         text.as_deref()
             .is_some_and(|text| !text.is_empty() && !known.contains(&text))
     };
     refuse_any(&[
-        (
-            "this Driver",
-            is_other(&request.driver, &["bridge", "default"]),
-        ),
         ("this IPAM.Driver", is_other(&ipam.driver, &["default"])),
         (
             "IPAM.Options",
             ipam.options.is_some_and(|options| !options.is_empty()),
         ),
-        ("more than one subnet", !ranges.is_empty()),
-        ("IPRange", is_other(&range.ip_range, &[])),
-        (
-            "AuxiliaryAddresses",
-            range.auxiliary_addresses.is_some_and(|all| !all.is_empty()),
-        ),
-        ("EnableIPv6", request.enable_ipv6 == Some(true)),
         ("turning off EnableIPv4", request.enable_ipv4 == Some(false)),
         ("ConfigOnly", request.config_only == Some(true)),
         (
@@ -123,8 +118,9 @@ fn bridge_spec(request: NetworkCreateRequest) -> Result<NetworkSpec> {
     ])?;
     Ok(NetworkSpec {
         name: request.name,
-        subnet: parse("Subnet", range.subnet)?,
-        gateway: parse("Gateway", range.gateway)?,
+        driver: request.driver.unwrap_or_default().parse()?,
+        subnets: keys.check()?,
+        ipv6: request.enable_ipv6.unwrap_or_default(),
         internal: request.internal.unwrap_or_default(),
         labels: request.labels.into_iter().flatten().collect(),
         options: request.options.into_iter().flatten().collect(),
@@ -201,12 +197,4 @@ fn refuse_any(settings: &[(&str, bool)]) -> Result<()> {
         ))),
         None => Ok(()),
     }
-}
-
-fn parse<T: FromStr>(field: &str, text: Option<String>) -> Result<Option<T>> {
-    let parse = |text: String| {
-        text.parse()
-            .map_err(|_| ApiError::invalid(format!("invalid {field}: {text:?}")))
-    };
-    text.filter(|text| !text.is_empty()).map(parse).transpose()
 }

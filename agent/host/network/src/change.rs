@@ -2,8 +2,9 @@
 
 use std::os::fd::OwnedFd;
 
+use crate::direct;
 use crate::error::Result;
-use crate::model::{Driver, Endpoint, PortMapping, embed_ipv4};
+use crate::model::{Driver, Endpoint, PortMapping};
 use crate::netlink::Route;
 use crate::networks::Networks;
 
@@ -35,7 +36,7 @@ impl Networks {
         kept.retain(|endpoint| !endpoint.internal);
         kept.sort_by_key(|endpoint| endpoint.connected);
         ports.retain(|port| !kept.iter().any(|kept| kept.ports.contains(port)));
-        if let Some(next) = kept.first_mut()
+        if let Some(next) = kept.iter_mut().find(|endpoint| endpoint.publishes())
             && !ports.is_empty()
         {
             // Record the ports here before the old endpoint releases them, so that they stay
@@ -43,6 +44,9 @@ impl Networks {
             next.ports.append(&mut ports);
             let _lock = self.state.lock()?;
             self.state.record(next)?;
+        }
+        for endpoint in &left {
+            direct::unplug(&mut inside, endpoint)?;
         }
         self.take_down(&left)?;
         self.delete_stray_links()?;
@@ -61,12 +65,12 @@ impl Networks {
             return Ok(());
         };
         let link = match self.get(&endpoint.network_id)?.driver {
-            Driver::Bridge => None,
+            Driver::Bridge | Driver::Macvlan | Driver::Ipvlan => None,
             Driver::Overlay => Some(&link),
         };
         inside.add_default_route(endpoint.gateway, link)?;
-        if let Some(own) = endpoint.ipv6 {
-            inside.add_default_route(embed_ipv4(own, endpoint.gateway), link)?;
+        if let Some((gateway, _)) = endpoint.ipv6_route() {
+            inside.add_default_route(gateway, link)?;
         }
         Ok(())
     }

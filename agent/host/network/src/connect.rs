@@ -1,18 +1,24 @@
 //! Connects an endpoint: address, bridge, veth pair, routes, ports, names. A failure undoes all
 //! earlier steps.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::os::fd::AsRawFd;
+
+use netlink_packet_route::link::InfoBridgePort;
 
 use crate::conntrack::{self, FlowFilter};
+use crate::direct;
 use crate::error::{Error, Result};
+use crate::ipam;
 use crate::linger;
 use crate::model::{Attachment, Driver, Endpoint, EndpointSpec, Network, PortMapping, embed_ipv4};
 use crate::names;
-use crate::netlink::{self, Link, MacAddr, Route, Veth};
+use crate::netlink::{self, Link, MAIN_TABLE, MacAddr, OnlinkRoute, Route, Veth};
 use crate::netns::Netns;
 use crate::networks::Networks;
 use crate::nft::Ruleset;
-use crate::nft::table::Table;
+use crate::nft::table::{NAME, Table};
+use crate::nft::wire::Family;
 use crate::overlay;
 use crate::owner;
 use crate::protocol::Protocol;
@@ -28,7 +34,8 @@ impl Networks {
             return rootless.connect(spec);
         }
         check(spec)?;
-        if let Some(address) = spec.ip.or(spec.former_ip) {
+        let ipv4 = spec.ip.or(spec.former_ip).map(IpAddr::V4);
+        for address in ipv4.into_iter().chain(spec.ip6.map(IpAddr::V6)) {
             self.free_address(spec.network, address)?;
         }
         let mut route = Route::open()?;
@@ -41,6 +48,8 @@ impl Networks {
         if let Err(error) = plugged {
             // Report the first error.
             let _ = route.delete_link(&endpoint.host_ifname);
+            let _ =
+                Route::open_in(spec.netns).and_then(|mut it| direct::unplug(&mut it, &endpoint));
             let _ = self.release_endpoint(&endpoint);
             let _ = self.sweep();
             return Err(error);
@@ -75,11 +84,12 @@ impl Networks {
         }
         // Lease first: if this process is killed, the lease shows that there may be leftovers.
         let lease = |address| self.state.lease(&network, spec.id, address);
-        let (ip, gateway) = match (spec.ip, network.driver) {
-            (None, Driver::Bridge) => lease(spec.former_ip).or_else(|_| lease(None))?,
-            _ => lease(spec.ip)?,
+        let is_offered = |ip: &Ipv4Addr| network.subnets().iter().any(|it| it.offers((*ip).into()));
+        let ip = match (spec.ip, network.driver) {
+            (Some(_), _) | (_, Driver::Overlay) => lease(spec.ip)?,
+            (None, _) => lease(spec.former_ip.filter(is_offered)).or_else(|_| lease(None))?,
         };
-        match self.make_room(spec, &network, (ip, gateway), route, warnings) {
+        match self.make_room(spec, &network, ip, route, warnings) {
             Ok((bridge, endpoint)) => Ok((network, bridge, endpoint)),
             Err(error) => {
                 // Report the first error.
@@ -91,17 +101,26 @@ impl Networks {
         }
     }
 
-    /// Sets up the bridge, forwarding, the record and the table. The lock is held.
+    /// Sets up the bridge, forwarding, the record and the table. The lock is held. With macvlan and
+    /// ipvlan, the parent takes the place of the bridge.
     fn make_room(
         &self,
         spec: &EndpointSpec<'_>,
         network: &Network,
-        address: (Ipv4Addr, Ipv4Addr),
+        address: Ipv4Addr,
         route: &mut Route,
         warnings: &mut Vec<String>,
     ) -> Result<(Link, Endpoint)> {
-        let bridge = self.ensure_bridge(network, route)?;
-        sysctl::change(sysctl::IP_FORWARD, "1", &self.state.marks_dir())?;
+        let bridge = match network.driver.is_direct() {
+            true => direct::parent(&network.settings, route)?,
+            false => self.ensure_bridge(network, route)?,
+        };
+        if !network.driver.is_direct() {
+            sysctl::change(sysctl::IP_FORWARD, "1", &self.state.marks_dir())?;
+        }
+        if network.driver == Driver::Bridge && network.has_ipv6() {
+            sysctl::forward_ipv6(&self.state.marks_dir())?;
+        }
         if network.driver == Driver::Overlay {
             sysctl::change(sysctl::SEND_REDIRECTS, "0", &self.state.marks_dir())?;
         }
@@ -114,6 +133,9 @@ impl Networks {
             warnings,
         );
         endpoint.netns = linger::number_of(spec.netns)?;
+        if network.driver != Driver::Overlay {
+            endpoint.ipv6 = self.choose_ipv6(network, &endpoint, spec.ip6)?;
+        }
         self.state.record(&endpoint)?;
         let known = self.nft(|nft| nft.knows(network));
         match known.and_then(|known| if known { Ok(()) } else { self.rewrite() }) {
@@ -123,6 +145,38 @@ impl Networks {
                 Err(error)
             }
         }
+    }
+
+    /// IPv6 addresses need no leases: the lock is held until the endpoint's record has this one.
+    fn choose_ipv6(
+        &self,
+        network: &Network,
+        endpoint: &Endpoint,
+        wanted: Option<Ipv6Addr>,
+    ) -> Result<Option<Ipv6Addr>> {
+        wanted.map(|it| network.subnet_for(it.into())).transpose()?;
+        let Some(first) = network.subnets.iter().find(|it| it.cidr.addr().is_ipv6()) else {
+            return Ok(None);
+        };
+        let (_, others) = self.occupied()?;
+        let owner = |address| others.iter().find(|other| other.ipv6 == Some(address));
+        if let Some(address) = wanted
+            && let Some(owner) = owner(address)
+        {
+            return Err(Error::AddressTaken {
+                network: network.name.clone(),
+                address: address.into(),
+                owner: owner.id.clone(),
+            });
+        }
+        let offset = endpoint.ip.to_bits() & (u32::MAX >> endpoint.prefix_len);
+        let subnets = network.subnets.iter();
+        let mut candidates = subnets.flat_map(|it| ipam::ipv6_candidates(it, offset));
+        let free = wanted.or_else(|| candidates.find(|address| owner(*address).is_none()));
+        free.map(Some).ok_or_else(|| Error::NoAddressLeft {
+            network: network.name.clone(),
+            subnet: first.ip_range.unwrap_or(first.cidr),
+        })
     }
 
     /// Reads the network again, now that the lock prevents changes.
@@ -155,14 +209,18 @@ impl Networks {
     /// configured. The lock is held.
     pub(crate) fn ensure_bridge(&self, network: &Network, route: &mut Route) -> Result<Link> {
         let name = &network.bridge;
-        let mut found = route.link(name)?;
+        let alias = format!("{}{}", names::BRIDGE_ALIAS, network.name);
+        let found = route.link(name)?;
         match &found {
-            Some(link) if link.kind == "bridge" && link.up => {
+            Some(link) if names::is_our_bridge(link) && link.up => {
                 owner::check(found.as_slice(), &self.state)?;
                 return Ok(link.clone());
             }
-            Some(link) if link.kind != "bridge" => {
-                let reason = format!("a link of this name exists and is a {}", link.kind);
+            Some(link) if !names::is_our_bridge(link) => {
+                let reason = format!(
+                    "a link of this name exists and is a {} of another program",
+                    link.kind
+                );
                 return Err(Error::Invalid {
                     what: "bridge",
                     value: name.clone(),
@@ -174,31 +232,41 @@ impl Networks {
                 owner::check(&route.links()?, &self.state)?;
                 let mtu = match (network.driver, network.mtu) {
                     (Driver::Overlay, _) => overlay::mtu(network, route)?,
-                    (Driver::Bridge, Some(mtu)) => mtu,
-                    (Driver::Bridge, None) => route.default_route_mtu()?.unwrap_or(ETHERNET_MTU),
+                    (_, Some(mtu)) => mtu,
+                    (_, None) => route.default_route_mtu()?.unwrap_or(ETHERNET_MTU),
                 };
-                route.create_bridge(name, names::mac_of(network.gateway), mtu)?;
-                found = route.link(name)?;
+                let mac = names::mac_of(network.gateway);
+                if network.settings.bridge_name.is_some() {
+                    // Only the alias shows that it is ours, and a new link can't have one.
+                    let draft = names::bridge_of(&network.id);
+                    route.delete_link(&draft)?;
+                    route.create_bridge(&draft, mac, mtu)?;
+                    route.rename(&draft, name, &alias)?;
+                } else {
+                    route.create_bridge(name, mac, mtu)?;
+                }
             }
         }
-        let gone =
-            || Error::system("look up link", name)(std::io::Error::from_raw_os_error(libc::ENODEV));
-        let link = found.ok_or_else(gone)?;
+        let link = route.existing_link(name)?;
         sysctl::answer_loopback(name)?;
         match network.driver {
-            Driver::Bridge => {
-                sysctl::without_ipv6(name)?;
-                route.add_address(&link, network.gateway, network.subnet.prefix_len())?;
-                let alias = format!("mini: network {}", network.name);
-                route.set_up_as(name, &owner::alias(&alias, &self.state))?;
-            }
             Driver::Overlay => {
                 sysctl::routed(name)?;
                 overlay::set_addresses(route, network, &[], &link)?;
                 overlay::allow_ipv6(network, &link)?;
-                let alias = format!("mini: network {} of the cluster", network.name);
+                let alias = format!("{alias} of the cluster");
                 route.set_up_as(name, &owner::alias(&alias, &self.state))?;
                 overlay::set_ipv6(route, network, &link)?;
+            }
+            _ => {
+                match network.has_ipv6() {
+                    true => sysctl::with_ipv6(name)?,
+                    false => sysctl::without_ipv6(name)?,
+                }
+                for subnet in network.subnets() {
+                    route.add_address(&link, subnet.router(), subnet.cidr.prefix_len())?;
+                }
+                route.set_up_as(name, &owner::alias(&alias, &self.state))?;
             }
         }
         Ok(link)
@@ -229,8 +297,22 @@ impl Networks {
 
     /// Writes the whole table for the endpoints on record. The lock is held.
     pub(crate) fn rewrite(&self) -> Result<()> {
+        // First, because a network that the IPv4 table knows is taken to have all its rules.
+        self.mend_ipv6_table()?;
         let (table, _) = self.table()?;
         self.nft(|nft| nft.replace(&table))
+    }
+
+    /// Writes or removes the IPv6 table, and returns whether that was needed. The lock is held.
+    pub(crate) fn mend_ipv6_table(&self) -> Result<bool> {
+        let table = Ruleset::of_ipv6(&self.occupied()?.0);
+        self.nft(|nft| match table {
+            Some(table) if !nft.holds(&table)? => nft.replace(&table).map(|()| true),
+            None if nft.has_table(Family::Ip6, NAME)? => {
+                nft.remove_table(Family::Ip6, NAME).map(|()| true)
+            }
+            _ => Ok(false),
+        })
     }
 
     /// The table as it is to be, and the endpoints that it is for.
@@ -250,6 +332,11 @@ impl Networks {
         let endpoints = self.state.endpoints()?;
         for network in self.list()? {
             if let Some(endpoint) = endpoints.iter().find(|e| e.network_id == network.id) {
+                // Such an endpoint can block queries in its namespace, which must not hold up
+                // others.
+                if endpoint.is_direct() && resolver::is_running(&self.state)? {
+                    continue;
+                }
                 self.serve_names(&network, endpoint)?;
             }
         }
@@ -262,8 +349,9 @@ impl Networks {
         if endpoints.is_empty() {
             return Ok(false);
         }
+        let changed = endpoints.iter().any(|it| it.ipv6.is_some()) && self.mend_ipv6_table()?;
         if self.nft(|nft| nft.holds(&table))? {
-            return Ok(false);
+            return Ok(changed);
         }
         self.nft(|nft| nft.replace(&table))?;
         forget_misdirected(&endpoints)?;
@@ -321,18 +409,25 @@ fn describe(
     spec: &EndpointSpec<'_>,
     network: &Network,
     bridge: &Link,
-    (ip, gateway): (Ipv4Addr, Ipv4Addr),
+    ip: Ipv4Addr,
     host_ifname: String,
     warnings: &mut Vec<String>,
 ) -> Endpoint {
     let mut ports = spec.ports.clone();
-    if network.internal && !ports.is_empty() {
+    if !network.publishes() && !ports.is_empty() {
+        let kind = match network.internal {
+            true => "internal",
+            false => "not routed by this host",
+        };
         warnings.push(format!(
-            "network {:?} is internal: no port is published on it",
+            "network {:?} is {kind}: no port is published on it",
             network.name
         ));
         ports.clear();
     }
+    let range = network.ranges().into_iter().find(|it| it.0.contains(&ip));
+    let (range, gateway) = range.unwrap_or((network.subnet, network.gateway));
+    let (pid, descriptor) = (std::process::id(), spec.netns.as_raw_fd());
     Endpoint {
         id: spec.id.to_owned(),
         network: network.name.clone(),
@@ -346,13 +441,22 @@ fn describe(
         netns: 0,
         ip,
         ipv6: overlay::prefix(network, bridge).map(|prefix| embed_ipv4(prefix, ip)),
-        prefix_len: network.subnet.prefix_len(),
+        prefix_len: match network.driver {
+            Driver::Overlay => network.subnet.prefix_len(),
+            _ => range.prefix_len(),
+        },
         gateway,
-        mac: mac_of(spec, ip).to_string(),
-        mtu: bridge.mtu,
+        mac: match network.driver {
+            Driver::Ipvlan => String::new(),
+            _ => mac_of(spec, ip).to_string(),
+        },
+        mtu: network.settings.mtu.unwrap_or(bridge.mtu),
         ports,
         port_group: spec.port_group.clone(),
         connected: jiff::Timestamp::now(),
+        links: spec.links.to_vec(),
+        definition: (!network.subnets.is_empty()).then(|| network.clone().into()),
+        netns_path: format!("/proc/{pid}/fd/{descriptor}").into(),
     }
 }
 
@@ -367,6 +471,17 @@ fn plug(
     route: &mut Route,
 ) -> Result<()> {
     let mut inside = Route::open_in(spec.netns)?;
+    if network.driver.is_direct() {
+        // Older kernels refuse a name that a link of the host has, so it gets its own afterwards.
+        let (draft, switching) = (&endpoint.host_ifname, network.settings.switching);
+        route.create_child(draft, bridge, spec.netns, network.driver, switching)?;
+        inside.set_mtu(draft, endpoint.mtu)?;
+        if network.driver == Driver::Macvlan {
+            inside.set_mac(draft, mac_of(spec, endpoint.ip))?;
+        }
+        inside.rename(draft, spec.ifname, draft)?;
+        return direct::when_free(|| configure(spec, network, endpoint, &mut inside));
+    }
     let _turn = netlink::rtnl_turn();
     route.create_veth(&Veth {
         host_name: &endpoint.host_ifname,
@@ -380,33 +495,65 @@ fn plug(
     if sysctl::bridges_call_iptables() {
         // br_netfilter bridges a packet whose translated destination is on the same bridge, even on
         // the same port.
-        route.set_hairpin(&endpoint.host_ifname)?;
+        route.set_port(&endpoint.host_ifname, InfoBridgePort::HairpinMode(true))?;
     }
-    let gone = || {
-        Error::system("look up link", spec.ifname)(std::io::Error::from_raw_os_error(libc::ENODEV))
-    };
-    let link = inside.link(spec.ifname)?.ok_or_else(gone)?;
-    match network.driver {
-        Driver::Overlay => {
-            if endpoint.ipv6.is_some() {
-                Netns::enter(spec.netns, || sysctl::with_ipv6(spec.ifname))?;
-            }
-            overlay::set_routes(&mut inside, &link, network, endpoint)?;
-        }
-        Driver::Bridge => {
-            inside.add_address(&link, endpoint.ip, endpoint.prefix_len)?;
-            inside.set_up(spec.ifname)?;
-            if !network.internal {
-                inside.add_default_route(network.gateway, None)?;
-            }
-        }
+    if network.settings.isolated {
+        route.set_port(&endpoint.host_ifname, InfoBridgePort::Isolated(true))?;
     }
+    configure(spec, network, endpoint, &mut inside)?;
     // The bridge's carrier follows that of its port.
     route.notice_carrier(&endpoint.host_ifname)?;
     route.notice_carrier(&network.bridge)?;
     // Set again, now that the link works, to announce it: neighbours may remember another one for
     // this IP address.
     inside.set_mac(spec.ifname, mac_of(spec, endpoint.ip))
+}
+
+/// Brings an endpoint's link up, with its addresses, routes and sysctls.
+fn configure(
+    spec: &EndpointSpec<'_>,
+    network: &Network,
+    endpoint: &Endpoint,
+    inside: &mut Route,
+) -> Result<()> {
+    let link = inside.existing_link(spec.ifname)?;
+    if endpoint.ipv6.is_some() || spec.link_local_ips.iter().any(IpAddr::is_ipv6) {
+        Netns::enter(spec.netns, || sysctl::with_ipv6(spec.ifname))?;
+    }
+    if network.driver == Driver::Overlay {
+        overlay::set_routes(inside, &link, network, endpoint)?;
+    } else {
+        set_routes(inside, &link, network, endpoint.ip.into())?;
+        if let Some(own) = endpoint.ipv6 {
+            set_routes(inside, &link, network, own.into())?;
+        }
+    }
+    for address in spec.link_local_ips {
+        inside.add_address(&link, *address, if address.is_ipv4() { 16 } else { 64 })?;
+    }
+    for (setting, value) in spec.sysctls {
+        let setting = setting.replace("IFNAME", spec.ifname);
+        Netns::enter(spec.netns, || sysctl::write(&setting, value))?;
+    }
+    Ok(())
+}
+
+/// Gives a link an address, and routes to the network's other subnets and to the outside.
+fn set_routes(inside: &mut Route, link: &Link, network: &Network, own: IpAddr) -> Result<()> {
+    let subnet = network.subnet_for(own)?;
+    inside.add_address(link, own, subnet.cidr.prefix_len())?;
+    inside.set_up(&link.name)?;
+    let mut route = OnlinkRoute::default_by(subnet.router(), MAIN_TABLE);
+    for other in network.cidrs() {
+        if other != subnet.cidr && other.addr().is_ipv4() == own.is_ipv4() {
+            route.destination = other;
+            inside.apply_all(vec![route.put(link.index)])?;
+        }
+    }
+    if !network.internal {
+        inside.add_default_route(subnet.router(), None)?;
+    }
+    Ok(())
 }
 
 fn mac_of(spec: &EndpointSpec<'_>, ip: Ipv4Addr) -> MacAddr {

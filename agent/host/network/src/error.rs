@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 
 use ipnet::{IpNet, Ipv4Net};
 
@@ -25,6 +25,10 @@ pub enum Error {
         /// Why it is refused and what is valid.
         reason: String,
     },
+
+    /// A value that a person gave can't be read.
+    #[error(transparent)]
+    Parse(#[from] spec::ParseError),
 
     /// Something that an ordinary user can't do, or not on this host. The message says what to do.
     #[error("{0}")]
@@ -122,7 +126,7 @@ pub enum Error {
         /// The network's name.
         network: String,
         /// The address.
-        address: Ipv4Addr,
+        address: IpAddr,
         /// The id of the endpoint that holds it.
         owner: String,
     },
@@ -133,7 +137,7 @@ pub enum Error {
         /// The network's name.
         network: String,
         /// Its subnet.
-        subnet: Ipv4Net,
+        subnet: IpNet,
     },
 
     /// The endpoint is already connected to that network.
@@ -274,6 +278,7 @@ impl Error {
             Error::Overlap { .. }
             | Error::RangeInUse { .. }
             | Error::NotAttachable(_)
+            | Error::Parse(_)
             | Error::Predefined(_) => ErrorKind::Invalid,
             Error::NetworkNotFound(_) => ErrorKind::NotFound,
             Error::NameTaken(_) | Error::AlreadyConnected { .. } => ErrorKind::AlreadyExists,
@@ -300,6 +305,14 @@ impl Error {
         match std::error::Error::source(self) {
             Some(cause) => format!("{self}: {cause}"),
             None => self.to_string(),
+        }
+    }
+
+    pub(crate) fn invalid(what: &'static str, value: impl ToString, why: &str) -> Error {
+        Error::Invalid {
+            what,
+            value: value.to_string(),
+            reason: why.to_owned(),
         }
     }
 

@@ -38,8 +38,8 @@ impl Networks {
         successors.sort_by_key(|endpoint| endpoint.connected);
         let mut ports = Some(handover.ports);
         for endpoint in &mut successors {
-            // As at a start, ports are published on the first network that is not internal.
-            endpoint.ports = ports.take_if(|_| !endpoint.internal).unwrap_or_default();
+            // As at a start, ports are published on the first network that can have them.
+            endpoint.ports = ports.take_if(|_| endpoint.publishes()).unwrap_or_default();
             if let Some(aliases) = handover.aliases.get(&endpoint.network_id) {
                 endpoint.aliases.clone_from(aliases);
             }

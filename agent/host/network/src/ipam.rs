@@ -1,8 +1,9 @@
 //! Chooses subnets and addresses. Pure.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use ipnet::{IpNet, Ipv4Net};
+use spec::subnet::Subnet;
 
 /// Subnets for the predefined network, in order of preference: /16 of private ranges that few
 /// others use, then /20.
@@ -135,13 +136,17 @@ pub(crate) fn released_last(
     candidates
 }
 
-/// Whether an endpoint may ask for this address.
-pub(crate) fn is_usable(subnet: Ipv4Net, gateway: Ipv4Addr, address: Ipv4Addr) -> bool {
-    let (first, size) = usable(subnet);
-    address != gateway
-        && u32::from(address)
-            .checked_sub(first)
-            .is_some_and(|offset| offset < size)
+/// The automatic addresses of an IPv6 subnet. The one at `offset` comes first, so that an endpoint
+/// that keeps its IPv4 address also keeps this one.
+pub(crate) fn ipv6_candidates(subnet: &Subnet, offset: u32) -> impl Iterator<Item = Ipv6Addr> {
+    let range = match subnet.ip_range.unwrap_or(subnet.cidr) {
+        IpNet::V6(range) => Some(range),
+        IpNet::V4(_) => None,
+    };
+    let preferred = range.map(|it| it.network() | Ipv6Addr::from(u128::from(offset)));
+    let others = range.into_iter().flat_map(|it| it.hosts());
+    let all = preferred.into_iter().chain(others);
+    all.filter(|address| subnet.offers((*address).into()))
 }
 
 /// The first address after the network's own, and how many there are up to the broadcast address
@@ -300,7 +305,7 @@ mod tests {
             let all: Vec<Ipv4Addr> = candidates(subnet, gateway, Some(Ipv4Addr::from(last))).collect();
             let set: BTreeSet<_> = all.iter().collect();
             prop_assert_eq!(set.len(), all.len());
-            prop_assert!(all.iter().all(|a| is_usable(subnet, gateway, *a) && subnet.contains(a)));
+            prop_assert!(all.iter().all(|a| Subnet::new(subnet).allows((*a).into())));
             let expected = (1u64 << (32 - prefix)).saturating_sub(3);
             prop_assert_eq!(all.len() as u64, expected);
         }

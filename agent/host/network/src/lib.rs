@@ -14,7 +14,7 @@
 //! Invariants:
 //! - The crate knows neither containers nor clusters: an endpoint is an ID, a namespace and a list
 //!   of ports.
-//! - The crate owns the whole nftables table `ip mini` (a [`Switch`] has `bridge mini` in its own
+//! - The crate owns the tables `ip mini` and `ip6 mini` (a [`Switch`] has `bridge mini` in its own
 //!   namespace). Other programs' chains that would drop our packets get rules with a comment that
 //!   marks them as ours; nothing else in their tables is changed.
 //! - Everything is a netlink message. No program is started except the resolver's command, which
@@ -27,6 +27,8 @@ mod change;
 mod conflict;
 mod connect;
 pub mod conntrack;
+mod create;
+mod direct;
 mod error;
 mod firewall;
 mod handover;
@@ -72,4 +74,5 @@ pub use overlay::find_overlap;
 pub use ports::{allow_sharing, forward_target};
 pub use protocol::{ParsePortError, Protocol};
 pub use rootless::uplink_problem;
+pub use spec::subnet::Subnet;
 pub use switch::{Plug, Switch};

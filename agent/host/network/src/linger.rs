@@ -7,13 +7,13 @@
 //! needed.
 
 use std::fs::{self, File};
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::os::fd::AsFd;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use ipnet::Ipv4Net;
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use sys::lock::{Lock, is_held};
 
@@ -137,9 +137,9 @@ impl Networks {
     }
 
     /// Frees a lingering address, after a short wait for its data to be delivered.
-    pub(crate) fn free_address(&self, network: &str, address: Ipv4Addr) -> Result<()> {
+    pub(crate) fn free_address(&self, network: &str, address: IpAddr) -> Result<()> {
         let holds = |lingering: &Lingering| {
-            lingering.endpoint.ip == address
+            lingering.endpoint.addresses().any(|own| own == address)
                 && [&lingering.network.name, &lingering.network.id].contains(&&network.to_owned())
         };
         let deadline = Instant::now() + PATIENCE;
@@ -155,14 +155,14 @@ impl Networks {
 
     /// Makes a range free for the network with this id, where endpoints linger on others that were
     /// removed. The lock is held.
-    pub(crate) fn free_range(&self, range: Ipv4Net, id: &str) -> Result<()> {
+    pub(crate) fn free_range(&self, range: IpNet, id: &str) -> Result<()> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(|networks| networks.free_range(range, id));
         }
         let known = self.list()?;
-        let overlap = |other: &Ipv4Net| other.contains(&range) || range.contains(other);
+        let overlap = |other: &IpNet| other.contains(&range) || range.contains(other);
         let ended = self.end_these(|lingering| {
-            overlap(&lingering.network.subnet)
+            lingering.network.cidrs().iter().any(overlap)
                 && lingering.network.id != id
                 && !known
                     .iter()
@@ -186,7 +186,7 @@ impl Networks {
 
     /// The lock is held. The record is removed last, so that the next caller can finish an
     /// interrupted removal.
-    fn end_these(&self, which: impl Fn(&Lingering) -> bool) -> Result<bool> {
+    pub(crate) fn end_these(&self, which: impl Fn(&Lingering) -> bool) -> Result<bool> {
         let mut all = self.state.lingering()?;
         all.retain(which);
         if all.is_empty() {

@@ -4,32 +4,18 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use serde::{Deserialize, Serialize};
+use spec::network::ContainerLink;
+pub use spec::network_driver::Driver;
+use spec::network_driver::DriverOptions;
+use spec::subnet::Subnet;
 
 use crate::error::Error;
+use crate::names;
 use crate::protocol::Protocol;
-use crate::{ipam, names};
-
-/// How a network is carried.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Driver {
-    /// A bridge on this host.
-    Bridge,
-    /// A bridge on each host of a cluster, routed to those of the others.
-    Overlay,
-}
-
-impl fmt::Display for Driver {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Driver::Bridge => "bridge",
-            Driver::Overlay => "overlay",
-        })
-    }
-}
 
 /// A network that endpoints are connected to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,10 +26,13 @@ pub struct Network {
     pub id: String,
     /// How it is carried.
     pub driver: Driver,
-    /// The bridge's interface name (at most 15 characters).
+    /// The bridge's interface name (at most 15 characters); empty for macvlan and ipvlan.
     pub bridge: String,
-    /// Its whole range; its addresses come from it, or from this host's slices of it.
+    /// Its first IPv4 subnet. Of a network of the cluster, this host has slices of it.
     pub subnet: Ipv4Net,
+    /// The subnets that it was created with, if they were recorded: see [`Network::subnets`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) subnets: Vec<Subnet>,
     /// This host's slices of a network of the cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub slices: Vec<Ipv4Net>,
@@ -68,9 +57,12 @@ pub struct Network {
     /// The user's labels.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
-    /// Driver options as given (`com.docker.network.driver.mtu`, `mtu`).
+    /// Driver options as given.
     #[serde(default)]
     pub options: BTreeMap<String, String>,
+    /// What they ask for.
+    #[serde(default)]
+    pub settings: DriverOptions,
     /// When it was made.
     pub created: jiff::Timestamp,
     /// Whether it is the predefined network, which has no names and cannot be removed.
@@ -81,19 +73,26 @@ pub struct Network {
 impl Network {
     /// Whether an endpoint may join. `of_cluster` says whether the cluster has asked for it.
     pub fn admits(&self, of_cluster: bool) -> bool {
-        self.driver == Driver::Bridge || self.attachable || of_cluster
+        self.driver != Driver::Overlay || self.attachable || of_cluster
     }
 
-    /// The gateway of an endpoint with this address, or why no endpoint can have it.
-    pub fn gateway_for(&self, address: Ipv4Addr) -> Result<Ipv4Addr, Error> {
-        let ranges = self.ranges();
-        let mut usable = ranges
-            .iter()
-            .filter(|(range, gateway)| ipam::is_usable(*range, *gateway, address));
-        if let Some((_, gateway)) = usable.next() {
-            return Ok(*gateway);
+    /// Whether ports of the host can lead to its endpoints.
+    pub fn publishes(&self) -> bool {
+        !self.internal && !self.driver.is_direct()
+    }
+
+    /// Whether its endpoints get IPv6 addresses.
+    pub fn has_ipv6(&self) -> bool {
+        self.ipv6.is_some() || self.subnets.iter().any(|it| it.cidr.addr().is_ipv6())
+    }
+
+    /// The subnet of an endpoint with this address, or why no endpoint can have it.
+    pub fn subnet_for(&self, address: IpAddr) -> Result<Subnet, Error> {
+        let subnets = self.subnets();
+        if let Some(subnet) = subnets.iter().find(|it| it.allows(address)) {
+            return Ok(subnet.clone());
         }
-        let of: Vec<String> = ranges.iter().map(|(range, _)| range.to_string()).collect();
+        let of: Vec<String> = subnets.iter().map(|it| it.cidr.to_string()).collect();
         let reason = format!(
             "it is not an endpoint's address of subnet {} of network {}",
             of.join(", "),
@@ -106,16 +105,37 @@ impl Network {
         })
     }
 
-    /// Where addresses of this host's endpoints come from, each range with the gateway of its
-    /// endpoints.
-    pub fn ranges(&self) -> Vec<(Ipv4Net, Ipv4Addr)> {
+    /// Where addresses of this host's endpoints come from.
+    pub fn subnets(&self) -> Vec<Subnet> {
         match self.driver {
-            Driver::Bridge => vec![(self.subnet, self.gateway)],
-            Driver::Overlay => {
-                let slices = self.slices.iter();
-                slices.map(|slice| (*slice, first_host(*slice))).collect()
-            }
+            Driver::Overlay => self.slices.iter().copied().map(Subnet::new).collect(),
+            _ if self.subnets.is_empty() => vec![Subnet {
+                gateway: Some(self.gateway.into()),
+                ..Subnet::new(self.subnet)
+            }],
+            _ => self.subnets.clone(),
         }
+    }
+
+    /// The IPv4 ranges among these, each with the gateway of its endpoints.
+    pub fn ranges(&self) -> Vec<(Ipv4Net, Ipv4Addr)> {
+        self.subnets().iter().filter_map(ipv4_range).collect()
+    }
+
+    /// The ranges that no other network can have.
+    pub(crate) fn cidrs(&self) -> Vec<IpNet> {
+        match self.subnets.is_empty() {
+            true => all_ranges(self.subnet, self.ipv6).collect(),
+            false => self.subnets.iter().map(|it| it.cidr).collect(),
+        }
+    }
+}
+
+/// The range and gateway of a subnet, if it is one of IPv4.
+pub(crate) fn ipv4_range(subnet: &Subnet) -> Option<(Ipv4Net, Ipv4Addr)> {
+    match (subnet.cidr, subnet.router()) {
+        (IpNet::V4(range), IpAddr::V4(gateway)) => Some((range, gateway)),
+        _ => None,
     }
 }
 
@@ -184,15 +204,17 @@ pub struct Problem {
 pub struct NetworkSpec {
     /// Its name: `[a-zA-Z0-9][a-zA-Z0-9_.-]*`.
     pub name: String,
-    /// `None` takes the next free one of the pools.
-    pub subnet: Option<Ipv4Net>,
-    /// `None` takes the subnet's first address.
-    pub gateway: Option<Ipv4Addr>,
+    /// Any but `Overlay`.
+    pub driver: Driver,
+    /// Without one of IPv4, it gets the next free one of the pools.
+    pub subnets: Vec<Subnet>,
+    /// Without a subnet of IPv6, it gets a random private one.
+    pub ipv6: bool,
     /// No way out of the network.
     pub internal: bool,
     /// The user's labels.
     pub labels: BTreeMap<String, String>,
-    /// Driver options; `mtu` and `com.docker.network.driver.mtu` are honoured, others refused.
+    /// Driver options; those that the driver lacks are refused.
     pub options: BTreeMap<String, String>,
 }
 
@@ -286,6 +308,14 @@ pub struct EndpointSpec<'a> {
     pub dns: Vec<IpAddr>,
     /// A fixed address; `None` takes the next free one.
     pub ip: Option<Ipv4Addr>,
+    /// The same for IPv6.
+    pub ip6: Option<Ipv6Addr>,
+    /// Further addresses, which are not routed.
+    pub link_local_ips: &'a [IpAddr],
+    /// Its own names for other endpoints.
+    pub links: &'a [ContainerLink],
+    /// Paths below /proc/sys, with `IFNAME` in place of the interface, and their values.
+    pub sysctls: &'a [(String, String)],
     /// The address to take if none is fixed and it is free. Networks of the cluster ignore it.
     pub former_ip: Option<Ipv4Addr>,
     /// A fixed Ethernet address; `None` takes one that follows from the IPv4 address.
@@ -334,7 +364,8 @@ pub struct Endpoint {
     pub internal: bool,
     /// The interface's name in the namespace.
     pub ifname: String,
-    /// The name of the pair's other end, on the host.
+    /// The name of the pair's other end, on the host. With macvlan and ipvlan, the alias of the
+    /// interface.
     pub host_ifname: String,
     /// The name that others find it by.
     pub hostname: String,
@@ -368,11 +399,56 @@ pub struct Endpoint {
     pub port_group: Option<String>,
     /// When it was connected.
     pub connected: jiff::Timestamp,
+    /// Its own names for other endpoints.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub links: Vec<ContainerLink>,
+    /// Its network, if that was created on this host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) definition: Option<Box<Network>>,
+    /// Where its namespace can be opened while it is being connected.
+    #[serde(default)]
+    pub(crate) netns_path: PathBuf,
 }
 
 impl Endpoint {
+    /// Whether it is on a macvlan or ipvlan network, where the host can't reach it.
+    pub fn is_direct(&self) -> bool {
+        self.definition.iter().any(|it| it.driver.is_direct())
+    }
+
+    /// Whether ports of the host can lead to it.
+    pub fn publishes(&self) -> bool {
+        !self.internal && !self.is_direct()
+    }
+
+    /// Its IPv4 address, and its IPv6 address if it has one.
+    pub fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        std::iter::once(self.ip.into()).chain(self.ipv6.map(IpAddr::V6))
+    }
+
+    /// Where it reaches the resolver.
+    pub(crate) fn name_server(&self) -> Ipv4Addr {
+        match self.is_direct() {
+            true => Ipv4Addr::new(127, 0, 0, 11),
+            false => self.gateway,
+        }
+    }
+
+    /// The gateway and prefix length of its IPv6 address.
+    pub fn ipv6_route(&self) -> Option<(IpAddr, u8)> {
+        let own = self.ipv6?;
+        let Some(network) = &self.definition else {
+            return Some((embed_ipv4(own, self.gateway).into(), 96 + self.prefix_len));
+        };
+        let subnet = network.subnets.iter().find(|it| it.allows(own.into()))?;
+        Some((subnet.router(), subnet.cidr.prefix_len()))
+    }
+
     /// Reconstructs its network, a bridge on this host, from this record.
     pub(crate) fn recorded_network(&self) -> Network {
+        if let Some(network) = &self.definition {
+            return (**network).clone();
+        }
         let subnet = Ipv4Net::new(self.gateway, self.prefix_len);
         Network {
             name: self.network.clone(),
@@ -389,6 +465,8 @@ impl Endpoint {
             mtu: Some(self.mtu),
             labels: BTreeMap::new(),
             options: BTreeMap::new(),
+            subnets: Vec::new(),
+            settings: Default::default(),
             created: self.connected,
             default: false,
         }

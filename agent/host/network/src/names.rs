@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::Read;
 use std::net::Ipv4Addr;
 
+use ipnet::Ipv6Net;
+
 use crate::error::{Error, Result};
 use crate::netlink::{Link, MacAddr};
 
@@ -12,6 +14,9 @@ pub(crate) const DEFAULT_BRIDGE: &str = "mini0";
 /// The predefined network's id: the letters of its bridge.
 pub(crate) const DEFAULT_ID: &str =
     "6d696e6930000000000000000000000000000000000000000000000000000000";
+
+/// How the alias of each of our bridges begins.
+pub(crate) const BRIDGE_ALIAS: &str = "mini: network ";
 
 /// Links of this host's own networks, and of those that it shares.
 pub const OUR_LINKS: &str = "mini*";
@@ -91,7 +96,8 @@ pub(crate) fn is_our_bridge(link: &Link) -> bool {
         name.strip_prefix("mini-")
             .is_some_and(|rest| is_hex(rest, 10))
     };
-    link.kind == "bridge" && (link.name == DEFAULT_BRIDGE || by_id(&link.name))
+    let by_alias = link.alias.iter().any(|it| it.starts_with(BRIDGE_ALIAS));
+    link.kind == "bridge" && (by_alias || link.name == DEFAULT_BRIDGE || by_id(&link.name))
 }
 
 /// Whether a link is the host's end of a pair of ours.
@@ -131,13 +137,26 @@ pub(crate) fn random_veth() -> Result<String> {
     Ok(format!("mv{}", random_hex::<6>()?))
 }
 
+/// A /64 of unique local addresses (RFC 4193).
+pub(crate) fn random_ipv6_subnet() -> Result<Ipv6Net> {
+    let mut bytes = random::<16>()?;
+    bytes[0] = 0xfd;
+    Ok(Ipv6Net::new_assert(bytes.into(), 64).trunc())
+}
+
 fn random_hex<const BYTES: usize>() -> Result<String> {
+    Ok(random::<BYTES>()?
+        .map(|byte| format!("{byte:02x}"))
+        .concat())
+}
+
+fn random<const BYTES: usize>() -> Result<[u8; BYTES]> {
     let mut bytes = [0; BYTES];
-    let path = "../../../../../../dev/urandom";
+    let path = "/dev/urandom";
     File::open(path)
         .and_then(|mut file| file.read_exact(&mut bytes))
         .map_err(Error::system("read", path))?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(bytes)
 }
 
 #[cfg(test)]

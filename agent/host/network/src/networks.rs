@@ -1,5 +1,5 @@
-//! [`Networks`]: lists, creates and removes networks. Endpoints are added in `connect` and removed
-//! in `release`.
+//! [`Networks`]: lists and removes networks, which are made in `create`. Endpoints are added in
+//! `connect` and removed in `release`.
 
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
@@ -10,7 +10,7 @@ use ipnet::{IpNet, Ipv4Net};
 
 use crate::error::{Error, Result};
 use crate::ipam;
-use crate::model::{Driver, Endpoint, Network, NetworkSpec, first_host};
+use crate::model::{Driver, Endpoint, Network, first_host};
 use crate::names;
 use crate::netlink::{Link, Route};
 use crate::nft::Nft;
@@ -119,7 +119,7 @@ impl Networks {
 
     /// Chooses the predefined network's subnet again.
     pub(crate) fn choose_default(&self) -> Result<Network> {
-        let taken = self.taken(names::DEFAULT_BRIDGE)?;
+        let taken = self.taken(names::DEFAULT_BRIDGE, Driver::Bridge)?;
         let subnets: Vec<IpNet> = taken.into_iter().map(|(subnet, _)| subnet).collect();
         let subnet = ipam::first_free(ipam::default_pool(), &subnets)
             .ok_or_else(|| Error::NoSubnetLeft(DEFAULT_NETWORK.to_owned()))?;
@@ -138,59 +138,12 @@ impl Networks {
             mtu: None,
             labels: Default::default(),
             options: Default::default(),
+            subnets: Vec::new(),
+            settings: Default::default(),
             // It has always been there, like `host` and `none`.
             created: jiff::Timestamp::UNIX_EPOCH,
             default: true,
         })
-    }
-
-    /// Makes a network. Only its definition is written: the bridge comes with the first endpoint.
-    pub fn create(&self, spec: &NetworkSpec) -> Result<Network> {
-        names::check_network_name(&spec.name)?;
-        let mtu = read_options(spec)?;
-        // Concurrent callers must not choose the same subnet.
-        let _lock = self.state.lock()?;
-        if let Some(subnet) = spec.subnet {
-            self.free_range(subnet, "")?;
-        }
-        let default = self.default_network()?;
-        if spec.name == default.name
-            || self
-                .state
-                .networks()?
-                .iter()
-                .any(|network| network.name == spec.name)
-        {
-            return Err(Error::NameTaken(spec.name.clone()));
-        }
-        let mut taken = self.taken("")?;
-        taken.push((default.subnet.into(), format!("network {:?}", default.name)));
-        let subnet = choose_subnet(spec, &taken)?;
-        let gateway = choose_gateway(spec, subnet)?;
-        let id = names::random_id()?;
-        let network = Network {
-            name: spec.name.clone(),
-            bridge: names::bridge_of(&id),
-            id,
-            driver: Driver::Bridge,
-            subnet,
-            slices: Vec::new(),
-            gateway,
-            internal: spec.internal,
-            ipv6: None,
-            attachable: false,
-            encrypted: false,
-            mtu,
-            labels: spec.labels.clone(),
-            options: spec.options.clone(),
-            created: jiff::Timestamp::now(),
-            default: false,
-        };
-        if self.state.define(&network)? {
-            Ok(network)
-        } else {
-            Err(Error::NameTaken(spec.name.clone()))
-        }
     }
 
     /// Removes a network; refused while it has endpoints. One whose definition is damaged is
@@ -241,7 +194,7 @@ impl Networks {
     /// predefined network, which has no names and takes over the host's resolvers.
     pub fn resolver_conf(&self, endpoint: &Endpoint) -> Option<Ipv4Addr> {
         let is_named = endpoint.network != DEFAULT_NETWORK && !self.options.resolver.is_empty();
-        is_named.then_some(endpoint.gateway)
+        is_named.then_some(endpoint.name_server())
     }
 
     /// The resolver's PID file.
@@ -260,20 +213,22 @@ impl Networks {
     }
 
     /// What is in use on this host: our networks, routes (except for those of the links whose name
-    /// is `besides` or of a bridge of ours), name servers.
-    fn taken(&self, besides: &str) -> Result<Vec<(IpNet, String)>> {
+    /// is `besides` or of a bridge of ours), name servers. With macvlan and ipvlan, only our
+    /// networks count.
+    pub(crate) fn taken(&self, besides: &str, driver: Driver) -> Result<Vec<(IpNet, String)>> {
         let mut taken: Vec<(IpNet, String)> = Vec::new();
         for network in self.state.networks()? {
-            taken.push((network.subnet.into(), format!("network {:?}", network.name)));
+            taken.extend(used_by(&network));
         }
         // A removed network keeps its bridge while endpoints linger on it.
         for lingering in self.state.lingering()? {
-            let (subnet, name) = (lingering.network.subnet, lingering.network.name);
-            if lingering.network.bridge != besides {
-                taken.push((subnet.into(), format!("network {name:?}")));
+            if besides.is_empty() || lingering.network.bridge != besides {
+                taken.extend(used_by(&lingering.network));
             }
         }
-        taken.extend(used_by_host(&mut Route::open()?, &[besides])?);
+        if !driver.is_direct() {
+            taken.extend(used_by_host(&mut Route::open()?, &[besides])?);
+        }
         Ok(taken)
     }
 
@@ -282,7 +237,7 @@ impl Networks {
     pub fn ranges_of_host(&self) -> Result<Vec<Ipv4Net>> {
         let mut local = self.state.networks()?;
         local.retain(|network| network.driver != Driver::Overlay);
-        let local = local.into_iter().map(|network| network.subnet);
+        let local = local.iter().flat_map(Network::ranges).map(|it| it.0);
         let mut ranges: Vec<Ipv4Net> = local.chain([self.default_network()?.subnet]).collect();
         let used = used_by_host(&mut Route::open()?, &Transport::ALL.map(Transport::link))?;
         ranges.extend(used.into_iter().filter_map(|(range, _)| match range {
@@ -307,6 +262,7 @@ impl Networks {
         problems.extend(
             local
                 .iter()
+                .filter(|network| !network.driver.is_direct())
                 .filter_map(|network| overlapped(network, &used)),
         );
         Ok(problems)
@@ -327,19 +283,22 @@ impl Networks {
     /// The ranges that this host uses for something other than the cluster's networks, each with
     /// its owner.
     pub fn ranges_in_use(&self, route: &mut Route) -> Result<Vec<(IpNet, String)>> {
-        let local = self.local(route)?.into_iter();
-        let mut used: Vec<(IpNet, String)> = local
-            .map(|network| (network.subnet.into(), format!("network {:?}", network.name)))
-            .collect();
+        let mut used: Vec<_> = self.local(route)?.iter().flat_map(used_by).collect();
         used.extend(used_by_host(route, &Transport::ALL.map(Transport::link))?);
         Ok(used)
     }
 }
 
+/// The ranges of a network, each with the network as its owner.
+pub(crate) fn used_by(network: &Network) -> impl Iterator<Item = (IpNet, String)> {
+    let cidrs = network.cidrs().into_iter();
+    cidrs.map(|cidr| (cidr, format!("network {:?}", network.name)))
+}
+
 /// The warning for a network whose range something else on this host uses by now: a VPN, or a link
 /// that came later.
 fn overlapped(network: &Network, used: &[(IpNet, String)]) -> Option<String> {
-    let ranges = std::iter::once(network.subnet.into());
+    let ranges = network.cidrs().into_iter();
     let (range, other, owner) = ipam::collision(ranges, used)?;
     let name = &network.name;
     let remedy = match network.default {
@@ -393,82 +352,4 @@ fn used_by_host(route: &mut Route, besides: &[&str]) -> Result<Vec<(IpNet, Strin
 
 fn is_transport(link: &Link) -> bool {
     Transport::ALL.iter().any(|it| it.link() == link.name)
-}
-
-fn choose_subnet(spec: &NetworkSpec, taken: &[(IpNet, String)]) -> Result<Ipv4Net> {
-    let Some(subnet) = spec.subnet else {
-        let subnets: Vec<IpNet> = taken.iter().map(|(subnet, _)| *subnet).collect();
-        return ipam::first_free(ipam::user_pool(), &subnets)
-            .ok_or_else(|| Error::NoSubnetLeft(spec.name.clone()));
-    };
-    let subnet = subnet.trunc();
-    if !(8..=29).contains(&subnet.prefix_len()) {
-        let reason = "use a prefix from /8 to /29, such as 10.100.0.0/24".to_owned();
-        return Err(Error::Invalid {
-            what: "subnet",
-            value: subnet.to_string(),
-            reason,
-        });
-    }
-    let address = subnet.network();
-    if address.is_loopback()
-        || address.is_multicast()
-        || address.is_link_local()
-        || address.octets()[0] == 0
-    {
-        let reason = "the range is reserved; use a private one, such as 10.100.0.0/24".to_owned();
-        return Err(Error::Invalid {
-            what: "subnet",
-            value: subnet.to_string(),
-            reason,
-        });
-    }
-    match ipam::collision(std::iter::once(subnet.into()), taken) {
-        Some((subnet, other, owner)) => Err(Error::Overlap {
-            subnet,
-            other,
-            owner: owner.to_owned(),
-        }),
-        None => Ok(subnet),
-    }
-}
-
-fn choose_gateway(spec: &NetworkSpec, subnet: Ipv4Net) -> Result<Ipv4Addr> {
-    let Some(gateway) = spec.gateway else {
-        return Ok(first_host(subnet));
-    };
-    if subnet.contains(&gateway) && gateway != subnet.network() && gateway != subnet.broadcast() {
-        return Ok(gateway);
-    }
-    let reason = format!("it is not a host address in subnet {subnet}");
-    Err(Error::Invalid {
-        what: "gateway",
-        value: gateway.to_string(),
-        reason,
-    })
-}
-
-/// Reads the MTU from the options, in bytes. Unsupported options are refused.
-fn read_options(spec: &NetworkSpec) -> Result<Option<u32>> {
-    let mut mtu = None;
-    for (key, value) in &spec.options {
-        if !matches!(key.as_str(), "mtu" | "com.docker.network.driver.mtu") {
-            let reason = "the bridge driver supports only the option mtu".to_owned();
-            return Err(Error::Invalid {
-                what: "network option",
-                value: key.clone(),
-                reason,
-            });
-        }
-        let number = value
-            .parse()
-            .ok()
-            .filter(|number| (68..=65535).contains(number));
-        mtu = Some(number.ok_or_else(|| Error::Invalid {
-            what: "mtu",
-            value: value.clone(),
-            reason: "use a number of bytes from 68 to 65535, such as 1450".to_owned(),
-        })?);
-    }
-    Ok(mtu)
 }

@@ -119,7 +119,7 @@ impl Networks {
             self.state.forget_leases(known);
         }
         if endpoints.is_empty() {
-            self.free_range(spec.subnet, &spec.id)?;
+            self.free_range(spec.subnet.into(), &spec.id)?;
             self.check_overlap(spec)?;
         }
         let mut network = of(spec);
@@ -442,6 +442,8 @@ fn of(spec: &OverlaySpec) -> Network {
         mtu: spec.mtu,
         labels: spec.labels.clone(),
         options: Default::default(),
+        subnets: Vec::new(),
+        settings: Default::default(),
         created: jiff::Timestamp::now(),
         default: false,
     }

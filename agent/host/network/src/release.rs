@@ -165,6 +165,7 @@ impl Networks {
             route.delete_link(bridge)?;
         }
         if self.occupied()?.1.is_empty() {
+            self.mend_ipv6_table()?;
             self.nft(|nft| if nft.exists()? { nft.remove() } else { Ok(()) })?;
             self.pass_firewalls_locked()?;
             // Packets of the cluster's networks are forwarded without endpoints, too.
@@ -175,7 +176,8 @@ impl Networks {
         } else if idle.is_empty() {
             Ok(())
         } else {
-            self.rewrite()
+            self.rewrite()?;
+            self.pass_firewalls_locked().map(drop)
         }
     }
 

@@ -266,13 +266,13 @@ impl State {
             .join(format!("{}@{}.json", endpoint.id, endpoint.network))
     }
 
-    /// Leases the address asked for, or the next free one, to `id`. Also returns its gateway.
+    /// Leases the address asked for, or the next free one, to `id`.
     pub(crate) fn lease(
         &self,
         network: &Network,
         id: &str,
         wanted: Option<Ipv4Addr>,
-    ) -> Result<(Ipv4Addr, Ipv4Addr)> {
+    ) -> Result<Ipv4Addr> {
         let directory = self.leases_dir(network);
         make_dir(&directory)?;
         if let Some(address) = wanted {
@@ -284,21 +284,26 @@ impl State {
             .ok()
             .and_then(|text| text.parse().ok());
         let released = match network.driver {
-            Driver::Bridge => Vec::new(),
+            Driver::Bridge | Driver::Macvlan | Driver::Ipvlan => Vec::new(),
             Driver::Overlay => reuse::recently_released(&self.released_dir())?,
         };
-        let ranges = network.ranges();
+        let (ranges, subnets) = (network.ranges(), network.subnets());
         let candidates = ipam::candidates_of(&ranges, last);
-        for (address, gateway) in ipam::released_last(candidates, &released) {
-            if claim(&directory.join(address.to_string()), id)? {
+        for (address, _) in ipam::released_last(candidates, &released) {
+            let is_offered = subnets.iter().any(|it| it.offers(address.into()));
+            if is_offered && claim(&directory.join(address.to_string()), id)? {
                 let _ = fs::write(&hint, address.to_string());
-                return Ok((address, gateway));
+                return Ok(address);
             }
         }
         Err(match network.driver {
-            Driver::Bridge => Error::NoAddressLeft {
+            Driver::Bridge | Driver::Macvlan | Driver::Ipvlan => Error::NoAddressLeft {
                 network: network.name.clone(),
-                subnet: network.subnet,
+                subnet: subnets
+                    .iter()
+                    .find(|it| it.cidr == network.subnet.into())
+                    .and_then(|it| it.ip_range)
+                    .unwrap_or(network.subnet.into()),
             },
             Driver::Overlay => Error::NoAddressHere {
                 network: network.name.clone(),
@@ -313,22 +318,22 @@ impl State {
         id: &str,
         address: Ipv4Addr,
         directory: &Path,
-    ) -> Result<(Ipv4Addr, Ipv4Addr)> {
-        let gateway = network.gateway_for(address)?;
+    ) -> Result<Ipv4Addr> {
+        network.subnet_for(address.into())?;
         let file = directory.join(address.to_string());
         if claim(&file, id)? {
-            return Ok((address, gateway));
+            return Ok(address);
         }
         let owner = fs::read_link(&file)
             .map(|owner| owner.display().to_string())
             .unwrap_or_default();
         if owner == id {
             // Left over from an earlier run of the same endpoint.
-            return Ok((address, gateway));
+            return Ok(address);
         }
         Err(Error::AddressTaken {
             network: network.name.clone(),
-            address,
+            address: address.into(),
             owner,
         })
     }

@@ -58,12 +58,13 @@ pub fn has_ipv6() -> bool {
 }
 
 /// Enables IPv6 on one of our links, without router advertisements, redirects or duplicate address
-/// detection.
+/// detection. It announces its Ethernet address when that is set.
 pub fn with_ipv6(link: &str) -> Result<()> {
     for (setting, value) in [
         ("accept_ra", "0"),
         ("accept_redirects", "0"),
         ("accept_dad", "0"),
+        ("ndisc_notify", "1"),
         ("disable_ipv6", "0"),
     ] {
         write(&format!("{LINKS}/{link}/{setting}"), value)?;
@@ -154,7 +155,7 @@ fn read(setting: &str) -> io::Result<String> {
         .to_owned())
 }
 
-fn write(setting: &str, value: &str) -> Result<()> {
+pub(crate) fn write(setting: &str, value: &str) -> Result<()> {
     fs::write(Path::new("/proc/sys").join(setting), value)
         .map_err(Error::system("set sysctl", setting))
 }

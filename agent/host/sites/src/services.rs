@@ -65,7 +65,12 @@ pub(crate) fn tasks(
     let task = |it: &Container| {
         Some(Task {
             id: it.short_id().to_owned(),
-            address: it.endpoints.iter().min_by_key(|on| on.internal)?.ip.into(),
+            address: it
+                .endpoints
+                .iter()
+                .min_by_key(|on| (on.is_direct(), on.internal))?
+                .ip
+                .into(),
             ready: it.state.status == Status::Running
                 && !replaced.contains(&it.record.id)
                 && !leaving.contains(&run_of(it))

@@ -51,6 +51,11 @@ pub(super) fn options(
             "a service that uses the network of another one can't publish ports: publish them there",
         ));
     }
+    if let (Some(links), Some(mode)) = (fields.get("external_links"), fields.get("network_mode"))
+        && (network_of.is_some() || matches!(mode.text()?, "host" | "none"))
+    {
+        return Err(links.fault("only a service with a network of its own can have links"));
+    }
     let mut build = fields.maybe("build", |view| build::read(view, tables))?;
     if let Some(build) = &mut build {
         build.is_only_source = fields.get("image").is_none();
@@ -73,7 +78,10 @@ pub(super) fn options(
         userns: fields.or_default("userns_mode", View::parse)?,
         runtime: fields.or_default("runtime", runtime)?,
         mac_address: fields.maybe("mac_address", View::parse)?,
-        mac_addresses: fields.or_default("networks", |view| tables.networks.mac_addresses(view))?,
+        endpoints: fields.or_default("networks", |view| tables.networks.endpoints(view))?,
+        external_links: fields.or_default("external_links", View::parsed)?,
+        // Set when all services are known.
+        links: Vec::new(),
         discard_logs: fields
             .or_default("logging", |view| view.fields()?.maybe("driver", View::text))?
             == Some("none"),

@@ -69,6 +69,14 @@ pub(super) fn connect(services: &mut [Service]) -> Result<()> {
                 let hint = did_you_mean(&service, indexes.keys().map(String::as_str));
                 return Err(location.fault(format!("service `{service}` does not exist{hint}")));
             };
+            let is_on_default = |index: usize| {
+                let mut attachments = services[index].spec.task.networks.iter();
+                attachments.any(|on| on.network == "bridge")
+            };
+            if is_on_default(caller) && is_on_default(called) {
+                services[caller].host.links.push((service, alias));
+                continue;
+            }
             if *taken.entry(alias.clone()).or_insert(called) != called {
                 return Err(location.fault(format!(
                     "`{alias}` is already the name of another service on the network; use another alias"

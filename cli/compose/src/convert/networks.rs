@@ -4,9 +4,11 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use ipnet::{IpNet, Ipv4Net};
+use ipnet::IpNet;
 use model::{NetworkAttachment, NetworkSpec, StackSpec};
-use spec::network::MacAddress;
+use spec::network::{NetworkEndpoint, address};
+use spec::network_driver::{Driver, InterfaceOptions};
+use spec::subnet::{Subnet, SubnetKeys};
 use spec::suggest::did_you_mean;
 
 use super::names::full;
@@ -23,10 +25,10 @@ struct Network {
     name: String,
     /// `None` for an external network.
     spec: Option<NetworkSpec>,
-    /// Its first IPv4 subnet, the only one that it has on one host.
-    subnet: Option<Ipv4Net>,
-    /// The address of the host in it. Only one host follows it.
-    gateway: Option<Ipv4Addr>,
+    /// Its driver on one host.
+    driver: Driver,
+    /// Its subnets on one host.
+    subnets: Vec<Subnet>,
     used: Cell<bool>,
     /// Why no service can be attached to it.
     refused: Option<(ValueLocation, String)>,
@@ -45,15 +47,17 @@ impl Networks {
         Ok(Networks(networks))
     }
 
-    /// The MAC addresses in the `networks` of a service, by the name of the network.
-    pub(super) fn mac_addresses(&self, view: &View<'_>) -> Result<BTreeMap<String, MacAddress>> {
+    /// What only one host follows in the `networks` of a service, by the name of the network.
+    pub(super) fn endpoints(&self, view: &View<'_>) -> Result<BTreeMap<String, NetworkEndpoint>> {
         let mut found = BTreeMap::new();
         for (key, view) in view.entries()? {
             if let Some(network) = self.0.get(&key.text)
                 && !view.node.is_null()
-                && let Some(address) = view.fields()?.maybe("mac_address", View::parse)?
             {
-                found.insert(network.name.clone(), address);
+                found.insert(
+                    network.name.clone(),
+                    endpoint(&network.name, &view.fields()?)?,
+                );
             }
         }
         Ok(found)
@@ -71,10 +75,11 @@ impl Networks {
                 labels,
                 internal,
                 options,
+                ipv6,
                 // Only for a cluster.
                 subnets: _,
                 attachable: _,
-                ipv6: _,
+
                 encrypted: _,
             } = network.spec.unwrap_or_default();
             host::Network {
@@ -82,8 +87,9 @@ impl Networks {
                 name: network.name,
                 external,
                 internal,
-                subnet: network.subnet,
-                gateway: network.gateway,
+                driver: network.driver,
+                subnets: network.subnets,
+                ipv6,
                 labels,
                 options,
             }
@@ -190,21 +196,38 @@ fn own_names(view: &View<'_>) -> Result<(Vec<String>, Option<String>)> {
         .maybe("ipv4_address", ipv4)?
         .map(|address| address.to_string());
     const ADDRESS: &str = "only an IPv4 address can be set, with `ipv4_address`; services reach each other by name over IPv6 too";
-    fields.refuse(&[("ipv6_address", ADDRESS), ("link_local_ips", ADDRESS)])?;
-    match view.on_host() {
-        true => drop(fields.get("mac_address")),
-        false => {
-            fields.unsupported(&[("mac_address", "MAC addresses are assigned by the cluster")])
-        }
+    if view.on_host() {
+        // This marks its keys as known.
+        endpoint("", &fields)?;
+    } else {
+        fields.refuse(&[("ipv6_address", ADDRESS), ("link_local_ips", ADDRESS)])?;
+        fields.unsupported(&[
+            ("mac_address", "MAC addresses are assigned by the cluster"),
+            ("driver_opts", "driver options are not supported"),
+            ("interface_name", "interface names can't be set"),
+        ]);
     }
     fields.unsupported(&[
-        ("driver_opts", "driver options are not supported"),
         ("priority", "the order of networks can't be set"),
         ("gw_priority", "the order of networks can't be set"),
-        ("interface_name", "interface names can't be set"),
     ]);
     fields.finish()?;
     Ok((aliases, address))
+}
+
+fn endpoint(network: &str, fields: &Fields<'_>) -> Result<NetworkEndpoint> {
+    let mut options = fields.or_default("driver_opts", View::pairs)?;
+    let name = fields.maybe("interface_name", View::string)?;
+    options.extend(name.map(|name| (InterfaceOptions::NAME.to_owned(), name)));
+    InterfaceOptions::new(&options).map_err(|why| fields.view.fault(why))?;
+    let addresses = |view: &View<'_>| view.items()?.iter().map(|it| it.read(address)).collect();
+    Ok(NetworkEndpoint {
+        mac: fields.maybe("mac_address", View::parse)?,
+        ip6: fields.maybe("ipv6_address", |view| view.read(address))?,
+        link_local_ips: fields.or_default("link_local_ips", addresses)?,
+        options,
+        ..NetworkEndpoint::new(network)
+    })
 }
 
 fn ipv4(view: &View<'_>) -> Result<Ipv4Addr> {
@@ -231,18 +254,14 @@ fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
     let mut labels = fields.or_default("labels", View::pairs)?;
     labels.extend(StackSpec::labels(stack));
     let encrypted = options.remove("encrypted");
-    let (subnets, gateway) = fields.or_default("ipam", ipam)?;
-    let subnet = subnets.iter().find_map(|subnet| match subnet {
-        IpNet::V4(subnet) => Some(*subnet),
-        IpNet::V6(_) => None,
-    });
+    let subnets = fields.or_default("ipam", ipam)?;
     let spec = NetworkSpec {
         name: name.clone().unwrap_or(plain.name),
         labels,
         internal: fields.or_default("internal", View::boolean)?,
         attachable: fields.or_default("attachable", View::boolean)?,
         ipv6: fields.or_default("enable_ipv6", View::boolean)?,
-        subnets: subnets.iter().map(IpNet::to_string).collect(),
+        subnets: subnets.iter().map(|it| it.cidr.to_string()).collect(),
         // Unknown values count as true: encryption is the safe choice.
         encrypted: encrypted
             .is_some_and(|text| text.is_empty() || values::boolean(&text) != Ok(false)),
@@ -252,9 +271,6 @@ fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
         && !ipv4.boolean()?
     {
         ipv4.warn("IPv4 can't be disabled");
-    }
-    if spec.ipv6 && view.on_host() {
-        fields.unsupported(&[("enable_ipv6", "networks of one host have only IPv4")]);
     }
     fields.finish()?;
     if external {
@@ -269,12 +285,14 @@ fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
         }
         return Ok(existing(name));
     }
+    let mut of_host = Driver::Bridge;
     if let Some(driver) = driver {
         match driver.text()? {
             // Both mean a network on which the services reach each other.
             "overlay" | "bridge" => {}
             text @ ("host" | "none") => return Ok(existing(text.to_owned())),
-            text @ ("macvlan" | "ipvlan") => {
+            "macvlan" | "ipvlan" if view.on_host() => of_host = driver.parse()?,
+text @ ("macvlan" | "ipvlan") => {
                 let why = format!(
                     "network driver `{text}` is not supported: services get no addresses in the nodes' own network; publish their `ports`, or use `network_mode: host`"
                 );
@@ -292,8 +310,8 @@ fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
         }
     }
     Ok(Network {
-        subnet,
-        gateway,
+        driver: of_host,
+        subnets,
         ..own(spec)
     })
 }
@@ -303,8 +321,8 @@ fn existing(name: String) -> Network {
     Network {
         name,
         spec: None,
-        subnet: None,
-        gateway: None,
+        driver: Driver::Bridge,
+        subnets: Vec::new(),
         used: Cell::default(),
         refused: None,
     }
@@ -318,8 +336,8 @@ fn own(spec: NetworkSpec) -> Network {
     }
 }
 
-/// The subnets, and on one host the gateway.
-fn ipam(view: &View<'_>) -> Result<(Vec<IpNet>, Option<Ipv4Addr>)> {
+/// The subnets, and on one host their settings.
+fn ipam(view: &View<'_>) -> Result<Vec<Subnet>> {
     let fields = view.fields()?;
     if let Some(driver) = fields.get("driver")
         && driver.text()? != "default"
@@ -327,25 +345,27 @@ fn ipam(view: &View<'_>) -> Result<(Vec<IpNet>, Option<Ipv4Addr>)> {
         driver.warn("addresses are assigned automatically");
     }
     fields.unsupported(&[("options", "addresses are assigned automatically")]);
-    let (mut subnets, mut gateway) = (Vec::new(), None);
+    let mut keys = SubnetKeys::default();
     for range in fields.or_default("config", View::items)? {
         let fields = range.fields()?;
         if let Some(subnet) = fields.get("subnet") {
-            subnets.push(cidr(&subnet)?);
+            keys.subnets.push(cidr(&subnet)?.to_string());
         }
         const GIVEN: &str =
             "only `subnet` is supported; addresses within it are assigned automatically";
-        match fields.get("gateway") {
-            Some(view) if view.on_host() && !view.text()?.contains(':') => {
-                gateway = Some(ipv4(&view)?)
-            }
-            _ => fields.unsupported(&[("gateway", GIVEN)]),
+        if view.on_host() {
+            keys.gateways.extend(fields.maybe("gateway", View::string)?);
+            keys.ip_ranges
+                .extend(fields.maybe("ip_range", View::string)?);
+            keys.aux_addresses
+                .extend(fields.or_default("aux_addresses", View::pairs)?);
+        } else {
+            fields.unsupported(&["gateway", "ip_range", "aux_addresses"].map(|key| (key, GIVEN)));
         }
-        fields.unsupported(&[("ip_range", GIVEN), ("aux_addresses", GIVEN)]);
         fields.finish()?;
     }
     fields.finish()?;
-    Ok((subnets, gateway))
+    keys.check().map_err(|why| view.fault(why))
 }
 
 fn cidr(view: &View<'_>) -> Result<IpNet> {

@@ -8,10 +8,6 @@ use crate::view::{Fields, View};
 pub(super) fn service(fields: &Fields<'_>) -> Result<()> {
     fields.refuse(&[
         (
-            "external_links",
-            "containers outside the stack can't be linked: connect both to a network with `external: true`, and use the container's name there",
-        ),
-        (
             "pre_start",
             "this hook is not supported: use a job that the service waits for with `depends_on`",
         ),
@@ -40,6 +36,10 @@ pub(super) fn service(fields: &Fields<'_>) -> Result<()> {
 fn in_cluster(fields: &Fields<'_>) -> Result<()> {
     const HOOK: &str = "hooks are not supported in a cluster: put the command into the image's entrypoint, or into a job that other services wait for with `depends_on`";
     fields.refuse(&[
+        (
+            "external_links",
+            "containers outside the stack can't be linked: connect both to a network with `external: true`, and use the container's name there",
+        ),
         ("post_start", HOOK),
         ("pre_stop", HOOK),
         (

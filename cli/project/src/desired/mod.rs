@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 use spec::mode::{PullPolicy, Sharing};
 use spec::mount::{MountSource, VolumesFrom};
-use spec::network::{DEFAULT_NETWORK, NetworkAttach};
+use spec::network::{ContainerLink, DEFAULT_NETWORK, NetworkAttach};
 use spec::volume::VolumeSpec;
 
 use crate::error::{Error, Result};
@@ -126,7 +126,10 @@ pub(crate) fn check_replicas(service: &Service, replicas: u64) -> Result<()> {
 fn has_fixed_address(service: &Service) -> bool {
     let host = &service.host;
     host.mac_address.is_some()
-        || !host.mac_addresses.is_empty()
+        || host
+            .endpoints
+            .values()
+            .any(|it| it.mac.is_some() || it.ip6.is_some())
         || !service.spec.endpoint.addresses.is_empty()
 }
 
@@ -240,7 +243,9 @@ impl Template<'_> {
             platform,
             // Read by `container_name` and `network`.
             container_name: _,
-            mac_addresses: _,
+            endpoints: _,
+            external_links: _,
+            links: _,
             // These say what commands do with the container.
             is_detached: _,
             build: _,
@@ -319,9 +324,23 @@ impl Template<'_> {
 
     fn network(&self, attachment: &NetworkAttachment, name: &str) -> Result<NetworkAttach> {
         let mut attach = attachment.network.parse().map_err(engine::Error::Parse)?;
-        if let NetworkAttach::Network(endpoint) = &mut attach
-            && endpoint.network != DEFAULT_NETWORK
-        {
+        let NetworkAttach::Network(endpoint) = &mut attach else {
+            return Ok(attach);
+        };
+        let host = &self.service.host;
+        if let Some(settings) = host.endpoints.get(&attachment.network) {
+            endpoint.clone_from(settings);
+        }
+        endpoint.links.clone_from(&host.external_links);
+        if endpoint.network == DEFAULT_NETWORK {
+            for (service, alias) in &host.links {
+                let linked = select(self.project, std::slice::from_ref(service), false)?;
+                endpoint.links.extend(linked.iter().map(|it| ContainerLink {
+                    container: container_name(self.project, it, 1),
+                    alias: alias.clone(),
+                }));
+            }
+        } else {
             endpoint.aliases = attachment.aliases.clone();
             // A successor has a temporary name until its predecessor is removed.
             if !endpoint.aliases.iter().any(|alias| alias == name) {
@@ -333,12 +352,6 @@ impl Template<'_> {
                 .endpoint
                 .addresses
                 .get(&attachment.network);
-            endpoint.mac = self
-                .service
-                .host
-                .mac_addresses
-                .get(&attachment.network)
-                .copied();
             endpoint.ip = address.and_then(|address| address.parse().ok());
         }
         Ok(attach)

@@ -40,27 +40,9 @@ const MISSING: &[(&[&str], &[&str], Missing, &str)] = &[
     ),
     (
         CREATING,
-        &["--ip6"],
-        Missing::Refused,
-        "IPv6 addresses can't be chosen: they follow from --ip on overlay networks, and bridge networks have none; ports published with -p answer on IPv6 anyway",
-    ),
-    (
-        CREATING,
         &["--kernel-memory"],
         Missing::NotApplicable,
         "Linux no longer limits kernel memory separately; use --memory, which includes it",
-    ),
-    (
-        CREATING,
-        &["--link"],
-        Missing::Refused,
-        "links are a legacy feature of Docker; use `minictl network create NAME` and --network NAME, where containers find each other by name and by --network-alias",
-    ),
-    (
-        CREATING,
-        &["--link-local-ip"],
-        Missing::Refused,
-        "an interface gets only its address on the network; use --cap-add NET_ADMIN and add more with `ip address add` in the container",
     ),
     (
         CREATING,

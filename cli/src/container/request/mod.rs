@@ -1,6 +1,7 @@
 //! From the options as typed to the engine's request. The engine's own types read the values.
 
 use std::env;
+use std::net::AddrParseError;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
@@ -120,6 +121,13 @@ fn spec(options: Options) -> Result<RunSpec, Failure> {
         replaces: None,
         network_aliases: network.aliases,
         ip: network.ip.map(|text| address(&text)).transpose()?,
+        ip6: network.ip6.as_deref().map(address).transpose()?,
+        link_local_ips: network
+            .link_local_ips
+            .iter()
+            .map(|text| address(text))
+            .collect::<Result<_, _>>()?,
+        links: all(&network.links)?,
         mac_address: optional(network.mac_address)?,
         ports: all(&network.publish)?,
         publish_all: network.publish_all,
@@ -265,12 +273,8 @@ fn log_options(container: &mut ContainerConfig, texts: &[String]) -> Result<(), 
     Ok(())
 }
 
-pub(crate) fn address(text: &str) -> Result<std::net::Ipv4Addr, Failure> {
-    text.parse().map_err(|_| {
-        Failure::new(format!(
-            "invalid --ip {text:?}: use an address such as 10.20.0.5"
-        ))
-    })
+pub(crate) fn address<T: FromStr<Err = AddrParseError>>(text: &str) -> Result<T, Failure> {
+    spec::network::address(text).map_err(refusal)
 }
 
 fn one<T: FromStr<Err = ParseError>>(text: &str) -> Result<T, Failure> {
@@ -301,7 +305,7 @@ fn duration(option: &'static str, text: &Option<String>) -> Result<Option<Durati
     Ok(named::<Span>(option, text)?.map(|span| span.0))
 }
 
-fn all<T: FromStr<Err = ParseError>>(texts: &[String]) -> Result<Vec<T>, Failure> {
+pub(crate) fn all<T: FromStr<Err = ParseError>>(texts: &[String]) -> Result<Vec<T>, Failure> {
     texts.iter().map(|text| one(text)).collect()
 }
 

@@ -20,7 +20,7 @@ fn the_docker_command_runs_containers() {
         .refused(126, &["notexec"]);
     socket
         .docker(format!("run --rm --link a:b {image}"))
-        .refused(125, &["Links is not supported"]);
+        .refused(125, &["no such container"]);
     let mut piped = socket.spawn(format!("run --rm -i {image} wc -c"));
     piped.write(&"x".repeat(300_000));
     piped.wait().ok().prints("300000");

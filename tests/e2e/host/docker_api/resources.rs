@@ -20,10 +20,7 @@ fn networks_connect_containers_by_name() {
         .is(403);
     socket
         .docker("network create -d macvlan other")
-        .refused(1, &["Driver"]);
-    socket
-        .docker("network create --ipv6 other")
-        .refused(1, &["EnableIPv6"]);
+        .refused(1, &["parent"]);
     socket.get("/networks/nothing").is(404);
 
     host.minictl(format!("run -d --name db {busybox} sleep 1000"))

@@ -120,7 +120,9 @@ pub(super) async fn rename(call: Call) -> Result<Response> {
 
 pub(super) async fn remove(call: Call) -> Result<Response> {
     if call.query.flag("link") {
-        return Err(ApiError::invalid("links are not supported"));
+        return Err(ApiError::invalid(
+            "a link can't be removed; create the container again without it",
+        ));
     }
     let (force, volumes) = (call.query.flag("force"), call.query.flag("v"));
     change(&call, move |engine, name| {

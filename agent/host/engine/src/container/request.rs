@@ -1,7 +1,7 @@
 //! Requests to the engine. The record of a container contains its request.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use spec::ContainerConfig;
 use spec::mode::{CgroupMode, PullPolicy, UsernsMode, UtsMode};
 use spec::mount::VolumesFrom;
-use spec::network::{MacAddress, NetworkAttach};
+use spec::network::{ContainerLink, MacAddress, NetworkAttach};
 use spec::port::{ExposedPort, PortSpec};
 use spec::restart::RestartPolicy;
 
@@ -56,6 +56,12 @@ pub struct RunSpec {
     pub network_aliases: Vec<String>,
     /// Address on the (first) network.
     pub ip: Option<Ipv4Addr>,
+    /// IPv6 address on the (first) network.
+    pub ip6: Option<Ipv6Addr>,
+    /// Link-local addresses on the (first) network.
+    pub link_local_ips: Vec<IpAddr>,
+    /// Links to other containers on the (first) network.
+    pub links: Vec<ContainerLink>,
     /// Ethernet address on the (first) network.
     pub mac_address: Option<MacAddress>,
     /// Published ports.

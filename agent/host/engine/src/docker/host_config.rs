@@ -9,12 +9,14 @@ use spec::device::DeviceSpec;
 use spec::limit::DeviceRate;
 use spec::mode::Sharing;
 use spec::mount::{MountSource, MountSpec};
+use spec::network::ContainerLink;
 use spec::security::CapabilityName;
 use spec::size::SwapLimit;
 
 use super::status;
 use crate::container::request::RunSpec;
 use crate::container::{Container, IdRange, Record};
+use crate::networking::links;
 
 /// The size of `/dev/shm` in bytes, unless another one is asked for.
 const SHM_SIZE: u64 = 64 << 20;
@@ -22,6 +24,8 @@ const SHM_SIZE: u64 = 64 << 20;
 pub(super) fn host_config(container: &Container) -> Value {
     let (record, spec) = (&container.record, &container.record.spec);
     let request = &spec.container;
+    let link = |it: ContainerLink| format!("/{}:/{}/{}", it.container, record.name, it.alias);
+    let links: Vec<String> = links::of(record).map(link).collect();
     let general = json!({
         "AutoRemove": spec.remove,
         "Init": request.init,
@@ -31,6 +35,7 @@ pub(super) fn host_config(container: &Container) -> Value {
         "NetworkMode": status::networks(container).first(),
         "PortBindings": requested_bindings(container),
         "PublishAllPorts": spec.publish_all,
+        "Links": (!links.is_empty()).then_some(links),
         "Dns": request.dns,
         "DnsSearch": request.dns_search,
         "DnsOptions": request.dns_options,

@@ -12,6 +12,7 @@ use crate::config::Config;
 use crate::container::health::Health;
 use crate::container::{Container, Mount, MountKind, Status};
 use crate::engine::Engine;
+use crate::networking::plan::endpoints_of;
 use crate::state::layout::Layout;
 use crate::volume;
 
@@ -241,12 +242,8 @@ fn network_settings(container: &Container) -> Value {
 /// none.
 pub fn networks(container: &Container) -> Map<String, Value> {
     let attached = &container.record.spec.networks;
-    let requested = |name: &str| {
-        attached.iter().find_map(|attach| match attach {
-            NetworkAttach::Network(endpoint) if endpoint.network == name => Some(endpoint),
-            _ => None,
-        })
-    };
+    let planned = endpoints_of(&container.record);
+    let requested = |name: &str| planned.iter().find(|it| it.network == name);
     let mut networks = Map::new();
     if matches!(attached.first(), Some(NetworkAttach::Container(_))) {
         return networks;
@@ -266,15 +263,15 @@ pub fn networks(container: &Container) -> Map<String, Value> {
             let is_alias = |alias: &&String| {
                 (container.record.spec.container.hostname.as_ref() != Some(alias)
                     && *alias != container.short_id())
-                    || container.record.spec.network_aliases.contains(alias)
                     || requested(&name).is_some_and(|it| it.aliases.contains(alias))
             };
             object["Aliases"] = json!(Vec::from_iter(endpoint.aliases.iter().filter(is_alias)));
             object["DNSNames"] = json!(names.collect::<Vec<_>>());
             object["Interface"] = json!(endpoint.ifname);
-            if let Some(address) = endpoint.ipv6 {
-                object["GlobalIPv6Address"] = json!(address);
-                object["GlobalIPv6PrefixLen"] = json!(96 + endpoint.prefix_len);
+            if let Some((gateway, length)) = endpoint.ipv6_route() {
+                object["IPv6Gateway"] = json!(gateway);
+                object["GlobalIPv6Address"] = json!(endpoint.ipv6);
+                object["GlobalIPv6PrefixLen"] = json!(length);
             }
         }
         networks.insert(name, object);
@@ -284,9 +281,25 @@ pub fn networks(container: &Container) -> Map<String, Value> {
 
 /// A network of a container that doesn't run.
 fn unconnected(requested: Option<&NetworkEndpoint>) -> Value {
-    let address = requested.and_then(|endpoint| endpoint.ip);
+    let (mut addresses, mut links) = (Value::Null, Vec::new());
+    if let Some(endpoint) = requested {
+        if let Some(address) = endpoint.ip {
+            addresses["IPv4Address"] = json!(address);
+        }
+        if let Some(address) = endpoint.ip6 {
+            addresses["IPv6Address"] = json!(address);
+        }
+        if !endpoint.link_local_ips.is_empty() {
+            addresses["LinkLocalIPs"] = json!(endpoint.link_local_ips);
+        }
+        let all = endpoint.links.iter();
+        links.extend(all.map(|it| format!("{}:{}", it.container, it.alias)));
+    }
     json!({
-        "IPAMConfig": address.map(|address| json!({ "IPv4Address": address })),
+        "IPAMConfig": addresses,
+        "Links": (!links.is_empty()).then_some(links),
+        "DriverOpts": requested.map(|it| &it.options).filter(|it| !it.is_empty()),
+        "IPv6Gateway": "",
         "NetworkID": "",
         "EndpointID": "",
         "IPAddress": "",

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use network::{Driver, Network};
+use network::{Driver, Network, Subnet};
 use serde_json::{Map, Value, json};
 use spec::filter::{self, Filter, FilterError};
 
@@ -68,18 +68,28 @@ fn matches(network: &Value, filters: &[Filter], dangling: Option<bool>) -> bool 
 /// A network, with those of `containers` that are connected to it.
 pub fn describe(network: &Network, containers: &[Container]) -> Value {
     let mut object = skeleton(&network.name, &network.id, &network.driver.to_string());
-    let range = |(subnet, gateway)| json!({ "Subnet": subnet, "Gateway": gateway });
-    object["IPAM"]["Config"] = network.ranges().into_iter().map(range).collect();
+    object["IPAM"]["Config"] = network.subnets().iter().map(subnet).collect();
     if network.driver == Driver::Overlay {
         object["Scope"] = json!("swarm");
     }
     object["Created"] = json!(network.created);
-    object["EnableIPv6"] = json!(network.ipv6.is_some());
+    object["EnableIPv6"] = json!(network.has_ipv6());
     object["Internal"] = json!(network.internal);
     object["Attachable"] = json!(network.attachable);
     object["Options"] = json!(network.options);
     object["Labels"] = json!(network.labels);
     object["Containers"] = Value::Object(members(network, containers));
+    object
+}
+
+fn subnet(subnet: &Subnet) -> Value {
+    let mut object = json!({ "Subnet": subnet.cidr, "Gateway": subnet.router() });
+    if let Some(range) = subnet.ip_range {
+        object["IPRange"] = json!(range);
+    }
+    if !subnet.aux_addresses.is_empty() {
+        object["AuxiliaryAddresses"] = json!(subnet.aux_addresses);
+    }
     object
 }
 
@@ -89,7 +99,8 @@ fn members(network: &Network, containers: &[Container]) -> Map<String, Value> {
         let endpoint = endpoints.find(|endpoint| endpoint.network_id == network.id)?;
         let ipv6 = endpoint
             .ipv6
-            .map(|ip| format!("{ip}/{}", 96 + endpoint.prefix_len));
+            .zip(endpoint.ipv6_route())
+            .map(|(ip, (_, length))| format!("{ip}/{length}"));
         let member = json!({
             "Name": container.name(),
             "EndpointID": endpoint.id,

@@ -36,6 +36,7 @@ use crate::isolation::userns;
 use crate::lifecycle::remove;
 use crate::lifecycle::restart;
 use crate::networking::connect;
+use crate::networking::links;
 use crate::networking::plan::{NetworkPlan, plan};
 use crate::oci::external_runtime;
 use crate::oci::resources::{BlockDevices, resources};
@@ -88,6 +89,12 @@ fn check(engine: &Engine, spec: &RunSpec) -> Result<()> {
     cdi::edits(&spec.container.devices)?;
     match plan(spec)? {
         NetworkPlan::Networks(endpoints) => {
+            // On other networks, a linked container may come later.
+            if endpoints[0].network == network::DEFAULT_NETWORK {
+                for link in &spec.links {
+                    links::target(engine, &link.container)?;
+                }
+            }
             for endpoint in endpoints {
                 connect::check_endpoint(engine, &endpoint, spec.of_cluster)?;
             }

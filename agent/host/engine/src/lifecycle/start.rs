@@ -33,6 +33,7 @@ use crate::lifecycle::restart;
 use crate::lifecycle::stop;
 use crate::networking::attachment::ContainerNetwork;
 use crate::networking::etc_files::{self, Resolver};
+use crate::networking::links;
 use crate::oci::run;
 use crate::oci::{self, Input, Namespaces, RootSource};
 use crate::state::json;
@@ -248,6 +249,7 @@ fn run_once(
     }
 
     check_sources(record)?;
+    let record = &links::apply(engine, record)?;
     let mut inherited = std::mem::take(&mut volumes.descriptors);
     let (mut network, namespaces) = namespaces::set_up(engine, record, &mut inherited)?;
     let files = write_files(engine, record, &network)?;

@@ -2,12 +2,13 @@
 //! published ports.
 
 use std::fs::File;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::PathBuf;
 
 use network::{Attachment, EndpointSpec, Netns, PortMapping};
 use spec::network::NetworkEndpoint;
+use spec::network_driver::InterfaceOptions;
 use spec::security::Sysctl;
 use sys::files::Durable;
 
@@ -18,7 +19,7 @@ use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::Event;
 use crate::networking::addresses;
-use crate::networking::plan::{NetworkPlan, Publish, plan, published};
+use crate::networking::plan::{NetworkPlan, Publish, endpoints_of, plan, published};
 use crate::oci::run;
 use crate::state::json;
 use crate::state::lock::Lock;
@@ -28,7 +29,7 @@ pub(crate) struct ContainerNetwork {
     /// `None` is the host's.
     pub(crate) namespace: Option<PathBuf>,
     pub(crate) hostname: String,
-    pub(crate) addresses: Vec<Ipv4Addr>,
+    pub(crate) addresses: Vec<IpAddr>,
     pub(crate) gateway: Option<Ipv4Addr>,
     /// The resolver of a user-made network.
     pub(crate) resolver: Option<Ipv4Addr>,
@@ -81,7 +82,7 @@ pub(crate) fn set_up(
         }
         NetworkPlan::None => {
             // It may be connected to a network later, which publishes them then.
-            reserve(engine, record, inherited)?;
+            reserve(engine, record, None, inherited)?;
             let namespace = new_namespace(own)?;
             network.linger_file = Some(engine.networks.linger_file(&namespace)?);
             network.namespace = Some(hand_over(namespace, inherited));
@@ -94,19 +95,22 @@ pub(crate) fn set_up(
             network.files_of = Some(owner.id);
         }
         NetworkPlan::Networks(endpoints) => {
-            let ports = reserve(engine, record, inherited)?;
+            let joined = endpoints.iter().map(|it| engine.networks.get(&it.network));
+            let joined = joined.collect::<network::Result<Vec<_>>>()?;
+            // Ports are published on the first network that can have them. If none can, it warns.
+            let publisher = joined.iter().position(|it| it.publishes()).unwrap_or(0);
+            let host_ip = joined[publisher].settings.host_binding;
+            let ports = reserve(engine, record, host_ip, inherited)?;
             let namespace = new_namespace(own)?;
             network.linger_file = Some(engine.networks.linger_file(&namespace)?);
             let mut ports = Some(ports);
             for (index, endpoint) in endpoints.iter().enumerate() {
-                let is_last = index + 1 == endpoints.len();
-                // Ports are published on the first network that is not internal.
-                let publishes = is_last || !engine.networks.get(&endpoint.network)?.internal;
-                let ports = ports.take_if(|_| publishes).unwrap_or_default();
-                let ifname = format!("eth{index}");
-                let attachment = join(engine, record, &namespace, endpoint, &ifname, ports)?;
-                network.addresses.push(attachment.endpoint.ip);
-                network.gateway = network.gateway.or(Some(attachment.endpoint.gateway));
+                let ports = ports.take_if(|_| index == publisher).unwrap_or_default();
+                let attachment = join(engine, record, &namespace, endpoint, ports)?;
+                network.addresses.extend(attachment.endpoint.addresses());
+                if !attachment.endpoint.is_direct() {
+                    network.gateway.get_or_insert(attachment.endpoint.gateway);
+                }
                 network.resolver = network
                     .resolver
                     .or(engine.networks.resolver_conf(&attachment.endpoint));
@@ -131,15 +135,18 @@ pub(crate) fn join(
     record: &Record,
     namespace: &OwnedFd,
     endpoint: &NetworkEndpoint,
-    ifname: &str,
+
     ports: Vec<PortMapping>,
 ) -> Result<Attachment> {
     let is_on_standby = record.spec.replaces.is_some();
+    let interface = InterfaceOptions::new(&endpoint.options)?;
     let attachment = engine.networks.connect(&EndpointSpec {
         id: &record.id,
         netns: namespace,
         network: &endpoint.network,
-        ifname,
+        ifname: &interface
+            .name
+            .map_or_else(|| free_ifname(engine, record), Ok)?,
         hostname: record.name.clone(),
         aliases: aliases(record, endpoint),
         dns: record
@@ -150,6 +157,10 @@ pub(crate) fn join(
             .map(|server| server.0)
             .collect(),
         ip: endpoint.ip,
+        ip6: endpoint.ip6,
+        link_local_ips: &endpoint.link_local_ips,
+        links: &endpoint.links,
+        sysctls: &interface.sysctls,
         former_ip: addresses::former(&engine.layout, record).remove(&endpoint.network),
         mac: endpoint.mac.map(|mac| mac.0),
         ports: if is_on_standby { Vec::new() } else { ports },
@@ -158,7 +169,7 @@ pub(crate) fn join(
     });
     let attachment = attachment.map_err(|error| conflicts::of_network(engine, error))?;
     engine.record_event(Event::endpoint("connect", &attachment.endpoint));
-    if attachment.network.driver == network::Driver::Bridge {
+    if attachment.network.driver != network::Driver::Overlay {
         addresses::remember(
             &engine.layout,
             record,
@@ -167,6 +178,17 @@ pub(crate) fn join(
         )?;
     }
     Ok(attachment)
+}
+
+/// The first `ethN` that the container neither has nor asks for.
+fn free_ifname(engine: &Engine, record: &Record) -> Result<String> {
+    let present = engine.networks.endpoints_of(&record.id)?.into_iter();
+    let mut taken: Vec<String> = present.map(|it| it.ifname).collect();
+    for endpoint in endpoints_of(record) {
+        taken.extend(InterfaceOptions::new(&endpoint.options)?.name);
+    }
+    let mut names = (0..).map(|number| format!("eth{number}"));
+    Ok(names.find(|name| !taken.contains(name)).unwrap_or_default())
 }
 
 /// The names of a container on a network beside its own. On standby, that is only its short ID.
@@ -183,10 +205,12 @@ pub(crate) fn aliases(record: &Record, endpoint: &NetworkEndpoint) -> Vec<String
 }
 
 /// Reserves the published ports: the sockets go to the monitor, which keeps them as long as the
-/// container lives. Notes them for networks that it is connected to later.
+/// container lives. Notes them for networks that it is connected to later. `host_ip` is for those
+/// that name no address.
 fn reserve(
     engine: &Engine,
     record: &Record,
+    host_ip: Option<IpAddr>,
     inherited: &mut Vec<OwnedFd>,
 ) -> Result<Vec<PortMapping>> {
     let wanted = published(record);
@@ -203,7 +227,11 @@ fn reserve(
         None => Vec::new(),
     };
     let mut ports = Vec::new();
-    for publish in wanted {
+    for mut publish in wanted {
+        let (Publish::All(mappings) | Publish::Any(mappings)) = &mut publish;
+        for mapping in mappings {
+            mapping.host_ip = mapping.host_ip.or(host_ip);
+        }
         let (sockets, mappings) = match publish {
             Publish::All(mappings) => engine
                 .networks

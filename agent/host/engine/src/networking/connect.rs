@@ -3,11 +3,12 @@
 
 use std::fs;
 use std::io::{self, Read};
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::path::Path;
 
-use network::{Endpoint, Network, PortMapping};
+use network::{Driver, Endpoint, Network, PortMapping};
 use spec::network::{NetworkAttach, NetworkEndpoint};
+use spec::network_driver::InterfaceOptions;
 use sys::files::Durable;
 
 use crate::container::request::RunSpec;
@@ -36,6 +37,10 @@ pub(crate) fn connect(
     if run::status(&engine.runtime, &record.id).is_none() {
         return write(engine, &record).map(|()| Vec::new());
     }
+    if endpoint.network == network::DEFAULT_NETWORK && !endpoint.links.is_empty() {
+        let why = "links on the default network are set up at a start; stop the container first";
+        return Err(Error::Invalid(why.to_owned()));
+    }
     begin(engine, &record, &endpoint.network)?;
     let connected = join(engine, &record, &endpoint).and_then(|warnings| {
         change::end(engine, &record.id)?;
@@ -59,9 +64,23 @@ pub(crate) fn check_endpoint(
     if !network.admits(of_cluster) {
         return Err(network::Error::NotAttachable(network.name).into());
     }
-    if let Some(address) = endpoint.ip {
-        network.gateway_for(address)?;
+    let ipv4 = endpoint.ip.map(IpAddr::V4);
+    for address in ipv4.into_iter().chain(endpoint.ip6.map(IpAddr::V6)) {
+        network.subnet_for(address)?;
     }
+    let is_routed = |address: &&IpAddr| match address {
+        IpAddr::V4(address) => !address.is_link_local(),
+        IpAddr::V6(address) => !address.is_unicast_link_local(),
+    };
+    if let Some(address) = endpoint.link_local_ips.iter().find(is_routed) {
+        let why = format!("{address} is not link-local: use 169.254.0.0/16 or fe80::/10");
+        return Err(Error::Invalid(why));
+    }
+    if network.driver == Driver::Ipvlan && endpoint.mac.is_some() {
+        let why = "containers on an ipvlan network have the MAC address of its parent; use macvlan";
+        return Err(Error::Invalid(why.to_owned()));
+    }
+    InterfaceOptions::new(&endpoint.options)?;
     Ok(network)
 }
 
@@ -69,9 +88,8 @@ pub(crate) fn check_endpoint(
 fn join(engine: &Engine, record: &Record, endpoint: &NetworkEndpoint) -> Result<Vec<String>> {
     let namespace = attachment::namespace_of(engine, record, "net")?;
     let present = engine.networks.endpoints_of(&record.id)?;
-    let ifname = free_ifname(&present);
     let ports = unpublished(engine, record, &present)?;
-    let joined = attachment::join(engine, record, &namespace, endpoint, &ifname, ports)?;
+    let joined = attachment::join(engine, record, &namespace, endpoint, ports)?;
     write(engine, record)?;
     let now = engine.networks.endpoints_of(&record.id)?;
     update_files(engine, record, &present, &now)?;
@@ -171,6 +189,9 @@ fn spec_with(record: &Record, endpoints: Vec<NetworkEndpoint>) -> RunSpec {
     // They applied to the first network, and are part of its endpoint now.
     spec.network_aliases.clear();
     spec.ip = None;
+    spec.ip6 = None;
+    spec.link_local_ips.clear();
+    spec.links.clear();
     spec.mac_address = None;
     spec.networks = endpoints.into_iter().map(NetworkAttach::Network).collect();
     if spec.networks.is_empty() {
@@ -220,12 +241,6 @@ fn unpublished(engine: &Engine, record: &Record, present: &[Endpoint]) -> Result
     Ok(ports)
 }
 
-fn free_ifname(present: &[Endpoint]) -> String {
-    let mut names = (0..).map(|number| format!("eth{number}"));
-    let is_free = |name: &String| !present.iter().any(|endpoint| endpoint.ifname == *name);
-    names.find(is_free).unwrap_or_default()
-}
-
 /// Updates /etc/hosts and /etc/resolv.conf of a running container when its networks change. Lines
 /// that were added to /etc/hosts by hand are kept, and so is all of a resolv.conf that was changed
 /// in the container.
@@ -235,8 +250,8 @@ fn update_files(
     before: &[Endpoint],
     now: &[Endpoint],
 ) -> Result<()> {
-    let addresses = |endpoints: &[Endpoint]| -> Vec<Ipv4Addr> {
-        endpoints.iter().map(|endpoint| endpoint.ip).collect()
+    let addresses = |endpoints: &[Endpoint]| -> Vec<IpAddr> {
+        endpoints.iter().flat_map(Endpoint::addresses).collect()
     };
     let hostname = attachment::hostname_of(record);
     let path = engine.layout.file(&record.id, "hosts");

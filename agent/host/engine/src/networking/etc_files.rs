@@ -9,7 +9,7 @@ use spec::network::{ExtraHost, NameServer};
 pub(crate) fn hosts(
     extra: &[ExtraHost],
     gateway: Option<Ipv4Addr>,
-    own: &[Ipv4Addr],
+    own: &[IpAddr],
     hostname: &str,
     domainname: Option<&str>,
 ) -> Result<String, String> {
@@ -28,12 +28,12 @@ pub(crate) fn hosts(
 /// Replaces the container's own addresses; all other lines stay.
 pub(crate) fn with_addresses(
     text: &str,
-    before: &[Ipv4Addr],
-    now: &[Ipv4Addr],
+    before: &[IpAddr],
+    now: &[IpAddr],
     hostname: &str,
     domainname: Option<&str>,
 ) -> String {
-    let line = |address: &Ipv4Addr| match domainname {
+    let line = |address: &IpAddr| match domainname {
         Some(domain) => format!("{address}\t{hostname}.{domain} {hostname}"),
         None => format!("{address}\t{hostname}"),
     };
@@ -159,7 +159,7 @@ mod tests {
             "db:10.0.0.5".parse().unwrap(),
             "gw:host-gateway".parse().unwrap(),
         ];
-        let own = [Ipv4Addr::new(10, 88, 0, 2)];
+        let own = [IpAddr::from([10, 88, 0, 2])];
         let text = hosts(
             &extra,
             Some(Ipv4Addr::new(10, 88, 0, 1)),
@@ -182,8 +182,8 @@ mod tests {
 
     #[test]
     fn hosts_follows_the_addresses() {
-        let address = |last| Ipv4Addr::new(10, 1, 0, last);
-        let check = |before: &[Ipv4Addr], now: &[Ipv4Addr], expected: &str| {
+        let address = |last| IpAddr::from([10, 1, 0, last]);
+        let check = |before: &[IpAddr], now: &[IpAddr], expected: &str| {
             let text = "10.1.0.2\tweb\n10.1.0.22\tweb\n10.1.0.9\tadded by hand\n";
             assert_eq!(with_addresses(text, before, now, "web", None), expected);
         };

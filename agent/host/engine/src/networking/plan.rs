@@ -60,6 +60,11 @@ pub(crate) fn plan(spec: &RunSpec) -> Result<NetworkPlan> {
     let first = &mut endpoints[0];
     first.aliases.extend(spec.network_aliases.iter().cloned());
     first.ip = first.ip.or(spec.ip);
+    first.ip6 = first.ip6.or(spec.ip6);
+    first.link_local_ips.extend(&spec.link_local_ips);
+    // Docker's clients send links in both places.
+    first.links.retain(|link| !spec.links.contains(link));
+    first.links.extend(spec.links.iter().cloned());
     first.mac = first.mac.or(spec.mac_address);
     for (index, endpoint) in endpoints.iter().enumerate() {
         if endpoints[..index]
@@ -93,10 +98,23 @@ pub(crate) fn plan(spec: &RunSpec) -> Result<NetworkPlan> {
     Ok(NetworkPlan::Networks(endpoints))
 }
 
+/// The networks that an existing container joins. Its options were checked when they were set.
+pub(crate) fn endpoints_of(record: &Record) -> Vec<NetworkEndpoint> {
+    match plan(&record.spec) {
+        Ok(NetworkPlan::Networks(endpoints)) => endpoints,
+        _ => Vec::new(),
+    }
+}
+
 fn without_endpoints(spec: &RunSpec, plan: NetworkPlan) -> Result<NetworkPlan> {
     if spec.mac_address.is_some() {
         return Err(Error::Invalid(
             "--mac-address can't be combined with --network none, host or container:NAME: the container has no interface of its own".to_owned(),
+        ));
+    }
+    if spec.ip6.is_some() || !spec.link_local_ips.is_empty() || !spec.links.is_empty() {
+        return Err(Error::Invalid(
+            "--ip6, --link and --link-local-ip can't be combined with --network none, host or container:NAME".to_owned(),
         ));
     }
     match spec.network_aliases.is_empty() && spec.ip.is_none() {
@@ -222,7 +240,7 @@ mod tests {
                 network: "a".to_owned(),
                 aliases: vec!["x".to_owned()],
                 ip: Some([10, 0, 0, 9].into()),
-                mac: None,
+                ..NetworkEndpoint::default()
             }])),
         );
         check(&spec(&["none", "a"], |_| {}), Err("can't be combined"));

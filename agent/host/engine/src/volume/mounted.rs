@@ -116,7 +116,8 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
 }
 
 /// Mounts a file or directory of a volume, detached. Its path is looked up only once, so a
-/// container that replaces it by a link meanwhile gains nothing. The caller holds the volume's lock.
+/// container that replaces it by a link meanwhile gains nothing. The caller holds the volume's
+/// lock.
 pub(crate) fn mount_subpath(engine: &Engine, volume: &Volume, subpath: &Path) -> Result<OwnedFd> {
     let data = super::data(&engine.layout.volumes(), &volume.name);
     let whole = mount(engine, volume)?;

@@ -211,6 +211,7 @@ mod tests {
     #[test]
     fn numbers_follow_what_is_removed() {
         let needs = Needs {
+            bridges: Vec::new(),
             endpoints: true,
             transport: false,
             ipv6: false,

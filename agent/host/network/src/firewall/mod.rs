@@ -23,7 +23,7 @@ use crate::networks::Networks;
 use crate::nft::Nft;
 use crate::nft::table::{CLUSTER_TABLE, NAME};
 use crate::nft::wire::Family;
-use crate::{sysctl, transport};
+use crate::{names, sysctl, transport};
 pub(crate) use opening::Opening;
 pub(crate) use plan::{Edit, Outcome, Rule};
 
@@ -34,8 +34,10 @@ struct Needs {
     endpoints: bool,
     /// This host shares networks with others.
     transport: bool,
-    /// Some of those have IPv6.
+    /// Some networks have IPv6.
     ipv6: bool,
+    /// Our bridges whose names people have chosen.
+    bridges: Vec<String>,
     /// Published TCP ports that a process of this host answers on.
     ports: BTreeSet<u16>,
 }
@@ -124,6 +126,7 @@ impl Networks {
         // whether it has our rules now.
         for endpoints in [true, false] {
             let needs = Needs {
+                bridges: Vec::new(),
                 endpoints,
                 transport: false,
                 ipv6: false,
@@ -138,7 +141,7 @@ impl Networks {
 
     /// The problem if another program has turned off IP forwarding while endpoints need it.
     pub(crate) fn forwarding_problem(&self) -> Result<Option<String>> {
-        let is_needed = self.state.endpoints()?.iter().any(|it| !it.internal);
+        let is_needed = self.state.endpoints()?.iter().any(|it| it.publishes());
         Ok((is_needed && !sysctl::forwards()).then(|| {
             "IP forwarding was turned off, so containers and other hosts can't reach each other: run `sysctl net.ipv4.ip_forward=1`"
                 .to_owned()
@@ -146,11 +149,19 @@ impl Networks {
     }
 
     fn needs(&self) -> Result<Needs> {
-        let transport = transport::is_up(&mut Route::open()?)?;
+        let mut route = Route::open()?;
+        let transport = transport::is_up(&mut route)?;
+        let (networks, mut bridges) = (self.state.networks()?, Vec::new());
+        for name in networks.iter().flat_map(|it| &it.settings.bridge_name) {
+            let ours = route.link(name)?.filter(names::is_our_bridge);
+            bridges.extend(ours.map(|link| link.name));
+        }
+        let has_ipv6 = |table| self.nft(|nft| nft.has_table(Family::Ip6, table));
         Ok(Needs {
+            bridges,
             endpoints: self.state.has_endpoints()? || !self.state.lingering()?.is_empty(),
             transport,
-            ipv6: transport && self.nft(|nft| nft.has_table(Family::Ip6, CLUSTER_TABLE))?,
+            ipv6: has_ipv6(NAME)? || (transport && has_ipv6(CLUSTER_TABLE)?),
             ports: &self.state.open_ports(Ingress::Cluster)?
                 | &self.state.open_ports(Ingress::Host)?,
         })

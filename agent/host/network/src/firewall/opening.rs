@@ -23,6 +23,8 @@ pub(crate) struct Opening {
     /// Its purpose, shown as the rule's comment.
     pub(crate) note: Cow<'static, str>,
     link: Link,
+    /// The name of our links; a final `*` matches any suffix.
+    name: Cow<'static, str>,
     port: Option<(Protocol, u16)>,
 }
 
@@ -40,6 +42,7 @@ pub(super) fn wanted(hook: Hook, family: Family, needs: &Needs) -> Vec<Opening> 
     let opening = |note: &'static str, link, port| Opening {
         note: note.into(),
         link,
+        name: OUR_LINKS.into(),
         port,
     };
     let port = |note, link, protocol, port| opening(note, link, Some((protocol, port)));
@@ -78,9 +81,19 @@ pub(super) fn wanted(hook: Hook, family: Family, needs: &Needs) -> Vec<Opening> 
             wanted.extend(needs.ports.iter().map(|number| Opening {
                 note: format!("mini: published port {number}").into(),
                 link: Link::Any,
+                name: OUR_LINKS.into(),
                 port: Some((Protocol::Tcp, *number)),
             }));
         }
+    }
+    let mut by_link = wanted.clone();
+    by_link.retain(|it| it.link != Link::Any && it.port != Some((Protocol::Udp, INNER_PORT)));
+    for bridge in &needs.bridges {
+        wanted.extend(by_link.iter().map(|usual| Opening {
+            note: format!("{} on {bridge}", usual.note).into(),
+            name: bridge.clone().into(),
+            ..*usual
+        }));
     }
     wanted
 }
@@ -88,7 +101,7 @@ pub(super) fn wanted(hook: Hook, family: Family, needs: &Needs) -> Vec<Opening> 
 impl Opening {
     /// As nftables has it; `iptables` reads it too.
     pub(crate) fn clauses(&self) -> Vec<Clause> {
-        let ours = || OUR_LINKS.to_owned();
+        let ours = || self.name.to_string();
         let link = match self.link {
             Link::In => Some(Clause::InLink(Is::Same, ours())),
             Link::Out => Some(Clause::OutLink(Is::Same, ours())),
@@ -125,7 +138,7 @@ impl Opening {
 
     /// For `iptables-legacy`.
     pub(super) fn arguments(&self) -> Vec<String> {
-        let ours = OUR_LINKS.replace('*', "+");
+        let ours = self.name.replace('*', "+");
         let mut arguments = match self.link {
             Link::In => vec!["-i".to_owned(), ours],
             Link::Out => vec!["-o".to_owned(), ours],
@@ -148,6 +161,7 @@ mod tests {
     #[test]
     fn ports_that_this_host_answers_itself_are_opened_by_every_family() {
         let needs = Needs {
+            bridges: Vec::new(),
             endpoints: false,
             transport: false,
             ipv6: false,

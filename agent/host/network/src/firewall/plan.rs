@@ -137,6 +137,7 @@ mod tests {
 
     fn needed(endpoints: bool) -> Vec<Opening> {
         let needs = Needs {
+            bridges: Vec::new(),
             endpoints,
             transport: false,
             ipv6: false,

@@ -3,6 +3,7 @@
 use testkit::wait;
 
 use super::*;
+use crate::Subnet;
 use crate::{Error, ErrorKind, Holder, NetworkSpec};
 
 #[test]
@@ -338,8 +339,10 @@ fn networks_are_made_and_refused() {
     let create = |name: &str, subnet: &str, gateway: &str| {
         let spec = NetworkSpec {
             name: name.into(),
-            subnet: subnet.parse().ok(),
-            gateway: gateway.parse().ok(),
+            subnets: Vec::from_iter(subnet.parse::<ipnet::IpNet>().map(|cidr| Subnet {
+                gateway: gateway.parse().ok(),
+                ..Subnet::new(cidr)
+            })),
             ..NetworkSpec::default()
         };
         host.on(|networks| networks.create(&spec))
@@ -385,7 +388,7 @@ fn networks_are_made_and_refused() {
     );
     check("x", "10.201.0.0/31", "", "/8 to /29");
     check("x", "127.0.0.0/24", "", "use a private one");
-    check("x", "10.201.0.0/24", "10.202.0.1", "invalid gateway");
+    check("x", "fe80::/64", "", "use a private one");
     let missing = host.on(|networks| networks.get("nope")).unwrap_err();
     assert_eq!(missing.kind(), ErrorKind::NotFound);
     assert_eq!(

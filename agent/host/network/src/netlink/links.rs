@@ -1,4 +1,4 @@
-//! Links: bridges and veth pairs.
+//! Links: bridges, veth pairs, macvlan and ipvlan.
 
 use std::fmt;
 use std::io;
@@ -7,9 +7,11 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use netlink_packet_core::{NLM_F_CREATE, NLM_F_EXCL};
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::link::{
-    BridgeStpState, InfoBridge, InfoBridgePort, InfoData, InfoKind, InfoPortData, InfoPortKind,
-    InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage,
+    BridgeStpState, InfoBridge, InfoBridgePort, InfoData, InfoIpVlan, InfoKind, InfoMacVlan,
+    InfoPortData, InfoPortKind, InfoVeth, IpVlanFlags, IpVlanMode, LinkAttribute, LinkFlags,
+    LinkInfo, LinkMessage, MacVlanMode,
 };
+use spec::network_driver::{Driver, Switching};
 
 use super::Route;
 use crate::error::{Error, Result};
@@ -62,6 +64,12 @@ impl Route {
             Err(error) if is_gone(&error) => Ok(None),
             Err(error) => Err(Error::system("look up link", name)(error)),
         }
+    }
+
+    /// The same for a link that must be there.
+    pub(crate) fn existing_link(&mut self, name: &str) -> Result<Link> {
+        let gone = || Error::system("look up link", name)(nix::errno::Errno::ENODEV);
+        self.link(name)?.ok_or_else(gone)
     }
 
     /// The link of this number, if there is one.
@@ -167,17 +175,61 @@ impl Route {
         ))
     }
 
-    /// Lets a bridge send a frame back out of the port it came in by.
-    pub(crate) fn set_hairpin(&mut self, port: &str) -> Result<()> {
+    /// Makes a macvlan or ipvlan link in a namespace. It is not up yet.
+    pub(crate) fn create_child(
+        &mut self,
+        name: &str,
+        parent: &Link,
+        netns: &OwnedFd,
+        driver: Driver,
+        switching: Switching,
+    ) -> Result<()> {
+        let (mode, flags) = match switching {
+            Switching::Bridge => (MacVlanMode::Bridge, IpVlanFlags::empty()),
+            Switching::Vepa => (MacVlanMode::Vepa, IpVlanFlags::Vepa),
+            Switching::Private => (MacVlanMode::Private, IpVlanFlags::Private),
+        };
+        let macvlan = vec![InfoMacVlan::Mode(mode)];
+        let ipvlan = vec![InfoIpVlan::Mode(IpVlanMode::L2), InfoIpVlan::Flags(flags)];
+        let (kind, data) = match driver {
+            Driver::Ipvlan => (InfoKind::IpVlan, InfoData::IpVlan(ipvlan)),
+            _ => (InfoKind::MacVlan, InfoData::MacVlan(macvlan)),
+        };
+        let mut message = by_name(name);
+        message.attributes.extend([
+            LinkAttribute::Link(parent.index),
+            LinkAttribute::NetNsFd(netns.as_raw_fd()),
+            LinkAttribute::LinkInfo(vec![LinkInfo::Kind(kind), LinkInfo::Data(data)]),
+        ]);
+        let explained = |error: io::Error| match error.raw_os_error() {
+            Some(libc::EOPNOTSUPP) => io::Error::other(format!("the kernel has no {driver}")),
+            _ => error,
+        };
+        let message = RouteNetlinkMessage::NewLink(message);
+        self.apply(message, NLM_F_CREATE | NLM_F_EXCL)
+            .map_err(explained)
+            .map_err(Error::system("create a link on", &parent.name))
+    }
+
+    /// Gives a link that is not up another name and an alias, in one step.
+    pub(crate) fn rename(&mut self, old: &str, new: &str, alias: &str) -> Result<()> {
+        let mut message = by_name(new);
+        message.header.index = self.existing_link(old)?.index;
+        let alias = LinkAttribute::IfAlias(alias.to_owned());
+        message.attributes.push(alias);
+        self.apply(RouteNetlinkMessage::SetLink(message), 0)
+            .map_err(Error::system("name a link", new))
+    }
+
+    /// Changes a setting of a bridge's port.
+    pub(crate) fn set_port(&mut self, port: &str, setting: InfoBridgePort) -> Result<()> {
         let mut message = by_name(port);
         message.attributes.push(LinkAttribute::LinkInfo(vec![
             LinkInfo::PortKind(InfoPortKind::Bridge),
-            LinkInfo::PortData(InfoPortData::BridgePort(vec![InfoBridgePort::HairpinMode(
-                true,
-            )])),
+            LinkInfo::PortData(InfoPortData::BridgePort(vec![setting])),
         ]));
         self.apply(RouteNetlinkMessage::NewLink(message), 0)
-            .map_err(Error::system("set hairpin mode of", port))
+            .map_err(Error::system("configure bridge port", port))
     }
 
     /// Sets the Ethernet address of a link.

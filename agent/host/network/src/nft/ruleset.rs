@@ -19,7 +19,7 @@
 //! | names: a gateway's port 53 is the resolver's | `ports`, as for every published port of one address |
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddrV4;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
 use super::clause::{Clause, Is};
 use super::table::{Chain, Datum, Element, Hook, LOOPBACK, NAME, Point, Set, Table, Type};
@@ -27,7 +27,7 @@ use super::wire::Family;
 use crate::model::{Driver, Endpoint, Network, PortMapping};
 use crate::protocol::Protocol;
 use crate::targets::targets;
-use crate::transport::ENCRYPTED_LINK;
+use crate::transport::{ENCRYPTED_LINK, Transport};
 
 /// Where the resolver listens, on the gateway of each user-made network. Packets to port 53 are
 /// brought here, so that neither a name server of the host nor an endpoint that publishes port 53
@@ -48,7 +48,9 @@ pub(crate) enum Ruleset {}
 impl Ruleset {
     /// The table for these networks (those that are in use) and these endpoints.
     pub(crate) fn of(networks: &[Network], endpoints: &[Endpoint]) -> Table {
-        let named = networks.iter().filter(|n| !n.default);
+        let named = networks
+            .iter()
+            .filter(|n| !n.default && !n.driver.is_direct());
         let named: Vec<Element> = named.flat_map(resolver_ports).collect();
         let encrypted: Vec<Vec<Clause>> = networks
             .iter()
@@ -81,12 +83,26 @@ impl Ruleset {
             vec![vec![Clause::ToPortOf(PORTS_ANY)]],
         ];
 
-        let inside = networks.iter().map(|n| {
+        let inside = networks.iter().filter(|n| !n.settings.isolated).map(|n| {
             element(
                 vec![Datum::Link(n.bridge.clone()), Datum::Link(n.bridge.clone())],
                 vec![],
             )
         });
+        let mut guard = vec![
+            vec![from_a_wire(), Clause::Destination(LOOPBACK), Clause::Drop],
+            vec![from_a_wire(), Clause::Source(LOOPBACK), Clause::Drop],
+        ];
+        // The cluster's table keeps endpoints from forging its VXLAN packets, but it knows our
+        // bridges only by their usual names.
+        for name in networks.iter().flat_map(|n| &n.settings.bridge_name) {
+            guard.push(vec![
+                Clause::InLink(Is::Same, name.clone()),
+                Clause::UdpTo(Transport::Plain.port()),
+                Clause::Vxlan(Transport::Plain.vni()),
+                Clause::Drop,
+            ]);
+        }
         let mut table = Table {
             family: Family::Ip,
             name: NAME,
@@ -150,10 +166,7 @@ impl Ruleset {
                         point: Point::Prerouting,
                         priority: -300,
                     }),
-                    rules: vec![
-                        vec![from_a_wire(), Clause::Destination(LOOPBACK), Clause::Drop],
-                        vec![from_a_wire(), Clause::Source(LOOPBACK), Clause::Drop],
-                    ],
+                    rules: guard,
                 },
                 Chain {
                     name: "forward".into(),
@@ -185,8 +198,7 @@ impl Ruleset {
                     }),
                     rules: networks
                         .iter()
-                        .filter(|n| !n.internal)
-                        .flat_map(|n| outgoing(n))
+                        .flat_map(|n| outgoing(n, Family::Ip))
                         .collect(),
                 },
             ],
@@ -219,6 +231,36 @@ impl Ruleset {
         table
     }
 
+    /// The table `ip6 mini`, if a bridge has IPv6: the same isolation, and the way out.
+    pub(crate) fn of_ipv6(networks: &[Network]) -> Option<Table> {
+        let mut networks = networks.to_vec();
+        networks.retain(|n| n.driver == Driver::Bridge && n.has_ipv6());
+        let mut table = Ruleset::of(&networks, &[]);
+        table.family = Family::Ip6;
+        table.sets.retain(|set| set.value.is_empty());
+        table.chains.retain_mut(|chain| match &*chain.name {
+            "postrouting" => {
+                let rules = networks.iter().flat_map(|n| outgoing(n, Family::Ip6));
+                chain.rules = rules.collect();
+                true
+            }
+            name => name == "forward",
+        });
+        (!networks.is_empty()).then_some(table)
+    }
+
+    /// The table for the namespace of an endpoint in which the resolver listens at `address`.
+    pub(crate) fn of_resolver(address: Ipv4Addr) -> Table {
+        let mut table = Ruleset::of(&[], &[]);
+        table
+            .chains
+            .retain(|it| matches!(&*it.name, "publish" | "output"));
+        for set in table.sets.iter_mut().filter(|set| set.name == PORTS) {
+            set.elements.extend(resolver_ports_at(address));
+        }
+        table
+    }
+
     /// The set and the elements whose presence shows that the table includes a network.
     pub(crate) fn markers_of(network: &Network) -> (&'static str, Vec<Element>) {
         match network.driver {
@@ -227,6 +269,7 @@ impl Ruleset {
                 (BRIDGES, vec![element(vec![bridge], vec![])])
             }
             Driver::Overlay => (PORTS, resolver_ports(network)),
+            Driver::Macvlan | Driver::Ipvlan => (PORTS, Vec::new()),
         }
     }
 
@@ -328,23 +371,30 @@ impl PortElements {
     }
 }
 
-fn outgoing(network: &Network) -> [Vec<Clause>; 3] {
+fn outgoing(network: &Network, family: Family) -> Vec<Vec<Clause>> {
+    let mut rules = Vec::new();
+    if network.internal {
+        return rules;
+    }
     let bridge = |is| Clause::OutLink(is, network.bridge.clone());
-    let from_subnet = Clause::Source(network.subnet.into());
-    [
-        vec![from_subnet.clone(), bridge(Is::Other), Clause::Masquerade],
-        vec![
-            from_subnet,
+    let cidrs = network.cidrs().into_iter();
+    for cidr in cidrs.filter(|it| it.addr().is_ipv4() == (family == Family::Ip)) {
+        if !network.settings.no_masquerade {
+            rules.push(vec![Clause::Source(cidr), bridge(Is::Other)]);
+        }
+        rules.push(vec![
+            Clause::Source(cidr),
             bridge(Is::Same),
             Clause::Translated(true),
-            Clause::Masquerade,
-        ],
-        vec![
-            Clause::Source(LOOPBACK),
-            bridge(Is::Same),
-            Clause::Masquerade,
-        ],
-    ]
+        ]);
+    }
+    if family == Family::Ip {
+        rules.push(vec![Clause::Source(LOOPBACK), bridge(Is::Same)]);
+    }
+    for rule in &mut rules {
+        rule.push(Clause::Masquerade);
+    }
+    rules
 }
 
 /// Drops packets to an encrypted network, unless they leave by its bridge or the encrypted link.
@@ -361,19 +411,20 @@ fn encrypted(network: &Network) -> Vec<Clause> {
 
 fn resolver_ports(network: &Network) -> Vec<Element> {
     let gateways = network.ranges().into_iter();
-    let ports = gateways.flat_map(|(_, gateway)| {
-        [Protocol::Tcp, Protocol::Udp].map(|protocol| {
-            element(
-                vec![
-                    Datum::Address(gateway.into()),
-                    Datum::Protocol(protocol),
-                    Datum::Port(53),
-                ],
-                vec![Datum::Address(gateway.into()), Datum::Port(RESOLVER_PORT)],
-            )
-        })
-    });
-    ports.collect()
+    gateways.flat_map(|it| resolver_ports_at(it.1)).collect()
+}
+
+fn resolver_ports_at(gateway: Ipv4Addr) -> [Element; 2] {
+    [Protocol::Tcp, Protocol::Udp].map(|protocol| {
+        element(
+            vec![
+                Datum::Address(gateway.into()),
+                Datum::Protocol(protocol),
+                Datum::Port(53),
+            ],
+            vec![Datum::Address(gateway.into()), Datum::Port(RESOLVER_PORT)],
+        )
+    })
 }
 
 fn element(key: Vec<Datum>, value: Vec<Datum>) -> Element {

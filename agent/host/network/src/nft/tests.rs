@@ -26,6 +26,8 @@ fn network(name: &str, bridge: &str, subnet: &str, internal: bool) -> Network {
         mtu: None,
         labels: BTreeMap::new(),
         options: BTreeMap::new(),
+        subnets: Vec::new(),
+        settings: Default::default(),
         created: jiff::Timestamp::UNIX_EPOCH,
         default: name == "bridge",
     }
@@ -43,6 +45,9 @@ fn endpoint(ip: &str, ports: &[(&str, u16, u16, Protocol)]) -> Endpoint {
         aliases: vec![],
         dns: vec![],
         netns: 0,
+        links: vec![],
+        definition: None,
+        netns_path: Default::default(),
         ip: ip.parse().unwrap(),
         ipv6: None,
         prefix_len: 16,

@@ -150,7 +150,8 @@ fn reverse_ipv6(name: &str, zone: &Zone) -> Option<Ipv4Addr> {
     }
     let text: String = digits.into_iter().rev().collect();
     let whole = u128::from_str_radix(&text, 16).ok()?;
-    let address = Ipv4Addr::from(whole as u32);
+    let local = zone.ipv6.iter().find(|(_, ipv6)| ipv6.to_bits() == whole);
+    let address = local.map_or(Ipv4Addr::from(whole as u32), |(ipv4, _)| *ipv4);
     (zone.ipv6_of(address) == Some(Ipv6Addr::from(whole))).then_some(address)
 }
 

@@ -5,6 +5,9 @@
 //! shared names, which it watches; so it holds no state, and after a `kill -9` the monitors of
 //! containers have it started again, or the next connect or heal does.
 //!
+//! Endpoints of macvlan and ipvlan networks can't reach the host, so for them it listens on
+//! 127.0.0.11 in their own namespaces.
+//!
 //! - `zone`: which names and addresses an asking endpoint sees. Pure.
 //! - `shared`: the names on networks that hosts share, as the caller has written them.
 //! - `answer`: answers a query from a zone, or decides to forward it. Pure.
@@ -28,6 +31,6 @@ mod zone;
 
 pub use answer::TTL;
 pub use shared::{NetworkNames, SharedNames};
-pub(crate) use start::ensure;
 pub use start::serve;
+pub(crate) use start::{ensure, is_running};
 pub(crate) use zone::is_name;

@@ -15,9 +15,12 @@ use super::answer::{Resolution, answer, pack, read_question};
 use super::relay::{Progress, Relay};
 use super::resolv_conf::ResolvConf;
 use super::tcp::{self, Shared};
+use super::upstream;
 use super::zone::Directory;
 use crate::error::{Error, Result};
+use crate::model::Endpoint;
 use crate::nft::ruleset::RESOLVER_PORT;
+use crate::nft::{Nft, Ruleset};
 use crate::state::{SHARED_NAMES, State, make_dir};
 
 /// The maximum number of pending queries; a further one displaces the oldest.
@@ -38,6 +41,8 @@ pub(crate) struct Server {
 struct Listener {
     udp: UdpSocket,
     tcp: TcpListener,
+    /// The endpoint's namespace that they are in; `None` for that of the host.
+    netns: Option<u64>,
 }
 
 /// What a poll has found ready.
@@ -83,7 +88,7 @@ impl Server {
 
     /// Serves until no user-made network has an endpoint.
     pub(crate) fn run(&mut self) -> Result<()> {
-        while !self.shared.directory().gateways().is_empty() {
+        while !self.shared.directory().namespaces().is_empty() {
             for ready in self.wait()? {
                 match ready {
                     Ready::Watch => self.follow(),
@@ -139,7 +144,7 @@ impl Server {
     fn reload(&mut self) -> Result<()> {
         let shared = self.state.shared_names().ok().flatten().unwrap_or_default();
         let directory = Directory::of(self.state.endpoints()?, shared);
-        let gateways = directory.gateways();
+        let places = directory.places();
         // A socket in the namespace of a client that is gone would keep that namespace alive.
         let namespaces = directory.namespaces();
         let is_gone = |netns: u64| !namespaces.contains(&netns);
@@ -149,15 +154,25 @@ impl Server {
             }
         }
         self.set_directory(directory);
-        self.listeners
-            .retain(|gateway, _| gateways.contains(gateway));
+        self.listeners.retain(|gateway, listener| {
+            let place = places.get(gateway);
+            place.is_some_and(|inside| inside.as_ref().map(|it| it.netns) == listener.netns)
+        });
         let mut outcome = Ok(());
-        for gateway in gateways {
+        for (gateway, inside) in places {
             let Entry::Vacant(place) = self.listeners.entry(gateway) else {
                 continue;
             };
-            match Listener::open(gateway) {
-                Ok(listener) => {
+            let opened = match &inside {
+                Some(endpoint) => upstream::inside(endpoint, || Listener::open_inside(endpoint)),
+                None => Listener::open(gateway, None).map(Some),
+            };
+            match opened {
+                Ok(None) => {}
+                // A container that has taken the port in its own namespace must not stop the
+                // others.
+                Err(error) if inside.is_some() && error.kind() == io::ErrorKind::AddrInUse => {}
+                Ok(Some(listener)) => {
                     place.insert(listener);
                 }
                 Err(error) => {
@@ -260,11 +275,19 @@ impl Server {
 }
 
 impl Listener {
-    fn open(gateway: Ipv4Addr) -> io::Result<Listener> {
+    /// Port 53 is translated here too, so that the endpoint can run a name server itself.
+    fn open_inside(endpoint: &Endpoint) -> io::Result<Listener> {
+        let table = Ruleset::of_resolver(endpoint.name_server());
+        let written = Nft::open().and_then(|mut nft| nft.replace(&table));
+        written.map_err(io::Error::other)?;
+        Listener::open(endpoint.name_server(), Some(endpoint.netns))
+    }
+
+    fn open(gateway: Ipv4Addr, netns: Option<u64>) -> io::Result<Listener> {
         let udp = UdpSocket::bind((gateway, RESOLVER_PORT))?;
         udp.set_nonblocking(true)?;
         let tcp = TcpListener::bind((gateway, RESOLVER_PORT))?;
         tcp.set_nonblocking(true)?;
-        Ok(Listener { udp, tcp })
+        Ok(Listener { udp, tcp, netns })
     }
 }

@@ -14,6 +14,7 @@ use sys::lock::{self, Lock};
 
 use super::resolv_conf::{RESOLV_CONF, ResolvConf};
 use super::server::Server;
+use super::upstream;
 use crate::error::{Error, Result};
 use crate::model::Endpoint;
 use crate::state::{State, make_dir};
@@ -56,6 +57,11 @@ fn only_one(state: &State) -> Result<Option<Lock>> {
         .map_err(Error::system("lock", path.display()))
 }
 
+/// Whether a server runs.
+pub(crate) fn is_running(state: &State) -> Result<bool> {
+    Ok(only_one(state)?.is_none())
+}
+
 /// How long a resolver may take to start, or to learn of a new endpoint. That can be seconds on a
 /// slow or busy machine. A resolver that can't start reports it at once.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -75,12 +81,12 @@ pub(crate) fn ensure(command: &[OsString], state: &State, endpoint: &Endpoint) -
         if Instant::now() >= deadline {
             return Err(failed(format!(
                 "no answer from {}:53 within {PATIENCE:?}",
-                endpoint.gateway
+                endpoint.name_server()
             )));
         }
         // If the lock is free, no server runs. It is released at once; if several servers start,
         // one wins.
-        if only_one(state)?.is_some() {
+        if !is_running(state)? {
             start(command).map_err(failed)?;
         } else {
             // A server is starting, exiting or busy.
@@ -104,9 +110,16 @@ fn start(command: &[OsString]) -> std::result::Result<(), String> {
 
 /// Whether a server answers for the endpoint's address, by the way that endpoints ask: at port 53.
 fn knows(endpoint: &Endpoint, patience: Duration) -> bool {
-    ask(endpoint, patience).is_some_and(|answer| {
-        answer.metadata.response_code == ResponseCode::NoError && !answer.answers.is_empty()
-    })
+    let answers = || {
+        ask(endpoint, patience).is_some_and(|answer| {
+            answer.metadata.response_code == ResponseCode::NoError && !answer.answers.is_empty()
+        })
+    };
+    match endpoint.is_direct() {
+        // If its namespace is gone, nobody waits for answers.
+        true => upstream::inside(endpoint, || Ok(answers())).is_ok_and(|it| it != Some(false)),
+        false => answers(),
+    }
 }
 
 fn ask(endpoint: &Endpoint, patience: Duration) -> Option<Message> {
@@ -114,8 +127,8 @@ fn ask(endpoint: &Endpoint, patience: Duration) -> Option<Message> {
     let name = Name::from_ascii(format!("{d}.{c}.{b}.{a}.in-addr.arpa.")).ok()?;
     let mut question = Message::query();
     question.add_query(Query::query(name, RecordType::PTR));
-    let socket = UdpSocket::bind((endpoint.gateway, 0)).ok()?;
-    socket.connect((endpoint.gateway, 53)).ok()?;
+    let socket = UdpSocket::bind((endpoint.name_server(), 0)).ok()?;
+    socket.connect((endpoint.name_server(), 53)).ok()?;
     socket.set_read_timeout(Some(patience)).ok()?;
     socket.send(&question.to_vec().ok()?).ok()?;
     let mut buffer = [0; 4096];

@@ -5,11 +5,15 @@ use std::fs::{self, File};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpStream, UdpSocket};
 use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use sys::files::if_there;
+
 use super::zone::Zone;
 use crate::linger::number_of;
+use crate::model::Endpoint;
 use crate::netns::Netns;
 
 const PORT: u16 = 53;
@@ -71,7 +75,7 @@ impl Upstream {
         })
     }
 
-    /// Endpoints of this host's own networks have no IPv6, and the host may have: it stands in for
+    /// Endpoints of this host's own networks may lack IPv6 that the host has: it stands in for
     /// them, as it does for what they send by IPv4.
     fn reach<T: Send>(
         &self,
@@ -100,6 +104,24 @@ fn has_no_route(error: &io::Error) -> bool {
 /// keep its links alive.
 static SEEN: Mutex<BTreeMap<u64, u32>> = Mutex::new(BTreeMap::new());
 const MOST_SEEN: usize = 4096;
+
+/// Runs `work` in the namespace of an endpoint; `None` if its owner has ended.
+pub(super) fn inside<T: Send>(
+    endpoint: &Endpoint,
+    work: impl FnOnce() -> io::Result<T> + Send,
+) -> io::Result<Option<T>> {
+    // No process is in it yet while it is being connected. Later, the path may lead anywhere.
+    let name = PathBuf::from(format!("net:[{}]", endpoint.netns));
+    let path = Some(&endpoint.netns_path).filter(|it| it.read_link().is_ok_and(|to| to == name));
+    let found = match path.map(File::open) {
+        Some(Ok(file)) if number_of(&file).is_ok_and(|it| it == endpoint.netns) => {
+            Some(file.into())
+        }
+        _ => if_there(namespace(endpoint.netns))?,
+    };
+    let enter = |netns| Netns::enter(netns, || Ok(work())).map_err(io::Error::other)?;
+    found.map(enter).transpose()
+}
 
 /// The network namespace with this inode, by a process in it.
 fn namespace(inode: u64) -> io::Result<OwnedFd> {

@@ -62,8 +62,19 @@ impl Directory {
     pub(crate) fn gateways(&self) -> BTreeSet<Ipv4Addr> {
         self.endpoints
             .iter()
+            .filter(|endpoint| !endpoint.is_direct())
             .map(|endpoint| endpoint.gateway)
             .collect()
+    }
+
+    /// All places to listen: the gateways, and each namespace with macvlan or ipvlan. The address
+    /// of an endpoint in such a namespace stands for a gateway.
+    pub(crate) fn places(&self) -> BTreeMap<Ipv4Addr, Option<Endpoint>> {
+        let direct = self.endpoints.iter().filter(|e| e.is_direct());
+        let by_namespace: BTreeMap<_, _> = direct.map(|e| (e.netns, e)).collect();
+        let inside = by_namespace.into_values().map(|e| (e.ip, Some(e.clone())));
+        let gateways = self.gateways().into_iter().map(|gateway| (gateway, None));
+        gateways.chain(inside).collect()
     }
 
     /// The network namespaces of the endpoints.
@@ -81,7 +92,8 @@ impl Directory {
         client: Ipv4Addr,
         is_own: impl FnOnce(Ipv4Addr) -> bool,
     ) -> Zone {
-        let asking = self.endpoints.iter().find(|e| e.ip == client);
+        let inside = self.endpoints.iter().find(|e| e.ip == gateway);
+        let asking = inside.or_else(|| self.endpoints.iter().find(|e| e.ip == client));
         let networks: BTreeSet<&str> = match asking {
             Some(asking) => self
                 .endpoints
@@ -100,6 +112,7 @@ impl Directory {
         let mut zone = Zone::default();
         if let Some(asking) = asking {
             zone.dns.clone_from(&asking.dns);
+            zone.dns.retain(|server| *server != asking.name_server());
             zone.netns = asking.netns;
         }
         for names in networks.iter().filter_map(|id| self.shared.get(*id)) {
@@ -113,6 +126,19 @@ impl Directory {
         {
             let shared = self.shared.get(&endpoint.network_id);
             zone.add(endpoint, shared.map(Arc::as_ref));
+        }
+        let is_asking = |e: &&Endpoint| asking.is_some_and(|asking| asking.id == e.id);
+        for own in self.endpoints.iter().filter(is_asking) {
+            for link in &own.links {
+                let is_meant = |e: &&Endpoint| {
+                    let mut names = [&e.id, &e.hostname].into_iter().chain(&e.aliases);
+                    e.network_id == own.network_id && names.any(|name| *name == link.container)
+                };
+                for other in self.endpoints.iter().filter(is_meant) {
+                    let alias = link.alias.to_ascii_lowercase();
+                    zone.names.entry(alias).or_default().insert(other.ip);
+                }
+            }
         }
         zone
     }
@@ -208,6 +234,9 @@ pub(crate) mod tests {
             aliases: aliases.iter().map(|alias| (*alias).to_owned()).collect(),
             dns: vec![],
             netns: 0,
+            links: vec![],
+            definition: None,
+            netns_path: Default::default(),
             ip,
             ipv6: (network == "red").then(|| embed_ipv4("fd00:1::".parse().unwrap(), ip)),
             prefix_len: 24,

@@ -364,7 +364,9 @@ async fn networks_are_there_as_long_as_a_task_needs_them() {
     // A range that this node has in use: the task gets an error.
     let taken = engine::NetworkSpec {
         name: "taken".to_owned(),
-        subnet: "10.213.77.0/24".parse().ok(),
+        subnets: vec![network::Subnet::new(
+            "10.213.77.0/24".parse::<network::Ipv4Net>().unwrap(),
+        )],
         ..Default::default()
     };
     engine.create_network(&taken).unwrap();

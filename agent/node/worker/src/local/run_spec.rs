@@ -119,8 +119,7 @@ fn networks(assigned: &AssignedTask) -> Result<Vec<NetworkAttach>, Failure> {
                 Ok(NetworkAttach::Network(NetworkEndpoint {
                     network: network.spec.name.clone(),
                     aliases: aliases(assigned, attachment),
-                    ip: None,
-                    mac: None,
+                    ..NetworkEndpoint::default()
                 }))
             }
         })

@@ -17,10 +17,7 @@ pub(super) fn read(
     spec: &mut RunSpec,
     warnings: &mut Vec<String>,
 ) -> Result<()> {
-    host.refuse(
-        &["Links"],
-        "create a network, on which containers find each other by their names and aliases",
-    )?;
+    spec.links = host.parsed_list("Links")?;
     let mut mode = host.parsed("NetworkMode")?;
     if body.get("NetworkDisabled")? {
         mode = Some(NetworkAttach::None);

@@ -84,10 +84,7 @@ fn nothing_is_dropped_silently() {
         );
     }
     refused(json!({ "Memory": "1g" }), "HostConfig.Memory: invalid type");
-    refused(
-        json!({ "Links": ["db"] }),
-        "HostConfig.Links is not supported",
-    );
+    refused(json!({ "Links": ["db:"] }), "HostConfig.Links: invalid");
     refused(
         json!({ "LogConfig": { "Type": "gelf" } }),
         "LogConfig.Type: \"gelf\"",

@@ -254,7 +254,7 @@ fn who_may_join_and_what_is_refused() {
     let wants = |range: &str| {
         let spec = NetworkSpec {
             name: "wants".into(),
-            subnet: range.parse().ok(),
+            subnets: Vec::from_iter(range.parse::<ipnet::IpNet>().map(network::Subnet::new)),
             ..NetworkSpec::default()
         };
         let host = &hosts.all[0];
