@@ -60,6 +60,8 @@ pub struct ListPlatform {
 /// What a name refers to at its registry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoteManifest {
+    /// The digest of the document.
+    pub digest: Digest,
     /// The manifest or the index.
     pub document: Value,
     /// The image, or the images of the index without attestations. Empty unless they were asked
@@ -201,7 +203,11 @@ pub fn remote_manifest(
             true => fetch_entries(&client, reference, &fetched).await?,
             false => Vec::new(),
         };
-        Ok(RemoteManifest { document, entries })
+        Ok(RemoteManifest {
+            digest: fetched.digest,
+            document,
+            entries,
+        })
     })?
 }
 
