@@ -1,11 +1,11 @@
 //! The variables that files are filled in with.
 
 use std::collections::BTreeMap;
-use std::path::Path as FilePath;
+use std::path::{Path as FilePath, PathBuf};
 use std::rc::Rc;
 
 use crate::dotenv::{self, Variables};
-use crate::error::{Fault, Result};
+use crate::error::{Error, Fault, Result};
 use crate::location::{File, Notes, Path, TextRange};
 
 /// Variables. Existing ones take precedence.
@@ -57,6 +57,23 @@ impl Environment {
         variables.insert(name.to_owned(), value.to_owned());
         Environment::new(variables)
     }
+}
+
+/// The variables of files in the notation of `env_file`. They may refer to those in `known`.
+pub fn read_env_files(
+    paths: &[PathBuf],
+    known: &BTreeMap<String, String>,
+) -> Result<BTreeMap<String, String>, Error> {
+    let (notes, mut read) = (Notes::default(), Variables::new());
+    let result = paths.iter().try_for_each(|path| {
+        let text =
+            std::fs::read_to_string(path).map_err(|error| unreadable_file(path, None, error))?;
+        read_into(&mut read, &notes, path, text, |text, read| {
+            dotenv::parse(text, &|name| known.get(name).cloned(), read)
+        })
+    });
+    result.map_err(|fault| fault.into_error(&notes))?;
+    Ok(read)
 }
 
 /// A file of variables, and where it is named.

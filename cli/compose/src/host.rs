@@ -41,11 +41,33 @@ pub struct Project {
     pub secrets: Vec<SecretSpec>,
     /// The configs that services use, likewise.
     pub configs: Vec<ConfigSpec>,
+    /// Whether it also has, creates and removes the networks and volumes that no service uses.
+    pub all_resources: bool,
+    /// Whether containers are named as by Compose 1: `shop_web_1`.
+    pub underscores: bool,
 }
 
 impl Project {
     /// The label of a secret or config that has the path of its `file`.
     pub const FILE_LABEL: &str = "mini.compose.file";
+
+    /// The networks that are needed to run these services.
+    pub fn networks_of(&self, services: &[&Service]) -> impl Iterator<Item = &Network> {
+        self.networks.iter().filter(|network| {
+            let mut attachments = services.iter().flat_map(|one| &one.spec.task.networks);
+            self.all_resources || attachments.any(|on| on.network == network.name)
+        })
+    }
+
+    /// The named volumes that are needed to run these services.
+    pub fn volumes_of(&self, services: &[&Service]) -> impl Iterator<Item = &Volume> {
+        self.volumes.iter().filter(|volume| {
+            let mut mounts = services
+                .iter()
+                .flat_map(|one| &one.spec.task.container.mounts);
+            self.all_resources || mounts.any(|mount| mount.source == volume.name)
+        })
+    }
 
     /// Whether a service waits until the service with this name has completed.
     pub fn is_awaited_job(&self, name: &str) -> bool {
@@ -131,6 +153,8 @@ pub struct HostOptions {
     pub is_detached: bool,
     /// How its image is built.
     pub build: Option<Build>,
+    /// Commands that run in containers of their own before the service starts.
+    pub pre_start: Vec<Hook>,
     /// Commands that run after a container has started.
     pub post_start: Vec<Hook>,
     /// Commands that run before a container is stopped.
@@ -169,6 +193,9 @@ pub struct Hook {
     pub working_dir: Option<String>,
     /// `NAME=VALUE`, or `NAME` for the value that the caller has.
     pub environment: Vec<String>,
+    /// For `pre_start`: another image than that of the service.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
 }
 
 /// A container that shares a namespace or its volumes.

@@ -25,7 +25,8 @@ pub(crate) fn interpolate(
         return Ok(());
     };
     for (key, node) in &mut map.0 {
-        if !key.text.starts_with("x-") && key.text != "version" {
+        let is_wanted = !notes.unresolved.variables || key.text == "name";
+        if is_wanted && !key.text.starts_with("x-") && key.text != "version" {
             interpolator.path.clone_from(&key.text);
             interpolator.node(node)?;
         }

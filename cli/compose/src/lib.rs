@@ -10,6 +10,7 @@
 mod canonical;
 mod convert;
 mod discover;
+mod document;
 mod dotenv;
 mod environment;
 mod error;
@@ -36,13 +37,16 @@ use std::path::PathBuf;
 use model::StackSpec;
 
 pub use discover::discover;
+pub use document::Document;
+pub use environment::read_env_files;
 pub use error::{Error, Location, Warning};
 pub use host::{
     Build, BuildSecret, Hook, HostOptions, Network, Owner, Project, Service, Volume, WatchAction,
     WatchRule, built_image,
 };
-pub use request::{Request, Source};
+pub use request::{Request, Source, Unresolved};
 pub use spec::suggest::edits;
+pub use template::Variable;
 
 use error::{Fault, Result as Outcome};
 use location::{Notes, Path};
@@ -81,7 +85,11 @@ pub fn render(request: &Request) -> Result<String, Error> {
     let notes = Notes::default().printed(request.only_printed);
     let rendered = resolved(request, &notes).and_then(|resolved| {
         resolved.convert(&notes)?;
-        Ok(render::render(resolved.stack.as_deref(), &resolved.root))
+        Ok(write::write(&render::arrange(
+            resolved.stack.as_deref(),
+            &resolved.root,
+            true,
+        )))
     });
     rendered.map_err(|fault| fault.into_error(&notes))
 }
@@ -89,46 +97,35 @@ pub fn render(request: &Request) -> Result<String, Error> {
 /// Loads files for one host. The project has the name in the request, in `COMPOSE_PROJECT_NAME`, in
 /// the files, or else that of its directory. Returns the first error.
 pub fn load_project(request: &Request) -> Result<(Project, Vec<Warning>), Error> {
-    let (project, _, warnings) = for_host(request)?;
-    Ok((project, warnings))
-}
-
-/// The same as [`render`], for one host.
-pub fn render_project(request: &Request) -> Result<String, Error> {
-    let (project, root, _) = for_host(request)?;
-    Ok(render::render(Some(&project.name), &root))
+    // The name comes first, because the files may use it as a variable.
+    let request = Request {
+        stack: project_name(request)?,
+        ..request.clone()
+    };
+    let notes = Notes::for_host(&request);
+    let loaded = resolved(&request, &notes).and_then(|resolved| {
+        Ok(Project {
+            directory: resolved.directory,
+            files: resolved.files,
+            disabled: resolved.disabled,
+            all_resources: request.all_resources,
+            underscores: request.underscores,
+            ..convert::project(&request.stack, &resolved.root, &notes)?
+        })
+    });
+    let project = loaded.map_err(|fault| fault.into_error(&notes))?;
+    Ok((project, error::warnings(&notes)))
 }
 
 /// The name of the project, as [`load_project`] finds it. Only the form of the files is checked.
 pub fn project_name(request: &Request) -> Result<String, Error> {
-    let notes = Notes::for_host();
+    let notes = Notes::for_host(request);
     let found = match request.stack.as_str() {
         "" => project::load_all(request, &notes).map(|merged| merged.project_name()),
         given => Ok(given.to_owned()),
     };
     let checked = found.and_then(|text| name(&text, "project").map_err(Fault::bare));
     checked.map_err(|fault| fault.into_error(&notes))
-}
-
-fn for_host(request: &Request) -> Result<(Project, Node, Vec<Warning>), Error> {
-    // The name comes first, because the files may use it as a variable.
-    let request = Request {
-        stack: project_name(request)?,
-        ..request.clone()
-    };
-    let mut notes = Notes::for_host().printed(request.only_printed);
-    notes.only_outline = request.only_outline;
-    let loaded = resolved(&request, &notes).and_then(|resolved| {
-        let project = Project {
-            directory: resolved.directory,
-            files: resolved.files,
-            disabled: resolved.disabled,
-            ..convert::project(&request.stack, &resolved.root, &notes)?
-        };
-        Ok((project, resolved.root))
-    });
-    let (project, root) = loaded.map_err(|fault| fault.into_error(&notes))?;
-    Ok((project, root, error::warnings(&notes)))
 }
 
 struct Resolved {

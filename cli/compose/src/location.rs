@@ -6,6 +6,7 @@ use std::path::{Path as FilePath, PathBuf};
 use std::rc::Rc;
 
 use crate::environment::Environment;
+use crate::request::{Request, Unresolved};
 
 /// One of the files that were read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,6 +74,9 @@ pub(crate) struct Notes {
     pub(crate) only_printed: bool,
     /// Whether no container is going to be created; see `Request::only_outline`.
     pub(crate) only_outline: bool,
+    /// Whether networks that no service uses are kept.
+    pub(crate) all_resources: bool,
+    pub(crate) unresolved: Unresolved,
     files: RefCell<Vec<Rc<File>>>,
     warnings: RefCell<Vec<(TextRange, Path, String)>>,
     unset: RefCell<Vec<(TextRange, String)>>,
@@ -80,9 +84,13 @@ pub(crate) struct Notes {
 
 impl Notes {
     /// For files that are to run on one host.
-    pub(crate) fn for_host() -> Notes {
+    pub(crate) fn for_host(request: &Request) -> Notes {
         Notes {
             on_host: true,
+            only_printed: request.only_printed,
+            only_outline: request.only_outline,
+            all_resources: request.all_resources,
+            unresolved: request.unresolved,
             ..Notes::default()
         }
     }

@@ -29,6 +29,25 @@ pub struct Request {
     /// The project only serves to select containers that exist. Then the `env_file`, `secrets` and
     /// `configs` of services are not read, and no service has to be enabled.
     pub only_outline: bool,
+    /// See [`Project::all_resources`](crate::Project::all_resources).
+    pub all_resources: bool,
+    /// See [`Project::underscores`](crate::Project::underscores).
+    pub underscores: bool,
+    /// What a [`Document`](crate::Document) leaves as it is written.
+    pub unresolved: Unresolved,
+}
+
+/// The parts of compose files that can be left as they are written.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Unresolved {
+    /// `${NAME}`, and names without a value in `environment` and `args`.
+    pub variables: bool,
+    /// Relative paths.
+    pub paths: bool,
+    /// `env_file` of services.
+    pub env_files: bool,
+    /// The default network, and the defaults of dependencies.
+    pub defaults: bool,
 }
 
 impl Request {

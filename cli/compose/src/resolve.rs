@@ -39,11 +39,16 @@ pub(crate) fn resolve(root: &mut Map, environment: &Environment, notes: &Notes) 
                 service.remove(key);
             }
         }
-        variables(service, &path, environment, notes)?;
-        labels(service, &path, environment, notes)?;
+        if !notes.unresolved.variables {
+            variables(service, &path, environment, notes)?;
+            labels(service, &path, environment, notes)?;
+        }
         volumes(service, environment, notes);
         build(service, environment, notes);
         watched_paths(service, environment, notes);
+        if notes.unresolved.defaults {
+            continue;
+        }
         dependencies(service);
         bridge_mode(service, notes);
         if add_default_network(service, at) {
@@ -92,7 +97,10 @@ fn variables(
     environment: &Environment,
     notes: &Notes,
 ) -> Result<()> {
-    let files = service.remove("env_file");
+    let files = match notes.unresolved.env_files {
+        true => None,
+        false => service.remove("env_file"),
+    };
     let written = service.remove("environment");
     let Some(at) = files.as_ref().or(written.as_ref()).map(|node| node.at) else {
         return Ok(());
@@ -227,7 +235,9 @@ fn build(service: &mut Map, environment: &Environment, notes: &Notes) {
     };
     build.get_mut("context").into_iter().for_each(resolve);
     entries(build, "additional_contexts").for_each(|(_, context)| resolve(context));
-    if let Some(args) = build.get_mut("args").and_then(Node::as_map_mut) {
+    if !notes.unresolved.variables
+        && let Some(args) = build.get_mut("args").and_then(Node::as_map_mut)
+    {
         args.0.retain_mut(|(key, node)| {
             if node.is_null()
                 && let Some(value) = environment.get(&key.text)
@@ -273,7 +283,9 @@ fn device(volume: &mut Node, environment: &Environment, notes: &Notes) {
 }
 
 fn make_absolute(node: &mut Node, environment: &Environment, notes: &Notes) {
-    if let Some(path) = node.as_text() {
+    if !notes.unresolved.paths
+        && let Some(path) = node.as_final_text(notes)
+    {
         let path = absolute(path, node.at, environment, notes);
         *node = Node::text(path, node.at);
     }

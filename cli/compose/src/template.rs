@@ -1,5 +1,7 @@
 //! `${NAME}` and its kin within a text.
 
+use std::collections::BTreeMap;
+
 /// What became of a text.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Substituted {
@@ -31,6 +33,47 @@ pub(crate) fn substitute(
     let mut filled = Substituted::default();
     evaluate(&parts, lookup, &mut filled)?;
     Ok(filled)
+}
+
+/// How compose files use a variable.
+#[derive(Debug, Default)]
+pub struct Variable {
+    /// Whether it must be set: `${NAME:?message}`.
+    pub required: bool,
+    /// The value if it is not set: `${NAME:-default}`.
+    pub default: String,
+    /// The value if it is set: `${NAME:+other}`.
+    pub other: String,
+}
+
+/// Adds the variables of a text, also those within defaults.
+pub(crate) fn collect(
+    template: &str,
+    found: &mut BTreeMap<String, Variable>,
+) -> Result<(), SubstitutionError> {
+    for part in (Parser { template, next: 0 }).parts(0)?.0 {
+        let Part::Variable {
+            name,
+            written,
+            modifier,
+        } = part
+        else {
+            continue;
+        };
+        let argument = written
+            .split_once(['-', '?', '+'])
+            .map_or("", |(_, rest)| rest);
+        let argument = argument.strip_suffix('}').unwrap_or(argument);
+        let variable = found.entry(name.to_owned()).or_default();
+        match modifier {
+            Modifier::Nothing => {}
+            Modifier::Required(..) => variable.required = true,
+            Modifier::Default(..) => variable.default = argument.to_owned(),
+            Modifier::Other(..) => variable.other = argument.to_owned(),
+        }
+        collect(argument, found)?;
+    }
+    Ok(())
 }
 
 enum Part<'text> {

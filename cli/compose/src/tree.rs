@@ -1,6 +1,6 @@
 //! A YAML document as a tree, every node with its place.
 
-use crate::location::TextRange;
+use crate::location::{Notes, TextRange};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
@@ -89,6 +89,12 @@ impl Node {
             Value::Scalar(scalar) => Some(&scalar.text),
             _ => None,
         }
+    }
+
+    /// The text, unless it has variables that are left unresolved.
+    pub(crate) fn as_final_text(&self, notes: &Notes) -> Option<&str> {
+        self.as_text()
+            .filter(|text| !(notes.unresolved.variables && text.contains('$')))
     }
 
     pub(crate) fn as_map(&self) -> Option<&Map> {

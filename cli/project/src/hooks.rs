@@ -3,6 +3,7 @@
 
 use std::io::{self, Read};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -16,12 +17,13 @@ use crate::runner::{Runner, indented};
 
 /// How long a `pre_stop` hook may run, unless `stop_grace_period` is longer.
 const PRE_STOP_TIMEOUT: Duration = Duration::from_secs(120);
-/// The most bytes of a hook's output that are kept for its error.
+/// The most bytes of a hook's output that are shown.
 const MAX_OUTPUT: u64 = 64 << 10;
 
 /// The labels for the hooks of a service.
 pub(crate) fn labels(host: &HostOptions) -> impl Iterator<Item = (String, String)> {
     let all = [
+        (labels::PRE_START, &host.pre_start),
         (labels::POST_START, &host.post_start),
         (labels::PRE_STOP, &host.pre_stop),
     ];
@@ -29,7 +31,7 @@ pub(crate) fn labels(host: &HostOptions) -> impl Iterator<Item = (String, String
     given.map(|(label, hooks)| (label.to_owned(), serde_json::json!(hooks).to_string()))
 }
 
-fn hooks(container: &Container, label: &str) -> Vec<Hook> {
+pub(crate) fn hooks(container: &Container, label: &str) -> Vec<Hook> {
     serde_json::from_str(labels::get(container, label)).unwrap_or_default()
 }
 
@@ -54,6 +56,7 @@ impl Runner<'_> {
             privileged,
             working_dir,
             environment,
+            image: _,
         } = hook.clone();
         let spec = ExecSpec {
             command,
@@ -75,14 +78,39 @@ impl Runner<'_> {
         });
         let status = child.kill().and_then(|()| child.wait()).map_err(failed())?;
         waited?;
-        if status.success() {
-            return Ok(());
+        let failure = format!("`{line}` failed in {} ({status})", container.name());
+        let output = output.join().unwrap_or_default();
+        self.end_hook(container, &output, (!status.success()).then_some(failure))
+    }
+
+    /// Reports the output of a hook, or adds it to the reason why the hook has failed.
+    pub(crate) fn end_hook(
+        &self,
+        container: &Container,
+        output: &[u8],
+        failure: Option<String>,
+    ) -> Result<()> {
+        if let Some(why) = failure {
+            return Err(Error::Hook(why + &indented(output)));
         }
-        let output = indented(&output.join().unwrap_or_default());
-        Err(Error::Hook(format!(
-            "`{line}` failed in {} ({status}){output}",
-            container.name()
-        )))
+        for line in String::from_utf8_lossy(output).lines() {
+            self.tell(
+                "Container",
+                labels::final_name(container),
+                &format!("Hook: {line}"),
+            );
+        }
+        Ok(())
+    }
+
+    /// Fails if a `pre_stop` hook has failed since this runner was made.
+    pub fn check_stop_hooks(&self) -> Result<()> {
+        match self.has_failed_hook.load(Ordering::Relaxed) {
+            true => Err(Error::Hook(
+                "pre_stop failed; the container was stopped anyway".to_owned(),
+            )),
+            false => Ok(()),
+        }
     }
 
     /// Runs the `post_start` hooks of a container, up to the first that fails.
@@ -106,6 +134,7 @@ impl Runner<'_> {
             if now.is_ok_and(|now| now.state.status == Status::Running)
                 && let Err(error) = self.run_hook_within(container, &hook, Some(timeout))
             {
+                self.has_failed_hook.store(true, Ordering::Relaxed);
                 self.warn(&sys::error::chain(&error));
             }
         }

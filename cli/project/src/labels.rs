@@ -37,6 +37,12 @@ pub(crate) const INHERITED: &str = "mini.compose.inherited-volumes";
 pub(crate) const REPLACES_ACTIVE: &str = "mini.compose.replaces-active";
 /// Digests of the secrets and configs that are mounted from their own files.
 pub(crate) const MOUNTED_FILES: &str = "mini.compose.mounted-files";
+/// The kind of hook that a container was created for.
+pub(crate) const HOOK: &str = "com.docker.compose.hook";
+/// The version of Docker Compose, if that has created the object.
+pub(crate) const VERSION: &str = "com.docker.compose.version";
+/// The `pre_start` hooks, as JSON.
+pub(crate) const PRE_START: &str = "mini.compose.pre-start";
 /// The `post_start` hooks, as JSON.
 pub(crate) const POST_START: &str = "mini.compose.post-start";
 /// The `pre_stop` hooks, as JSON.
@@ -69,7 +75,11 @@ pub fn is_one_off(container: &Container) -> bool {
 pub fn final_name(container: &Container) -> &str {
     let predecessor = get(container, REPLACES);
     match container.name().split_once('_') {
-        Some((id, name)) if !id.is_empty() && predecessor.starts_with(id) => name,
+        Some((id, name))
+            if id.len() == container.short_id().len() && predecessor.starts_with(id) =>
+        {
+            name
+        }
         _ => container.name(),
     }
 }

@@ -12,10 +12,13 @@
 //! and the pace of an update (`rollout`).
 
 mod desired;
+mod dry_run;
 mod error;
 mod hooks;
 pub mod labels;
 mod lifecycle;
+mod networks;
+mod pre_start;
 mod readiness;
 mod replica;
 mod resources;

@@ -1,6 +1,7 @@
 //! Stops, starts and removes the containers that a project has. `scope` decides which.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use compose::Project;
 use engine::{Container, ErrorKind, MountKind, Status};
@@ -8,8 +9,10 @@ use model::{Dependency, DependencyCondition, GateSpec, ServiceSpec};
 use spec::network::NetworkAttach;
 
 use crate::error::{Error, Result};
+use crate::pre_start::PreStart;
 use crate::runner::{Runner, is_active, try_in_parallel};
 use crate::scope::{self, Graph, Member, RemoveImages, Scope, Selection, Verb};
+use crate::up::of_service;
 use crate::{desired, labels};
 
 /// Options of [`Runner::down`].
@@ -32,7 +35,7 @@ impl Runner<'_> {
         Ok(self.scope(verb, selection)?.1)
     }
 
-    fn scope<'s>(
+    pub(crate) fn scope<'s>(
         &self,
         verb: Verb,
         selection: &'s Selection,
@@ -52,6 +55,7 @@ impl Runner<'_> {
         let _lock = self.lock()?;
         let (scope, containers) = self.scope(Verb::Down, selection)?;
         let files = selection.files.as_ref();
+        self.remove_hook_containers(|service| scope.services.contains_key(service))?;
         self.stop(files, &containers, options.stop_timeout)?;
         let (own, orphans): (Vec<_>, Vec<_>) =
             (containers.iter().cloned()).partition(|one| scope.has_service_of(&Member::of(one)));
@@ -101,28 +105,45 @@ impl Runner<'_> {
     }
 
     /// Starts the containers of services and of their dependencies, each when its conditions are
-    /// met.
-    pub fn start(&self, selection: &Selection) -> Result<()> {
-        let _lock = self.lock()?;
+    /// met. `wait` and `timeout` are as for `up`.
+    pub fn start(
+        &self,
+        selection: &Selection,
+        wait: bool,
+        timeout: Option<Duration>,
+    ) -> Result<()> {
+        let lock = self.lock()?;
         let (scope, containers) = self.scope(Verb::Start, selection)?;
         if containers.is_empty() && !(scope.services.is_empty() && selection.files.is_some()) {
             return Err(Error::NothingToStart);
+        }
+        let mut hooks: BTreeMap<&str, PreStart> = BTreeMap::new();
+        for container in &containers {
+            let own = hooks.entry(labels::service(container)).or_default();
+            if is_active(container) {
+                own.skip();
+            }
         }
         self.in_order(
             selection,
             &scope.services,
             &containers,
             |_| true,
+            timeout,
             |container| {
                 match self.engine.container(container.id())?.state.status {
                     Status::Paused => return Err(Error::Paused(container.name().to_owned())),
                     Status::Running => return Ok(()),
-                    _ => self.start_container(container.id())?,
+                    _ => hooks[labels::service(container)].start(self, container)?,
                 }
                 self.tell("Container", container.name(), "Started");
                 Ok(())
             },
-        )
+        )?;
+        drop(lock);
+        let ready =
+            |name: &&str| self.wait_until_ready(name, &of_service(&containers, name), timeout);
+        try_in_parallel(hooks.keys().filter(|_| wait), ready).map(drop)
     }
 
     /// Restarts the containers of services, and with `dependents` those that restart with them.
@@ -145,6 +166,7 @@ impl Runner<'_> {
             &scope.services,
             &containers,
             |on| on.restart,
+            None,
             |container| {
                 self.stop_container(container, timeout)?;
                 self.start_container(container.id())?;
@@ -162,6 +184,7 @@ impl Runner<'_> {
         services: &Graph,
         containers: &[Container],
         is_awaited: fn(&Dependency) -> bool,
+        timeout: Option<Duration>,
         work: impl Fn(&Container) -> Result<()> + Sync,
     ) -> Result<()> {
         let wait = |service: &str, on: &Dependency| {
@@ -178,7 +201,7 @@ impl Runner<'_> {
                     "it has no container; use `minictl up -d`",
                 );
             }
-            self.wait_for_dependency(service, on, (&others, &GateSpec::default()), None)
+            self.wait_for_dependency(service, on, (&others, &GateSpec::default()), timeout)
         };
         for wave in waves(services, containers) {
             try_in_parallel(wave, |container| {
@@ -247,10 +270,7 @@ impl Runner<'_> {
     fn remove_networks(&self, scope: &Scope<'_>, external: &[String]) -> Result<()> {
         let left = self.engine.containers(true)?;
         for network in self.engine.networks()? {
-            let mut attached = left.iter().flat_map(|one| &one.record.spec.networks);
-            let is_needed = attached.any(
-                |attach| matches!(attach, NetworkAttach::Network(on) if on.network == network.name),
-            );
+            let is_needed = left.iter().any(|one| is_on(one, &network.name));
             if !self.owns(&network.labels)
                 || !scope.has_network(&network.name)
                 || external.contains(&network.name)
@@ -292,13 +312,19 @@ impl Runner<'_> {
     }
 }
 
-fn members(containers: &[Container]) -> Vec<Member<'_>> {
+/// Whether a container is on a network, or will be at its next start.
+pub(crate) fn is_on(container: &Container, network: &str) -> bool {
+    let mut attached = container.record.spec.networks.iter();
+    attached.any(|attach| matches!(attach, NetworkAttach::Network(on) if on.network == network))
+}
+
+pub(crate) fn members(containers: &[Container]) -> Vec<Member<'_>> {
     containers.iter().map(Member::of).collect()
 }
 
 /// Groups containers so that each depends only on those of earlier groups. Labels of different
 /// times can form a cycle; then there is one group.
-fn waves<'c>(graph: &Graph, containers: &'c [Container]) -> Vec<Vec<&'c Container>> {
+pub(crate) fn waves<'c>(graph: &Graph, containers: &'c [Container]) -> Vec<Vec<&'c Container>> {
     let mut by_service: BTreeMap<&str, Vec<&Container>> = BTreeMap::new();
     for container in containers {
         by_service
@@ -326,7 +352,7 @@ fn waves<'c>(graph: &Graph, containers: &'c [Container]) -> Vec<Vec<&'c Containe
 
 /// The anonymous volumes that were created for a container or its predecessors. Volumes that it
 /// mounts by name are left out.
-fn own_volumes(container: &Container) -> impl Iterator<Item = &str> {
+pub(crate) fn own_volumes(container: &Container) -> impl Iterator<Item = &str> {
     let created = container
         .record
         .mounts

@@ -12,6 +12,7 @@ use spec::volume::VolumeSpec;
 use crate::desired::{self, Template};
 use crate::error::{Error, Result};
 use crate::labels;
+use crate::pre_start::PreStart;
 use crate::readiness::{self, Expectation, Verdict};
 use crate::runner::{Runner, is_active};
 use crate::step::{self, Goal, Observed, Step};
@@ -38,6 +39,7 @@ pub(crate) struct Rules<'a> {
     pub(crate) needs_restart: &'a (dyn Fn(&Container) -> bool + Sync),
     /// Waits for the conditions of the dependencies.
     pub(crate) pass_gate: &'a (dyn Fn() -> Result<()> + Sync),
+    pub(crate) pre_start: PreStart,
     pub(crate) start: bool,
     pub(crate) keeps_anonymous_volumes: bool,
     /// Seconds between the stop signal and SIGKILL; `None` for those of the container.
@@ -87,6 +89,13 @@ impl<'a> Replica<'a> {
     /// Whether it has no container that can stay.
     pub(crate) fn is_outdated(&self) -> bool {
         !self.containers.iter().any(|one| self.is_current(one))
+    }
+
+    /// Whether it has a running container that can stay.
+    pub(crate) fn is_up(&self) -> bool {
+        self.containers
+            .iter()
+            .any(|one| is_active(one) && self.is_current(one))
     }
 
     /// Whether a container that serves now has to be replaced.
@@ -139,9 +148,7 @@ impl<'a> Replica<'a> {
     }
 
     fn is_current(&self, container: &Container) -> bool {
-        let hash = self.spec.container.labels.get(labels::HASH);
-        let matches = container.record.labels.get(labels::HASH) == hash
-            && container.record.image_id == self.rules.template.image_id;
+        let matches = self.rules.template.matches(&self.spec, container);
         (self.rules.is_current)(container, matches)
     }
 
@@ -194,7 +201,7 @@ impl<'a> Replica<'a> {
                 self.tell("Recreated");
             }
             Step::Start => {
-                self.runner.start_container(id)?;
+                self.start(&self.containers[0])?;
                 self.tell("Started");
             }
             Step::Restart => {
@@ -206,6 +213,10 @@ impl<'a> Replica<'a> {
             Step::Done => {}
         }
         Ok(())
+    }
+
+    fn start(&self, container: &Container) -> Result<()> {
+        self.rules.pre_start.start(self.runner, container)
     }
 
     fn create_successor(&mut self, on_standby: bool) -> Result<()> {
@@ -271,7 +282,9 @@ impl<'a> Replica<'a> {
     fn switch(&mut self) -> Result<()> {
         self.tell("Replacing: the new container starts first");
         let new = self.containers[1].id().to_owned();
-        let ready = (self.runner.start_container(&new)).and_then(|()| self.wait_for_successor());
+        let ready = self
+            .start(&self.containers[1])
+            .and_then(|()| self.wait_for_successor());
         if let Err(error) = ready {
             self.discard()?;
             return Err(self.not_replaced(error));
@@ -330,7 +343,7 @@ impl<'a> Replica<'a> {
             self.tell(&format!("Replacing: the old container stops first{reason}"));
             self.runner.stop_container(&old, self.rules.stop_timeout)?;
         }
-        let Err(error) = self.runner.start_container(new.id()) else {
+        let Err(error) = self.start(&new) else {
             return Ok(());
         };
         // The old one matters more than what is left of the new one: the next `up` removes that.

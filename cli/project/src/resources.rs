@@ -23,29 +23,20 @@ use crate::site;
 impl Runner<'_> {
     /// Creates what these services need, unless it exists.
     pub(crate) fn prepare(&self, project: &Project, services: &[&Service]) -> Result<()> {
-        let tasks = || services.iter().map(|service| &service.spec.task);
         // External ones come first, so that nothing is created if one of them is missing.
         for external in [true, false] {
             for network in project
-                .networks
-                .iter()
+                .networks_of(services)
                 .filter(|one| one.external == external)
             {
-                let mut attachments = tasks().flat_map(|task| &task.networks);
-                if attachments.any(|attachment| attachment.network == network.name) {
-                    self.ensure_network(network)?;
-                }
+                self.ensure_network(network)?;
             }
             for volume in project
-                .volumes
-                .iter()
+                .volumes_of(services)
                 .filter(|one| one.external == external)
             {
-                let mut mounts = tasks().flat_map(|task| &task.container.mounts);
-                if mounts.any(|mount| mount.source == volume.name) {
-                    self.ensure_volume(volume)?;
-                    self.schedule_backups(project, volume)?;
-                }
+                self.ensure_volume(volume)?;
+                self.schedule_backups(project, volume)?;
             }
         }
         let directory = self.directory();
@@ -76,11 +67,12 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn ensure_network(&self, network: &compose::Network) -> Result<()> {
+    /// What a network is created with. A label has the hash of its settings.
+    pub(crate) fn network_spec(&self, network: &compose::Network) -> NetworkSpec {
         let compose::Network {
             key,
             name,
-            external,
+            external: _,
             internal,
             driver,
             subnets,
@@ -91,33 +83,9 @@ impl Runner<'_> {
         let mut options = given.clone();
         options.retain(|key, value| DriverOptions::default().set(*driver, key, value) != Ok(false));
         let hash = network_hash(network, &options);
-        let networks = self.engine.networks()?;
-        if let Some(existing) = networks.iter().find(|other| other.name == *name) {
-            // A network of Docker Compose has no hash.
-            let is_changed = existing
-                .labels
-                .get(labels::HASH)
-                .is_some_and(|former| *former != hash);
-            if !external && self.owns(&existing.labels) && is_changed {
-                self.warn(&format!(
-                    "network {name} keeps its former settings; run `minictl down` to create it again"
-                ));
-            }
-            return Ok(());
-        }
-        if *external {
-            return Err(Error::Invalid(format!(
-                "the external network {name} does not exist; create it with `minictl network create {name}`"
-            )));
-        }
-        for option in given.keys().filter(|key| !options.contains_key(*key)) {
-            self.warn(&format!(
-                "network {name}: the driver option {option} is ignored"
-            ));
-        }
         let mut labels = self.labelled(labels, labels::NETWORK, key);
         labels.insert(labels::HASH.to_owned(), hash);
-        self.engine.create_network(&NetworkSpec {
+        NetworkSpec {
             name: name.clone(),
             driver: *driver,
             subnets: subnets.clone(),
@@ -125,7 +93,33 @@ impl Runner<'_> {
             internal: *internal,
             labels,
             options,
-        })?;
+        }
+    }
+
+    fn ensure_network(&self, network: &compose::Network) -> Result<()> {
+        let name = &network.name;
+        if self
+            .engine
+            .networks()?
+            .iter()
+            .any(|other| other.name == *name)
+        {
+            return Ok(());
+        }
+        if network.external {
+            return Err(missing("network", name));
+        }
+        let spec = self.network_spec(network);
+        for option in network
+            .options
+            .keys()
+            .filter(|key| !spec.options.contains_key(*key))
+        {
+            self.warn(&format!(
+                "network {name}: the driver option {option} is ignored"
+            ));
+        }
+        self.engine.create_network(&spec)?;
         self.tell("Network", name, "Created");
         Ok(())
     }
@@ -143,9 +137,7 @@ impl Runner<'_> {
             other => return Ok(other.map(drop)?),
         }
         if *external {
-            return Err(Error::Invalid(format!(
-                "the external volume {name} does not exist; create it with `minictl volume create {name}`"
-            )));
+            return Err(missing("volume", name));
         }
         let spec = VolumeSpec {
             labels: self.labelled(&spec.labels, labels::VOLUME, key),
@@ -230,6 +222,13 @@ impl Runner<'_> {
         let _ = fs::remove_dir(&directory);
         Ok(())
     }
+}
+
+/// The error for an external network or volume.
+pub(crate) fn missing(kind: &str, name: &str) -> Error {
+    Error::Invalid(format!(
+        "the external {kind} {name} does not exist; create it with `minictl {kind} create {name}`"
+    ))
 }
 
 type Labels = BTreeMap<String, String>;

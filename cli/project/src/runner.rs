@@ -43,6 +43,7 @@ pub struct Runner<'a> {
     pub(crate) name: &'a str,
     report: &'a (dyn Fn(Event<'_>) + Sync),
     is_cancelled: AtomicBool,
+    pub(crate) has_failed_hook: AtomicBool,
 }
 
 /// Whether a container runs, is paused, or is about to be restarted.
@@ -65,6 +66,7 @@ impl<'a> Runner<'a> {
             name,
             report,
             is_cancelled: AtomicBool::new(false),
+            has_failed_hook: AtomicBool::new(false),
         }
     }
 
@@ -247,21 +249,25 @@ impl<'a> Runner<'a> {
         let Error::NotReady(why) = error else {
             return error;
         };
+        let lines = indented(&self.end_of_log(container));
+        Error::NotReady(match lines.is_empty() {
+            true => why,
+            false => format!("{why}\nthe end of its log:{lines}"),
+        })
+    }
+
+    pub(crate) fn end_of_log(&self, container: &Container) -> Vec<u8> {
         let options = LogOptions {
             tail: Some(LAST_LINES),
             ..LogOptions::default()
         };
         let mut log = Vec::new();
-        // Without its log, the reason is still worth telling.
+        // Without its log, the outcome is still worth telling.
         let _ = self.engine.logs(container.id(), &options, &mut |entry| {
             log.extend_from_slice(entry.bytes);
             true
         });
-        let lines = indented(&log);
-        Error::NotReady(match lines.is_empty() {
-            true => why,
-            false => format!("{why}\nthe end of its log:{lines}"),
-        })
+        log
     }
 
     pub(crate) fn start_container(&self, id: &str) -> Result<()> {

@@ -15,6 +15,7 @@ use sys::parallel::in_parallel;
 
 use crate::desired::{self, Template};
 use crate::error::{Error, Result};
+use crate::pre_start::PreStart;
 use crate::readiness;
 use crate::replica::{Replica, Rules};
 use crate::runner::{Runner, try_in_parallel};
@@ -29,6 +30,8 @@ pub struct UpOptions {
     pub keep_other_scales: bool,
     /// Which containers are replaced.
     pub recreate: Recreate,
+    /// Create networks again whose settings have changed. Their containers are restarted.
+    pub recreate_networks: bool,
     /// Only create the containers.
     pub no_start: bool,
     /// Give new containers empty anonymous volumes, not those of their predecessors.
@@ -86,7 +89,13 @@ impl Runner<'_> {
         results.push(self.remove_unused_files());
         drop(lock);
         if options.wait && results.iter().all(Result::is_ok) {
-            results = in_parallel(services, |service| run.wait_for(service));
+            results = in_parallel(services, |service| {
+                self.wait_until_ready(
+                    &service.name,
+                    &run.containers_of(&service.name),
+                    options.wait_timeout,
+                )
+            });
         }
         let errors: Vec<Error> = results.into_iter().filter_map(Result::err).collect();
         if errors.is_empty() {
@@ -104,6 +113,25 @@ impl Runner<'_> {
         services: &[&Service],
         options: &UpOptions,
     ) -> Result<Vec<Container>> {
+        self.check(project, services, options)?;
+        // This comes first, so that nothing is removed if an external volume is missing.
+        self.prepare(project, services)?;
+        let existing = self.containers()?;
+        let orphans = self.orphans(project, &existing, options.remove_orphans);
+        try_in_parallel(orphans, |orphan| {
+            self.remove(orphan, options.stop_timeout, false)
+        })?;
+        let changed = self.changed_networks(project, services, options)?;
+        self.recreate_networks(project, &changed, options.stop_timeout)?;
+        self.replicas(&[])
+    }
+
+    pub(crate) fn check(
+        &self,
+        project: &Project,
+        services: &[&Service],
+        options: &UpOptions,
+    ) -> Result<()> {
         desired::select(
             project,
             &options.scale.keys().cloned().collect::<Vec<_>>(),
@@ -125,15 +153,7 @@ impl Runner<'_> {
                 .map_err(|error| Error::from(error).of_service(&service.name))?;
             }
         }
-        // This comes first, so that nothing is removed if an external volume is missing.
-        self.prepare(project, services)?;
-        let mut existing = self.containers()?;
-        let orphans = self.orphans(project, &existing, options.remove_orphans);
-        try_in_parallel(orphans, |orphan| {
-            self.remove(orphan, options.stop_timeout, false)
-        })?;
-        existing.retain(|one| !labels::is_one_off(one));
-        Ok(existing)
+        Ok(())
     }
 
     /// Waits until the containers that the dependencies of a service have meet its conditions.
@@ -192,7 +212,7 @@ impl Runner<'_> {
 
     /// Looks up the image of a service and the containers that it shares with. Also returns the
     /// volumes of the image.
-    fn template<'a>(
+    pub(crate) fn template<'a>(
         &self,
         project: &'a Project,
         service: &'a Service,
@@ -227,13 +247,13 @@ impl Runner<'_> {
 }
 
 impl UpOptions {
-    fn replicas(&self, service: &Service) -> u64 {
+    pub(crate) fn replicas(&self, service: &Service) -> u64 {
         let scaled = self.scale.get(&service.name).copied();
         scaled.unwrap_or_else(|| desired::replicas(service))
     }
 }
 
-fn of_service(containers: &[Container], name: &str) -> Vec<Container> {
+pub(crate) fn of_service(containers: &[Container], name: &str) -> Vec<Container> {
     let own = containers.iter().filter(|one| labels::service(one) == name);
     own.cloned().collect()
 }
@@ -298,6 +318,7 @@ impl Run<'_> {
             is_current: &is_current,
             needs_restart: &|container| self.needs_restart(service, container),
             pass_gate: &pass_gate,
+            pre_start: PreStart::default(),
             start: !options.no_start,
             keeps_anonymous_volumes: !options.renew_anonymous_volumes,
             stop_timeout: options.stop_timeout,
@@ -306,7 +327,11 @@ impl Run<'_> {
         let replica = |number: &u64| Replica::new(runner, &rules, *number, &existing);
         let mut present = BTreeMap::new();
         for number in existing.iter().map(labels::number).filter(|one| *one > 0) {
-            present.insert(number, replica(&number)?.is_outdated());
+            let replica = replica(&number)?;
+            present.insert(number, replica.is_outdated());
+            if replica.is_up() {
+                rules.pre_start.skip();
+            }
         }
         let count = match keeps_scale && !present.is_empty() {
             true => present.len() as u64,
@@ -393,10 +418,17 @@ impl Run<'_> {
         watched.any(|other| Some(other.record.created) > started)
             || owners.any(|owner| owner.state.started_at > started)
     }
+}
 
-    fn wait_for(&self, service: &Service) -> Result<()> {
-        let (name, containers) = (&service.name, self.containers_of(&service.name));
-        let (all, timeout) = (containers.len() as u64, self.options.wait_timeout);
+impl Runner<'_> {
+    /// Waits for the containers of a service, as [`UpOptions::wait`] describes.
+    pub(crate) fn wait_until_ready(
+        &self,
+        name: &str,
+        containers: &[Container],
+        timeout: Option<Duration>,
+    ) -> Result<()> {
+        let all = containers.len() as u64;
         let begun = Instant::now();
         let judge = |state: &State| {
             let age = state.started_at.and_then(|at| {
@@ -408,12 +440,10 @@ impl Run<'_> {
             // was set back, there is no age.
             readiness::of_result(state, age.unwrap_or(Duration::MAX).min(begun.elapsed()))
         };
-        (self
-            .runner
-            .wait_for_containers(name, &containers, all, timeout, judge))
-        .map_err(|error| error.of_service(name))?;
+        self.wait_for_containers(name, containers, all, timeout, judge)
+            .map_err(|error| error.of_service(name))?;
         for checked in containers.iter().filter(|one| one.state.health.is_some()) {
-            self.runner.tell("Container", checked.name(), "Healthy");
+            self.tell("Container", checked.name(), "Healthy");
         }
         Ok(())
     }

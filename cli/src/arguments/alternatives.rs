@@ -6,8 +6,13 @@ const VERBS: &[(&str, &[&str], &str)] = &[
     // Compose.
     (
         "compose",
-        &["attach", "wait", "commit", "export"],
-        "use that command without `compose`, and with the name of the container, which `minictl compose ps` shows",
+        &["publish"],
+        "compose files are not stored in registries; use `minictl compose push` for the images",
+    ),
+    (
+        "compose",
+        &["bridge"],
+        "compose files are not converted for Kubernetes; use `minictl stack up` to deploy them to a cluster",
     ),
     // Stacks and services.
     (

@@ -23,6 +23,9 @@ pub(crate) struct Args {
     /// Use only the container with this number
     #[arg(long, value_name = "NUMBER")]
     index: Option<u64>,
+    /// Include the containers of compose run
+    #[arg(long)]
+    all: bool,
     /// SERVICE:PATH, a path on this host, or -
     source: PathBuf,
     /// SERVICE:PATH, a path on this host, or -
@@ -38,7 +41,12 @@ pub(super) fn copy(args: &Args, project: &ProjectArgs, context: &Context) -> Out
             "either the source or the target must be in a service; write it as SERVICE:PATH",
         ));
     };
-    let (opened, mut containers) = project.replicas(&[service.to_owned()], context)?;
+    let opened = project.open(context)?;
+    let mut containers = opened.runner().containers()?;
+    project.check(&[service.to_owned()], &containers)?;
+    containers
+        .retain(|one| labels::service(one) == service && (args.all || !labels::is_one_off(one)));
+    containers.sort_by_key(labels::is_one_off);
     containers.retain(|one| args.index.is_none_or(|index| labels::number(one) == index));
     let Some(first) = containers.first() else {
         let number = args.index.map(|index| format!(" number {index}"));

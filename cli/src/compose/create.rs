@@ -23,10 +23,14 @@ pub(super) fn create(args: &Args, source: &ProjectArgs, context: &Context) -> Ou
     let services = project::select(&project, &args.services, true)?;
     let named = project::select(&project, &args.services, false)?;
     let engine = context.engine()?;
-    args.create.images.ensure(&engine, &project, &services)?;
+    args.create.check_volumes(&engine, &project, &services)?;
     let options = UpOptions {
         no_start: true,
         ..args.create.options(named, false)
     };
+    if source.dry_run {
+        return args.create.dry_run(&engine, &project, &services, &options);
+    }
+    args.create.images.ensure(&engine, &project, &services)?;
     detached(&engine, &project, &services, &options)
 }

@@ -24,7 +24,7 @@ pub(crate) struct AtTop {
 )]
 pub(crate) struct Args {
     /// Also remove the volumes of the services, with their data
-    #[arg(short, long)]
+    #[arg(short, long, alias = "volume")]
     volumes: bool,
     /// Also remove images: local for those that were built for a service without `image`, or all
     #[arg(long, value_name = "WHICH", value_parser = which_images)]
@@ -67,6 +67,11 @@ pub(crate) fn down(args: Args, project: &ProjectArgs, context: &Context) -> Outc
         external,
         stop_timeout: args.timeout.seconds,
     };
-    opened.runner().down(&selection, &options)?;
+    let runner = opened.runner();
+    match project.dry_run {
+        true => runner.dry_down(&selection, &options)?,
+        false => runner.down(&selection, &options)?,
+    }
+    runner.check_stop_hooks()?;
     Ok(0)
 }

@@ -46,7 +46,7 @@ pub(super) struct ProcessArgs {
     /// Pass on standard input
     #[arg(short, long, value_name = "BOOL", default_value = "true", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true", action = ArgAction::Set, hide_possible_values = true)]
-    interactive: bool,
+    pub(super) interactive: bool,
     /// Set an environment variable: NAME=VALUE, or NAME to pass on its current value
     #[arg(short, long, value_name = "ENV")]
     pub(super) env: Vec<String>,

@@ -1,23 +1,26 @@
 //! Prints the logs of a project's containers, and follows them across restarts and replacements.
 
-use std::collections::BTreeMap;
-use std::io::{self, IsTerminal, Read, Write};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::Scope;
 
-use engine::{Container, Engine, LogEntry, LogOptions};
+use engine::{Container, Engine, LogEntry, LogOptions, LogStream};
 use jiff::{SignedDuration, Timestamp};
 use nix::poll::{PollFd, PollFlags, poll};
 use project::labels;
 
 use super::printer::{Printer, Style};
+use super::settings::Settings;
 use crate::failure::Failure;
 
 /// How often to look for containers that other commands have started, in milliseconds.
 const LOOK_MS: u16 = 250;
+
+const STREAMS: [LogStream; 2] = [LogStream::Stdout, LogStream::Stderr];
 
 /// Standard output, shared by the threads that read logs.
 pub(super) struct Output<'a> {
@@ -25,6 +28,10 @@ pub(super) struct Output<'a> {
     printer: Mutex<Printer>,
     /// By container ID: the time of the first entry that has not been printed.
     positions: Mutex<BTreeMap<String, Timestamp>>,
+    /// The exits that have been printed. A run can be followed twice, because the time of its start
+    /// is corrected when it ends.
+    exits: Mutex<BTreeSet<(String, Option<Timestamp>)>>,
+    separate_stderr: bool,
     is_closed: AtomicBool,
     /// Writing to the first wakes [`Output::pause`]. Shutting down the second ends all followers.
     sockets: (UnixStream, UnixStream),
@@ -32,7 +39,7 @@ pub(super) struct Output<'a> {
 
 impl<'a> Output<'a> {
     pub(super) fn new(engine: &'a Engine, mut style: Style, timestamps: bool) -> io::Result<Self> {
-        style.no_color |= !io::stdout().is_terminal() || std::env::var_os("NO_COLOR").is_some();
+        style.no_color |= !Settings::current().has_colours();
         let sockets = UnixStream::pair()?;
         sockets.0.set_nonblocking(true)?;
         sockets.1.set_nonblocking(true)?;
@@ -40,6 +47,8 @@ impl<'a> Output<'a> {
             engine,
             printer: Mutex::new(Printer::new(style, timestamps)),
             positions: Mutex::default(),
+            exits: Mutex::default(),
+            separate_stderr: style.separate_stderr,
             is_closed: AtomicBool::new(false),
             sockets,
         })
@@ -82,7 +91,9 @@ impl<'a> Output<'a> {
             out.write_all(&line.unwrap_or_default())?;
         }
         for container in containers {
-            out.write_all(&printer.rest(container.id()))?;
+            for stream in STREAMS {
+                out.write_all(&printer.rest(container.id(), stream))?;
+            }
         }
         Ok(out.flush()?)
     }
@@ -103,22 +114,29 @@ impl<'a> Output<'a> {
             .logs_until(id, &options, self.sockets.0.as_fd(), &mut |entry| {
                 position = Some(after(entry.time));
                 let line = locked(&self.printer).take(id, &name, entry);
-                line.is_none_or(|line| self.write(&line))
+                line.is_none_or(|line| self.write(entry.stream, &line))
             });
         locked(&self.positions).extend(position.map(|time| (id.to_owned(), time)));
-        let rest = locked(&self.printer).rest(id);
-        self.write(&rest);
+        for stream in STREAMS {
+            let rest = locked(&self.printer).rest(id, stream);
+            self.write(stream, &rest);
+        }
         if let Ok(now) = self.engine.container(id)
             && let (false, Some(code)) = (now.is_alive(), now.state.exit_code)
+            && locked(&self.exits).insert((id.to_owned(), now.state.finished_at))
         {
             let line = format!("{name} exited with code {code}");
             let line = locked(&self.printer).coloured(&name, &line) + "\n";
-            self.write(line.as_bytes());
+            self.write(LogStream::Stdout, line.as_bytes());
         }
     }
 
-    fn write(&self, bytes: &[u8]) -> bool {
-        if io::stdout().lock().write_all(bytes).is_err() {
+    fn write(&self, stream: LogStream, bytes: &[u8]) -> bool {
+        let written = match stream == LogStream::Stderr && self.separate_stderr {
+            true => io::stderr().lock().write_all(bytes),
+            false => io::stdout().lock().write_all(bytes),
+        };
+        if written.is_err() {
             self.is_closed.store(true, Ordering::Relaxed);
         }
         !self.is_closed()
@@ -228,8 +246,10 @@ impl Drop for Followers<'_, '_> {
 /// The name before a container's lines: `web-1`.
 fn name_of(container: &Container) -> String {
     let name = labels::final_name(container);
-    let prefix = format!("{}-", labels::get(container, labels::PROJECT));
-    name.strip_prefix(&prefix).unwrap_or(name).to_owned()
+    let rest = name.strip_prefix(labels::get(container, labels::PROJECT));
+    rest.and_then(|rest| rest.strip_prefix(['-', '_']))
+        .unwrap_or(name)
+        .to_owned()
 }
 
 fn after(time: Timestamp) -> Timestamp {

@@ -9,14 +9,12 @@ use project::Event;
 use spec::mode::PullPolicy;
 use spec::network::NetworkAttach;
 
+use super::settings::Settings;
 use super::source::report;
 use crate::failure::Failure;
 use crate::image::build::{ProgressMode, build_image, caches};
 use crate::image::pull;
 use crate::progress::{Reporter, Target};
-
-/// How many images are pulled at the same time.
-const PARALLEL_PULLS: usize = 4;
 
 /// Options that say when images are pulled and built.
 #[derive(Debug, Default, clap::Args)]
@@ -27,12 +25,16 @@ pub(super) struct ImageArgs {
     /// Don't build images, even if they are missing
     #[arg(long, conflicts_with = "build")]
     no_build: bool,
-    /// Pull images: always, missing or never (default: the pull_policy of each service, or missing)
-    #[arg(long, value_name = "WHEN", value_parser = str::parse::<PullPolicy>)]
-    pull: Option<PullPolicy>,
+    /// Set when images are pulled; policy is the pull_policy of each service, or missing
+    #[arg(long, value_name = "WHEN", default_value = "policy")]
+    #[arg(value_parser = ["policy", "always", "missing", "if_not_present", "never", "build"])]
+    pull: String,
     /// Don't show the progress of pulls
     #[arg(long)]
     quiet_pull: bool,
+    /// Don't show the progress of builds
+    #[arg(long)]
+    pub(super) quiet_build: bool,
 }
 
 impl ImageArgs {
@@ -44,10 +46,31 @@ impl ImageArgs {
         project: &Project,
         services: &[&Service],
     ) -> Result<(), Failure> {
+        self.provide(engine, project, services, false)
+    }
+
+    /// The same, but with `dry_run` it only reports what it would pull and build.
+    pub(super) fn provide(
+        &self,
+        engine: &Engine,
+        project: &Project,
+        services: &[&Service],
+        dry_run: bool,
+    ) -> Result<(), Failure> {
+        let hooks = hook_images(services);
+        let services = &Vec::from_iter(services.iter().copied().chain(&hooks));
+        let given = match self.pull.as_str() {
+            "always" => Some(PullPolicy::Always),
+            "never" => Some(PullPolicy::Never),
+            "missing" | "if_not_present" | "build" => Some(PullPolicy::Missing),
+            _ => None,
+        };
         let is_missing = |service: &Service| engine.image(image_of(service)).is_err();
         let build_of = |service: &Service| service.host.build.clone().filter(|_| !self.no_build);
-        let must_build =
-            |service: &Service| build_of(service).is_some_and(|build| self.build || build.always);
+        let must_build = |service: &Service| {
+            build_of(service)
+                .is_some_and(|build| self.build || self.pull == "build" || build.always)
+        };
         let builders = |name: &str| {
             let all = services.iter().copied();
             all.filter(|one| image_of(one) == name && build_of(one).is_some())
@@ -55,7 +78,7 @@ impl ImageArgs {
         };
         let mut to_pull = services.to_vec();
         to_pull.retain(|service| {
-            let policy = self.pull.or(service.spec.task.container.pull_policy().ok());
+            let policy = given.or(service.spec.task.container.pull_policy().ok());
             let is_built = builders(image_of(service)).into_iter().any(must_build);
             let has_name = !service
                 .host
@@ -69,14 +92,27 @@ impl ImageArgs {
             };
             is_wanted && has_name && !is_built
         });
+        let to_build = || {
+            let mut all = services.to_vec();
+            all.retain(|one| must_build(one) || (build_of(one).is_some() && is_missing(one)));
+            all
+        };
+        if dry_run {
+            report_each(&to_pull, "Would be pulled");
+            report_each(&to_build(), "Would be built");
+            return Ok(());
+        }
         for (name, failure) in pull_all(engine, &to_pull, self.quiet_pull) {
             if builders(name).is_empty() {
                 return Err(failure);
             }
         }
-        let mut to_build = services.to_vec();
-        to_build.retain(|one| must_build(one) || (build_of(one).is_some() && is_missing(one)));
-        build_all(engine, project, &to_build, &BuildOptions::default())?;
+        build_all(
+            engine,
+            project,
+            &to_build(),
+            &BuildOptions::quiet(self.quiet_build),
+        )?;
         for service in services {
             engine.image(image_of(service))?;
         }
@@ -84,7 +120,28 @@ impl ImageArgs {
     }
 }
 
-fn image_of(service: &Service) -> &str {
+/// For each `pre_start` hook with an image of its own: its service, as if that had this image.
+pub(super) fn hook_images(services: &[&Service]) -> Vec<Service> {
+    let mut found = Vec::new();
+    for &service in services {
+        for image in service.host.pre_start.iter().flat_map(|hook| &hook.image) {
+            let mut other = service.clone();
+            (other.spec.task.container.image, other.host.build) = (image.clone(), None);
+            found.push(other);
+        }
+    }
+    found
+}
+
+/// Reports the same for the image of each service.
+pub(super) fn report_each(services: &[&Service], text: &str) {
+    for name in BTreeSet::from_iter(services.iter().map(|one| image_of(one))) {
+        let kind = "Image";
+        report(Event::Progress { kind, name, text });
+    }
+}
+
+pub(super) fn image_of(service: &Service) -> &str {
     &service.spec.task.container.image
 }
 
@@ -94,7 +151,16 @@ pub(crate) struct BuildOptions {
     pub(super) args: BTreeMap<String, String>,
     pub(super) no_cache: bool,
     pub(super) pull: bool,
-    pub(super) progress: ProgressMode,
+    pub(super) quiet: bool,
+}
+
+impl BuildOptions {
+    pub(super) fn quiet(quiet: bool) -> Self {
+        BuildOptions {
+            quiet,
+            ..BuildOptions::default()
+        }
+    }
 }
 
 /// Builds the images of services, one after another. The caller must not be catching signals.
@@ -104,12 +170,16 @@ pub(crate) fn build_all(
     services: &[&Service],
     options: &BuildOptions,
 ) -> Result<(), Failure> {
+    let progress = match options.quiet {
+        true => ProgressMode::Quiet,
+        false => Settings::current().steps(),
+    };
     for service in project::build_order(project, services)? {
         let Some(build) = &service.host.build else {
             continue;
         };
         let tell = |text| {
-            if options.progress != ProgressMode::Quiet {
+            if !options.quiet {
                 report(Event::Progress {
                     kind: "Image",
                     name: image_of(service),
@@ -118,11 +188,7 @@ pub(crate) fn build_all(
             }
         };
         tell("Building");
-        build_image(
-            engine,
-            &request(project, service, build, options)?,
-            options.progress,
-        )?;
+        build_image(engine, &request(project, service, build, options)?, progress)?;
         tell("Built");
     }
     Ok(())
@@ -227,6 +293,7 @@ pub(super) fn pull_all<'a>(
         })
         .collect();
     let count = images.len();
+    let may_draw = [ProgressMode::Auto, ProgressMode::Tty].contains(&Settings::current().steps());
     let pull_one = |(name, platform): (&'a str, Option<&str>)| {
         let tell = |text| {
             if !quiet {
@@ -238,7 +305,7 @@ pub(super) fn pull_all<'a>(
             }
         };
         // The progress of several pulls would overwrite each other.
-        let progress = match count == 1 && !quiet {
+        let progress = match count == 1 && !quiet && may_draw {
             true => Reporter::on(Target::Stderr),
             false => Reporter::silent(),
         };
@@ -247,6 +314,6 @@ pub(super) fn pull_all<'a>(
         let error = pulled.inspect(|_| tell("Pulled")).err()?;
         Some((name, Failure::from(error)))
     };
-    let failures = sys::parallel::at_most(PARALLEL_PULLS, images, pull_one);
+    let failures = sys::parallel::at_most(Settings::current().parallel_pulls(), images, pull_one);
     failures.into_iter().flatten().collect()
 }

@@ -26,6 +26,9 @@ pub(super) fn kill(args: &Args, project: &ProjectArgs, context: &Context) -> Out
     selection.orphans |= args.remove_orphans;
     let mut containers = opened.runner().select(Verb::Kill, &selection)?;
     containers.retain(is_active);
+    if project.dry_run {
+        return change_each(&containers, "Would be signalled", |_| Ok(()));
+    }
     let signal = args.signal.as_deref();
     let text = signal.map_or("Killed", |_| "Signalled");
     change_each(&containers, text, |name| opened.engine.kill(name, signal))

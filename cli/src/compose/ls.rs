@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::context::Context;
 use crate::failure::{Outcome, print};
+use crate::output::filter;
 use crate::output::format::{Columns, listing};
 
 /// List the projects on this host
@@ -23,6 +24,9 @@ pub(crate) struct Args {
     /// Format the output: table, json, or a template such as '{{.Name}}'
     #[arg(long, value_name = "FORMAT")]
     format: Option<String>,
+    /// Show only projects that match: name=NAME
+    #[arg(long = "filter", value_name = "FILTER")]
+    filters: Vec<String>,
 }
 
 const COLUMNS: Columns = Columns {
@@ -42,6 +46,12 @@ pub(super) fn list(args: &Args, context: &Context) -> Outcome {
         projects.entry(name).or_default().push(container);
     }
     projects.remove("");
+    let filters = filter::parse_all(&args.filters, &["name"])?;
+    projects.retain(|name, _| {
+        filter::passes(&filters, |_, value| {
+            engine::docker::filter::name_matches(name, value)
+        })
+    });
     let rows: Vec<Value> = projects.iter().map(|(name, own)| row(name, own)).collect();
     let format = match args.quiet {
         true => Some("{{.Name}}"),

@@ -18,6 +18,9 @@ pub(super) struct Style {
     /// Don't print the names of containers
     #[arg(long)]
     pub(super) no_log_prefix: bool,
+    /// Whether the standard error of containers goes to ours.
+    #[arg(skip)]
+    pub(super) separate_stderr: bool,
 }
 
 /// Puts lines together and gives them prefixes.
@@ -70,13 +73,12 @@ impl Printer {
         None
     }
 
-    /// The lines of a container that have no end.
-    pub(super) fn rest(&mut self, id: &str) -> Vec<u8> {
-        let open = [false, true].map(|stderr| self.open.remove(&(id.to_owned(), stderr)));
-        let lines = open.into_iter().flatten();
-        lines
-            .flat_map(|line| line.into_iter().chain([b'\n']))
-            .collect()
+    /// The line of a container's stream that has no end; empty if there is none.
+    pub(super) fn rest(&mut self, id: &str, stream: LogStream) -> Vec<u8> {
+        let open = self
+            .open
+            .remove(&(id.to_owned(), stream == LogStream::Stderr));
+        open.map_or(Vec::new(), |line| [line, vec![b'\n']].concat())
     }
 
     fn prefix(&self, name: &str) -> String {
@@ -128,7 +130,7 @@ mod tests {
             "db-1     | ready\n"
         );
         assert_eq!(take(&mut printer, "db-1", "end"), None);
-        assert_eq!(printer.rest("db-1"), b"db-1     | end\n");
+        assert_eq!(printer.rest("db-1", LogStream::Stdout), b"db-1     | end\n");
     }
 
     #[test]

@@ -11,6 +11,7 @@ use super::source::ProjectArgs;
 use crate::container::view;
 use crate::context::Context;
 use crate::failure::{Outcome, print};
+use crate::output::filter;
 use crate::output::format::{Columns, listing};
 
 /// List the containers of the project
@@ -27,8 +28,15 @@ pub(crate) struct Args {
     #[arg(long = "services", conflicts_with = "quiet")]
     only_services: bool,
     /// Show only containers in this state
-    #[arg(long, value_name = "STATE", value_parser = ["created", "running", "paused", "restarting", "exited"])]
+    #[arg(long, value_name = "STATE", value_parser = STATES)]
     status: Vec<String>,
+    /// Show only containers that match: status=STATE
+    #[arg(long = "filter", value_name = "FILTER")]
+    filters: Vec<String>,
+    /// Show containers of services that are not in the files, or not enabled
+    #[arg(long, value_name = "BOOL", default_value = "true", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "true", action = clap::ArgAction::Set, hide_possible_values = true)]
+    orphans: bool,
     /// Don't truncate the output
     #[arg(long)]
     no_trunc: bool,
@@ -39,6 +47,16 @@ pub(crate) struct Args {
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
 }
+
+const STATES: [&str; 7] = [
+    "created",
+    "running",
+    "paused",
+    "restarting",
+    "exited",
+    "removing",
+    "dead",
+];
 
 const COLUMNS: Columns = Columns {
     all: &[
@@ -70,10 +88,23 @@ const COLUMNS: Columns = Columns {
     ],
 };
 
-pub(super) fn list(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
+pub(super) fn list(mut args: Args, project: &ProjectArgs, context: &Context) -> Outcome {
+    let filters = filter::parse_all(&args.filters, &["status"])?;
+    filter::check_values(&filters, "status", &STATES)?;
+    args.status.extend(filters.into_iter().map(|it| it.value));
     let mut containers = project.open(context)?.runner().containers()?;
     project.check(&args.services, &containers)?;
     containers.retain(|container| args.shows(container));
+    if !args.orphans
+        && let Some(files) = project.selection(&args.services)?.files
+    {
+        containers.retain(|one| {
+            files
+                .services
+                .iter()
+                .any(|it| it.name == labels::service(one))
+        });
+    }
     let text = if args.only_services {
         let services: BTreeSet<&str> = containers.iter().map(labels::service).collect();
         services.iter().map(|name| format!("{name}\n")).collect()

@@ -1,6 +1,9 @@
 //! `minictl compose pull`.
 
-use super::images::pull_all;
+use compose::Service;
+use engine::{Engine, Reference};
+
+use super::images::{hook_images, image_of, pull_all, report_each};
 use super::source::ProjectArgs;
 use crate::context::Context;
 use crate::failure::Outcome;
@@ -18,24 +21,63 @@ pub(crate) struct Args {
     /// Succeed even if some images can't be pulled
     #[arg(long)]
     ignore_pull_failures: bool,
+    /// Leave out images that can be built
+    #[arg(long)]
+    ignore_buildable: bool,
+    /// Set which images are pulled (default: the pull_policy of each service, or always)
+    #[arg(long, value_name = "WHEN", value_parser = ["always", "missing"])]
+    policy: Option<String>,
+    /// Ignored, as by Docker Compose
+    #[arg(long = "parallel", alias = "no-parallel", hide = true)]
+    _obsolete: bool,
     /// Services (default: all)
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
 }
 
-pub(super) fn pull(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
-    let project = project.load_for_images(&args.services)?;
-    let mut services = project::select(&project, &args.services, args.include_deps)?;
-    services.retain(|one| {
-        !one.host
-            .build
-            .as_ref()
-            .is_some_and(|build| build.is_only_source)
-    });
-    let failures = pull_all(&context.engine()?, &services, args.quiet);
+pub(super) fn pull(args: &Args, source: &ProjectArgs, context: &Context) -> Outcome {
+    let project = source.load_for_images(&args.services)?;
+    let services = project::select(&project, &args.services, args.include_deps)?;
+    let (engine, hooks) = (context.engine()?, hook_images(&services));
+    let (services, skipped): (Vec<_>, Vec<_>) = services
+        .into_iter()
+        .chain(&hooks)
+        .partition(|one| args.pulls(&engine, one));
+    if !args.quiet {
+        report_each(&skipped, "Skipped");
+    }
+    if source.dry_run {
+        report_each(&services, "Would be pulled");
+        return Ok(0);
+    }
+    let failures = pull_all(&engine, &services, args.quiet);
     let code = i32::from(!failures.is_empty() && !args.ignore_pull_failures);
     for (_, failure) in failures {
         failure.report();
     }
     Ok(code)
+}
+
+impl Args {
+    fn pulls(&self, engine: &Engine, service: &Service) -> bool {
+        if let Some(build) = &service.host.build
+            && (build.is_only_source
+                || self.ignore_buildable
+                || (build.always && self.policy.is_none()))
+        {
+            return false;
+        }
+        let name = image_of(service);
+        let is_latest =
+            |it: Reference| it.digest().is_none() && it.tag().is_none_or(|tag| tag == "latest");
+        match self
+            .policy
+            .as_deref()
+            .unwrap_or(&service.spec.task.container.pull)
+        {
+            "never" => false,
+            "missing" => engine.image(name).is_err() || name.parse().is_ok_and(is_latest),
+            _ => true,
+        }
+    }
 }

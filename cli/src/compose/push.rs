@@ -2,9 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use compose::Service;
+
+use super::settings::Settings;
 use super::source::ProjectArgs;
 use crate::context::Context;
 use crate::failure::{Outcome, for_each, warn};
+use crate::image::build::ProgressMode;
 use crate::image::push::{local_name, send};
 
 /// Push the images of the services that have both build and image
@@ -27,8 +31,16 @@ pub(crate) struct Args {
 
 pub(super) fn push(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
     let project = project.load_for_images(&args.services)?;
+    let services = project::select(&project, &args.services, args.include_deps)?;
+    let code = push_all(&services, args.quiet, context)?;
+    Ok(if args.ignore_push_failures { 0 } else { code })
+}
+
+/// Pushes the images that are built for services. It goes on after a failure.
+pub(super) fn push_all(services: &[&Service], quiet: bool, context: &Context) -> Outcome {
+    let quiet = quiet || Settings::current().steps() == ProgressMode::Quiet;
     let mut names = BTreeSet::new();
-    for service in project::select(&project, &args.services, args.include_deps)? {
+    for service in services {
         if let Some(build) = &service.host.build {
             let image = &service.spec.task.container.image;
             names.extend((!build.is_only_source).then(|| image.clone()));
@@ -39,8 +51,7 @@ pub(super) fn push(args: &Args, project: &ProjectArgs, context: &Context) -> Out
         warn("no service has both `build` and `image`");
     }
     let engine = context.engine()?;
-    let code = for_each(&Vec::from_iter(names), |name| {
-        send(&engine, &local_name(&engine, name)?, args.quiet, context)
-    })?;
-    Ok(if args.ignore_push_failures { 0 } else { code })
+    for_each(&Vec::from_iter(names), |name| {
+        send(&engine, &local_name(&engine, name)?, quiet, context)
+    })
 }

@@ -22,8 +22,8 @@ pub(crate) struct Args {
 pub(super) fn restart(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
     let (opened, _) = project.replicas(&args.services, context)?;
     let selection = project.selection(&args.services)?;
-    opened
-        .runner()
-        .restart(&selection, !args.no_deps, args.timeout.seconds)?;
+    let runner = opened.runner();
+    runner.restart(&selection, !args.no_deps, args.timeout.seconds)?;
+    runner.check_stop_hooks()?;
     Ok(0)
 }

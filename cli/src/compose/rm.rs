@@ -3,7 +3,7 @@
 use engine::Container;
 use project::is_active;
 
-use super::source::ProjectArgs;
+use super::source::{ProjectArgs, change_each};
 use crate::context::Context;
 use crate::failure::{Outcome, print_stderr};
 use crate::terminal::confirmed;
@@ -21,6 +21,9 @@ pub(crate) struct Args {
     /// Also remove their anonymous volumes
     #[arg(short, long)]
     volumes: bool,
+    /// Ignored, as by Docker Compose
+    #[arg(short = 'a', long = "all", hide = true)]
+    _all: bool,
     /// Services (default: those of the enabled profiles)
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
@@ -33,6 +36,9 @@ pub(super) fn remove(args: &Args, project: &ProjectArgs, context: &Context) -> O
         print_stderr("No stopped containers\n");
         return Ok(0);
     }
+    if project.dry_run {
+        return change_each(&containers, "Would be removed", |_| Ok(()));
+    }
     let names: Vec<&str> = containers.iter().map(Container::name).collect();
     if args.force || confirmed(&format!("This will remove {}.", names.join(", ")))? {
         let runner = opened.runner();
@@ -44,6 +50,7 @@ pub(super) fn remove(args: &Args, project: &ProjectArgs, context: &Context) -> O
             containers.retain(|one| active.iter().all(|other| other.id() != one.id()));
         }
         runner.remove_all(&containers, args.volumes)?;
+        runner.check_stop_hooks()?;
     }
     Ok(0)
 }

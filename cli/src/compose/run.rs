@@ -1,11 +1,14 @@
 //! `minictl compose run`.
 
+use std::path::PathBuf;
+
 use engine::{RunSpec, Stdio};
 use project::{Runner, UpOptions};
 use spec::detach::DetachKeys;
 use spec::mount::MountSpec;
 use spec::network::NetworkAttach;
 use spec::port::PortSpec;
+use spec::security::CapabilityName;
 
 use super::exec::ProcessArgs;
 use super::images::ImageArgs;
@@ -34,11 +37,23 @@ pub(crate) struct Args {
     #[arg(long, value_name = "COMMAND")]
     entrypoint: Option<String>,
     /// Set a label: KEY=VALUE
-    #[arg(short, long = "label", value_name = "LABEL")]
+    #[arg(short, long = "label", alias = "labels", value_name = "LABEL")]
     labels: Vec<String>,
     /// Mount a volume or a directory: SOURCE:TARGET[:ro]
-    #[arg(short, long = "volume", value_name = "VOLUME")]
+    #[arg(short, long = "volume", alias = "volumes", value_name = "VOLUME")]
     volumes: Vec<String>,
+    /// Read environment variables from this file
+    #[arg(long, value_name = "FILE")]
+    env_from_file: Vec<PathBuf>,
+    /// Add a Linux capability
+    #[arg(long, value_name = "NAME")]
+    cap_add: Vec<CapabilityName>,
+    /// Drop a Linux capability
+    #[arg(long, value_name = "NAME")]
+    cap_drop: Vec<CapabilityName>,
+    /// Don't show progress
+    #[arg(short, long)]
+    pub(super) quiet: bool,
     /// Publish a port: [ADDRESS:][HOST_PORT:]PORT
     #[arg(short, long, value_name = "PORT", value_parser = str::parse::<PortSpec>)]
     publish: Vec<PortSpec>,
@@ -67,6 +82,10 @@ pub(crate) struct Args {
 /// The exit code is that of the container, if it was waited for.
 pub(super) fn run(mut args: Args, source: &ProjectArgs, context: &Context) -> Outcome {
     source.fill_in(&mut args.process.env)?;
+    let read = compose::read_env_files(&args.env_from_file, &source.found()?.env);
+    for (name, value) in read.map_err(|error| Failure::of(&error))? {
+        args.process.env.insert(0, format!("{name}={value}"));
+    }
     let name = &args.service_and_command[..1];
     let project = source.load(name)?;
     let service = project::select(&project, name, false)?[0];
@@ -134,7 +153,11 @@ impl Args {
             container.labels.extend(pairs(&self.labels));
             container.user = process.user.clone().or(container.user.take());
             container.workdir = process.workdir.clone().or(container.workdir.take());
-            (container.stdin, container.tty) = (process.has_stdin(), process.has_tty());
+            (container.stdin, container.tty) = (process.interactive, process.has_tty());
+            container.cap_add.retain(|it| !self.cap_drop.contains(it));
+            container.cap_drop.retain(|it| !self.cap_add.contains(it));
+            container.cap_add.extend_from_slice(&self.cap_add);
+            container.cap_drop.extend_from_slice(&self.cap_drop);
             container
                 .mounts
                 .retain(|own| mounts.iter().all(|given| given.target != own.target));

@@ -8,6 +8,7 @@ use compose::{Project, Request};
 use engine::{Container, Engine};
 use project::{Event, Runner, Selection, Verb, labels};
 
+use super::settings::{Progress, Settings};
 use crate::compose_files;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, for_each, print_stderr, warn};
@@ -32,8 +33,17 @@ pub(crate) struct ProjectArgs {
     #[arg(long = "env-file", value_name = "FILE")]
     env_files: Vec<PathBuf>,
     /// Resolve paths in the files from this directory (default: that of the first file)
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, alias = "workdir", value_name = "DIR")]
     project_directory: Option<PathBuf>,
+    /// Include networks and volumes that no service uses
+    #[arg(long)]
+    all_resources: bool,
+    /// Name containers as Compose 1 did: shop_web_1
+    #[arg(long)]
+    compatibility: bool,
+    /// Only show what would be done, or fail if that is not known
+    #[arg(long, global = true)]
+    pub(super) dry_run: bool,
     /// Standard input can be read only once.
     #[arg(skip)]
     request: OnceCell<Request>,
@@ -58,6 +68,8 @@ impl ProjectArgs {
             stack: self.project_name.clone().unwrap_or_default(),
             profiles: self.profiles.clone(),
             services: services.to_vec(),
+            all_resources: self.all_resources,
+            underscores: self.compatibility || found.is_on("COMPOSE_COMPATIBILITY"),
             ..found.clone()
         })
     }
@@ -203,28 +215,51 @@ impl ProjectArgs {
         Ok((opened, containers))
     }
 
-    /// Opens the project, and finds the running container of a service that has this number, or
-    /// else the lowest one.
+    /// Opens the project, and finds the container of a service that has this number. Without a
+    /// number it is the first, where running ones come first, and replicas before those of
+    /// `compose run`.
+    pub(super) fn container(
+        &self,
+        service: &str,
+        index: Option<u64>,
+        context: &Context,
+    ) -> Result<(Opened, Container), Failure> {
+        let opened = self.open(context)?;
+        let mut containers = opened.runner().containers()?;
+        self.check(&[service.to_owned()], &containers)?;
+        let index = index.filter(|index| *index > 0);
+        containers.retain(|one| {
+            labels::service(one) == service
+                && index.is_none_or(|index| labels::number(one) == index)
+        });
+        let first = containers
+            .into_iter()
+            .min_by_key(|one| (!one.is_alive(), labels::is_one_off(one)));
+        Ok((opened, first.ok_or_else(|| not_running(service, index))?))
+    }
+
+    /// The same for a container that must be running.
     pub(super) fn running(
         &self,
         service: &str,
         index: Option<u64>,
         context: &Context,
     ) -> Result<(Opened, Container), Failure> {
-        let (opened, containers) = self.replicas(&[service.to_owned()], context)?;
-        let is_meant = |one: &Container| {
-            one.is_alive() && index.is_none_or(|index| labels::number(one) == index)
-        };
-        let container = containers.into_iter().find(is_meant).ok_or_else(|| {
-            Failure::new(match index {
-                Some(index) => format!("service {service} has no running container number {index}"),
-                None => format!(
-                    "service {service} is not running; start it with `minictl up -d {service}`"
-                ),
-            })
-        })?;
-        Ok((opened, container))
+        let (opened, container) = self.container(service, index, context)?;
+        match container.is_alive() {
+            true => Ok((opened, container)),
+            false => Err(not_running(service, index)),
+        }
     }
+}
+
+fn not_running(service: &str, index: Option<u64>) -> Failure {
+    Failure::new(match index {
+        Some(index) => format!("service {service} has no running container number {index}"),
+        None => {
+            format!("service {service} is not running; start it with `minictl up -d {service}`")
+        }
+    })
 }
 
 /// A project of this host.
@@ -242,7 +277,14 @@ impl Opened {
 /// Prints an event of a project to standard error.
 pub(super) fn report(event: Event<'_>) {
     match event {
-        Event::Progress { kind, name, text } => print_stderr(&format!(" {kind} {name}  {text}\n")),
+        Event::Progress { kind, name, text } => match Settings::current().progress {
+            Progress::Quiet => {}
+            Progress::Json => {
+                let object = serde_json::json!({"id": format!("{kind} {name}"), "text": text});
+                print_stderr(&format!("{object}\n"));
+            }
+            _ => print_stderr(&format!(" {kind} {name}  {text}\n")),
+        },
         Event::Warning(text) => warn(text),
     }
 }
@@ -277,6 +319,14 @@ pub(super) fn report_all(errors: Vec<project::Error>) -> Failure {
         }
     }
     Failure::silent(1)
+}
+
+/// Makes the help of a command for a container ask for a service.
+pub(super) fn for_service(argument: clap::Arg) -> clap::Arg {
+    match argument.get_id() == "container" {
+        true => argument.value_name("SERVICE").help("Service"),
+        false => argument,
+    }
 }
 
 /// How long containers get to stop.

@@ -1,6 +1,6 @@
 //! `minictl compose stop`.
 
-use super::source::{ProjectArgs, Timeout};
+use super::source::{ProjectArgs, Timeout, change_each};
 use crate::context::Context;
 use crate::failure::Outcome;
 
@@ -16,9 +16,13 @@ pub(crate) struct Args {
 }
 
 pub(super) fn stop(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
-    let (opened, selection, containers) = project.selected(&args.services, context)?;
-    opened
-        .runner()
-        .stop(selection.files.as_ref(), &containers, args.timeout.seconds)?;
+    let (opened, selection, mut containers) = project.selected(&args.services, context)?;
+    if project.dry_run {
+        containers.retain(project::is_active);
+        return change_each(&containers, "Would be stopped", |_| Ok(()));
+    }
+    let runner = opened.runner();
+    runner.stop(selection.files.as_ref(), &containers, args.timeout.seconds)?;
+    runner.check_stop_hooks()?;
     Ok(0)
 }

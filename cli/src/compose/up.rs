@@ -8,7 +8,7 @@ use std::time::Duration;
 use std::{io, process};
 
 use compose::{Project, Service};
-use engine::{Container, Engine};
+use engine::{Container, Engine, Volume};
 use jiff::Timestamp;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use project::{Event, Recreate, Runner, UpOptions, is_active, labels};
@@ -62,6 +62,9 @@ pub(crate) struct Args {
     /// Replace containers, and give them empty anonymous volumes
     #[arg(short = 'V', long, conflicts_with = "no_recreate")]
     renew_anon_volumes: bool,
+    /// Replace the containers of the services that the named ones depend on
+    #[arg(long, conflicts_with = "no_recreate")]
+    always_recreate_deps: bool,
     /// Stop all containers when one exits
     #[arg(long, conflicts_with_all = DETACHED)]
     abort_on_container_exit: bool,
@@ -78,6 +81,12 @@ pub(crate) struct Args {
     /// Also show the logs of the services that the named ones depend on
     #[arg(long, conflicts_with_all = DETACHED)]
     attach_dependencies: bool,
+    /// Show only the logs of this service
+    #[arg(long, value_name = "SERVICE")]
+    attach: Vec<String>,
+    /// Ignored: there is no menu
+    #[arg(long = "menu", hide = true)]
+    _menu: bool,
     /// Don't show the logs of this service
     #[arg(long, value_name = "SERVICE")]
     no_attach: Vec<String>,
@@ -110,9 +119,55 @@ pub(super) struct CreateArgs {
     /// Run this number of containers of a service
     #[arg(long, value_name = "SERVICE=NUMBER", value_parser = scale)]
     scale: Vec<(String, u64)>,
+    /// Docker Compose then empties volumes whose settings have changed; this fails instead
+    #[arg(short, long, alias = "y", hide = true)]
+    yes: bool,
 }
 
 impl CreateArgs {
+    /// Refuses `--yes` where it would be the consent to lose data.
+    pub(super) fn check_volumes(
+        &self,
+        engine: &Engine,
+        project: &Project,
+        services: &[&Service],
+    ) -> Result<(), Failure> {
+        for wanted in project
+            .volumes_of(services)
+            .filter(|one| self.yes && !one.external)
+        {
+            let (name, spec) = (&wanted.name, &wanted.spec);
+            let differs = |old: &Volume| {
+                let mut labels = spec.labels.iter();
+                old.options != spec.options
+                    || labels.any(|(key, value)| old.labels.get(key) != Some(value))
+            };
+            if engine
+                .volumes()?
+                .iter()
+                .any(|old| old.name == *name && differs(old))
+            {
+                return Err(Failure::new(format!(
+                    "the settings of volume {name} have changed, and --yes does not delete data; run `minictl down` and `minictl volume rm {name}`, or leave out --yes to keep it"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports what would happen to images and containers.
+    pub(super) fn dry_run(
+        &self,
+        engine: &Engine,
+        project: &Project,
+        services: &[&Service],
+        options: &UpOptions,
+    ) -> Outcome {
+        self.images.provide(engine, project, services, true)?;
+        Runner::new(engine, &project.name, &report).dry_up(project, services, options)?;
+        Ok(0)
+    }
+
     /// With `force`, the containers of the `named` services are replaced as with
     /// `--force-recreate`.
     pub(super) fn options<'a>(
@@ -147,16 +202,33 @@ pub(super) fn scale(text: &str) -> Result<(String, u64), &'static str> {
     Ok((service.to_owned(), number))
 }
 
+/// The limit that `--wait-timeout` sets; 0 is none.
+pub(super) fn time_limit(seconds: Option<u64>) -> Option<Duration> {
+    seconds.filter(|it| *it > 0).map(Duration::from_secs)
+}
+
 pub(crate) fn up(mut args: Args, source: &ProjectArgs, context: &Context) -> Outcome {
     args.create.remove_orphans |= source.removes_orphans()?;
+    args.style.separate_stderr = true;
     let project = source.load(&args.services)?;
     let services = project::select(&project, &args.services, !args.no_deps)?;
-    if let Some(name) = &args.exit_code_from
-        && services.iter().all(|service| service.name != *name)
-    {
-        return Err(format!("--exit-code-from {name}: no such service is started").into());
+    for (option, names) in [
+        ("--exit-code-from", args.exit_code_from.as_slice()),
+        ("--attach", &args.attach),
+    ] {
+        if let Some(name) = names
+            .iter()
+            .find(|name| services.iter().all(|one| one.name != **name))
+        {
+            return Err(format!("{option} {name}: no such service is started").into());
+        }
     }
     let engine = context.engine()?;
+    args.create.check_volumes(&engine, &project, &services)?;
+    if source.dry_run {
+        let options = args.options(&services);
+        return args.create.dry_run(&engine, &project, &services, &options);
+    }
     if args.watch {
         return watching(&args, &engine, &project, &services);
     }
@@ -233,18 +305,28 @@ impl Args {
     }
 
     fn options(&self, services: &[&Service]) -> UpOptions {
-        let named = services.iter().copied().filter(|one| self.is_named(one));
+        let forced = services
+            .iter()
+            .copied()
+            .filter(|one| match self.is_named(one) {
+                true => self.create.force_recreate || self.renew_anon_volumes,
+                false => self.always_recreate_deps,
+            });
         UpOptions {
             no_start: self.no_start,
+            recreate_networks: !self.no_start && !self.create.no_recreate,
             renew_anonymous_volumes: self.renew_anon_volumes,
             wait: self.wait,
-            wait_timeout: self.wait_timeout.map(Duration::from_secs),
+            wait_timeout: time_limit(self.wait_timeout),
             stop_timeout: self.timeout.seconds,
-            ..self.create.options(named, self.renew_anon_volumes)
+            ..self.create.options(forced, true)
         }
     }
 
     fn shows(&self, service: &Service) -> bool {
+        if !self.attach.is_empty() {
+            return self.attach.contains(&service.name) && !self.no_attach.contains(&service.name);
+        }
         let is_hidden = service.host.is_detached || self.no_attach.contains(&service.name);
         (self.is_named(service) || self.attach_dependencies) && !is_hidden
     }
@@ -266,7 +348,8 @@ fn watching(args: &Args, engine: &Engine, project: &Project, services: &[&Servic
     let output = Output::new(engine, args.style, args.timestamps)?;
     let shown = services.iter().filter(|service| args.shows(service));
     let shown: Vec<String> = shown.map(|service| service.name.clone()).collect();
-    let watcher = Watcher::new(engine, project, services, &options)?;
+    let mut watcher = Watcher::new(engine, project, services, &options)?;
+    watcher.build.quiet = args.create.images.quiet_build;
     let code = watcher.run(Some(&args.create.images), &output, &shown)?;
     let runner = Runner::new(engine, &project.name, &report);
     let names: Vec<String> = services.iter().map(|one| one.name.clone()).collect();
@@ -357,7 +440,7 @@ impl<'a> Foreground<'a> {
             code = code
                 .or(has_failed.then_some(1))
                 .or(self.output.is_closed().then_some(128 + libc::SIGPIPE))
-                .or_else(|| self.abort_code(&containers, begun));
+                .or_else(|| self.abort_code(&containers, begun, result.is_some()));
             if let Some(starting) = starting.take_if(|_| code.is_some()) {
                 self.runner.cancel();
                 stopping = Some(scope.spawn(move || self.stop(starting)));
@@ -389,15 +472,18 @@ impl<'a> Foreground<'a> {
     }
 
     /// The exit code of the first container whose exit stops the others. Containers that are being
-    /// replaced don't count.
-    fn abort_code(&self, containers: &[Container], begun: Timestamp) -> Option<i32> {
+    /// replaced don't count, nor, until all `is_up`, those that `up` may have stopped itself.
+    fn abort_code(&self, containers: &[Container], begun: Timestamp, is_up: bool) -> Option<i32> {
         let is_replaced = |old: &Container| {
             containers
                 .iter()
                 .any(|new| labels::get(new, labels::REPLACES) == old.id())
         };
         let exited = containers.iter().filter(|one| {
-            !is_active(one) && one.state.finished_at >= Some(begun) && !is_replaced(one)
+            !is_active(one)
+                && one.state.finished_at >= Some(begun)
+                && !is_replaced(one)
+                && (is_up || one.state.started_at >= Some(begun))
         });
         let aborting = exited.filter_map(|one| {
             let code = one.state.exit_code?;

@@ -22,7 +22,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "KEYS", default_value = "ctrl-p,ctrl-q", value_parser = str::parse::<DetachKeys>)]
     detach_keys: DetachKeys,
     /// Name or ID
-    container: String,
+    pub(crate) container: String,
 }
 
 /// Stays with the container until it ends or we leave.

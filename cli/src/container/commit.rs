@@ -27,7 +27,7 @@ pub(crate) struct Args {
     #[arg(long)]
     no_pause: bool,
     /// Name or ID
-    container: String,
+    pub(crate) container: String,
     /// Name of the new image
     #[arg(value_name = "REPOSITORY[:TAG]")]
     name: Option<String>,

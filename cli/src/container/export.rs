@@ -14,7 +14,7 @@ pub(crate) struct Args {
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
     /// Name or ID
-    container: String,
+    pub(crate) container: String,
 }
 
 pub(crate) fn export(args: Args, context: &Context) -> Outcome {

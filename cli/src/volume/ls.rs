@@ -83,7 +83,12 @@ pub(crate) fn list(args: Args, context: &Context) -> Outcome {
     let engine = context.engine()?;
     let volumes = matching(&engine, &filters)?;
     report_problems(&engine)?;
-    if args.quiet && args.format.is_none() {
+    show(&volumes, args.quiet, args.format.as_deref())
+}
+
+/// Prints volumes of this host.
+pub(crate) fn show(volumes: &[Volume], quiet: bool, format: Option<&str>) -> Outcome {
+    if quiet && format.is_none() {
         print(
             &volumes
                 .iter()
@@ -93,7 +98,7 @@ pub(crate) fn list(args: Args, context: &Context) -> Outcome {
         return Ok(0);
     }
     let rows: Vec<Value> = volumes.iter().map(row).collect();
-    print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
+    print(&listing(&rows, &COLUMNS, format)?)?;
     Ok(0)
 }
 

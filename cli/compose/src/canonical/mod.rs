@@ -132,10 +132,12 @@ fn service(node: &mut Node, path: &Path, notes: &Notes) -> Result<()> {
     each(service, "depends_on", &path.key("depends_on"), depends_on)?;
     each(service, "extra_hosts", &path.key("extra_hosts"), hosts)?;
     each(service, "ports", &path.key("ports"), |node, path| {
-        ports::long(node, path, notes.on_host)
+        ports::long(node, path, notes)
     })?;
     each(service, "build", &path.key("build"), build)?;
-    each(service, "volumes", &path.key("volumes"), volumes::long)?;
+    each(service, "volumes", &path.key("volumes"), |node, path| {
+        volumes::long(node, path, notes)
+    })?;
     each(service, "deploy", &path.key("deploy"), |deploy, path| {
         let deploy = expect_map(deploy, path)?;
         each(deploy, "labels", &path.key("labels"), pairs)

@@ -3,19 +3,19 @@
 use spec::port::PublishedPorts;
 
 use crate::error::{Fault, Result};
-use crate::location::Path;
+use crate::location::{Notes, Path};
 use crate::tree::{Map, Node, Value};
 
 /// On one host, a range for one container port stays a range: each container takes a free port of
 /// it.
-pub(super) fn long(node: &mut Node, path: &Path, on_host: bool) -> Result<()> {
+pub(super) fn long(node: &mut Node, path: &Path, notes: &Notes) -> Result<()> {
     let Value::List(items) = &mut node.value else {
         let why = format!("must be a list, but is {}", node.kind());
         return Err(Fault::new(node.at, path, why));
     };
     let mut ports = Vec::new();
     for (index, item) in std::mem::take(items).into_iter().enumerate() {
-        let Some(text) = item.as_text() else {
+        let Some(text) = item.as_final_text(notes) else {
             ports.push(item);
             continue;
         };
@@ -24,7 +24,7 @@ pub(super) fn long(node: &mut Node, path: &Path, on_host: bool) -> Result<()> {
             .map_err(|why: spec::ParseError| Fault::new(item.at, &path.index(index), why))?;
         let (target, last_target) = short.container_ports;
         if let Some((first, last)) = short.host_ports
-            && on_host
+            && notes.on_host
             && first != last
             && target == last_target
         {

@@ -3,7 +3,7 @@
 use spec::suggest::did_you_mean;
 
 use crate::error::{Fault, Result};
-use crate::location::{Path, TextRange};
+use crate::location::{Notes, Path, TextRange};
 use crate::tree::{Map, Node, Value};
 
 const PROPAGATIONS: [&str; 6] = [
@@ -11,13 +11,13 @@ const PROPAGATIONS: [&str; 6] = [
 ];
 const CONSISTENCIES: [&str; 3] = ["consistent", "cached", "delegated"];
 
-pub(super) fn long(node: &mut Node, path: &Path) -> Result<()> {
+pub(super) fn long(node: &mut Node, path: &Path, notes: &Notes) -> Result<()> {
     let Value::List(items) = &mut node.value else {
         let why = format!("must be a list, but is {}", node.kind());
         return Err(Fault::new(node.at, path, why));
     };
     for (index, item) in items.iter_mut().enumerate() {
-        let Some(text) = item.as_text() else {
+        let Some(text) = item.as_final_text(notes) else {
             continue;
         };
         let map = parse(text, item.at)

@@ -1,27 +1,44 @@
-//! Commands that run in the containers of a service: `post_start`, `pre_stop`, and `exec` of
-//! `develop.watch`.
+//! The hooks of a service: `pre_start`, `post_start`, `pre_stop`, and `exec` of `develop.watch`.
 
 use super::container;
 use crate::error::Result;
 use crate::host::Hook;
 use crate::tree::Value;
-use crate::view::View;
+use crate::view::{Fields, View};
 
 pub(super) fn list(view: &View<'_>) -> Result<Vec<Hook>> {
     view.items()?.iter().map(hook).collect()
 }
 
 pub(super) fn hook(view: &View<'_>) -> Result<Hook> {
-    let fields = view.fields()?;
+    read(view, view.fields()?, None)
+}
+
+pub(super) fn pre_start(view: &View<'_>) -> Result<Vec<Hook>> {
+    let hook = |item: &View<'_>| {
+        let fields = item.fields()?;
+        if fields.or_default("per_replica", View::boolean)? {
+            return Err(
+                item.fault("`per_replica` is not supported: the hook runs once for the service")
+            );
+        }
+        let image = fields.maybe("image", View::string)?;
+        read(item, fields, image)
+    };
+    view.items()?.iter().map(hook).collect()
+}
+
+fn read(view: &View<'_>, fields: Fields<'_>, image: Option<String>) -> Result<Hook> {
     let hook = Hook {
         command: fields.or_default("command", container::words)?.words,
         user: fields.maybe("user", View::string)?,
         privileged: fields.or_default("privileged", View::boolean)?,
         working_dir: fields.maybe("working_dir", View::string)?,
         environment: fields.or_default("environment", environment)?,
+        image,
     };
     fields.finish()?;
-    match hook.command.is_empty() {
+    match hook.command.is_empty() && hook.image.is_none() {
         true => Err(view.fault("must have a `command`")),
         false => Ok(hook),
     }

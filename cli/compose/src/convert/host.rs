@@ -91,6 +91,7 @@ pub(super) fn options(
             .collect(),
         platform: fields.maybe("platform", View::string)?,
         is_detached: fields.maybe("attach", View::boolean)? == Some(false),
+        pre_start: fields.or_default("pre_start", hooks::pre_start)?,
         post_start: fields.or_default("post_start", hooks::list)?,
         pre_stop: fields.or_default("pre_stop", hooks::list)?,
         watch: fields.or_default("develop", |view| develop::watch(view, build.is_some()))?,

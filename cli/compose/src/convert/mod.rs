@@ -67,7 +67,7 @@ pub(crate) fn project(name: &str, root: &Node, notes: &Notes) -> Result<Project>
     let mut project = Project {
         name: name.to_owned(),
         services,
-        networks: tables.networks.of_host(),
+        networks: tables.networks.of_host(notes.all_resources),
         volumes: tables.volumes.of_host(),
         secrets: tables.secrets.secrets(),
         configs: tables.configs.configs(),

@@ -64,9 +64,10 @@ impl Networks {
     }
 
     /// The networks that a service uses, except the predefined ones.
-    pub(super) fn of_host(self) -> Vec<host::Network> {
+    pub(super) fn of_host(self, also_unused: bool) -> Vec<host::Network> {
         let used = self.0.into_iter().filter(|(_, network)| {
-            network.used.get() && !matches!(network.name.as_str(), "host" | "none" | "bridge")
+            (network.used.get() || (also_unused && network.refused.is_none()))
+                && !matches!(network.name.as_str(), "host" | "none" | "bridge")
         });
         let network = |(key, network): (String, Network)| {
             let external = network.spec.is_none();

@@ -8,10 +8,6 @@ use crate::view::{Fields, View};
 pub(super) fn service(fields: &Fields<'_>) -> Result<()> {
     fields.refuse(&[
         (
-            "pre_start",
-            "this hook is not supported: use a job that the service waits for with `depends_on`",
-        ),
-        (
             "provider",
             "providers are not supported: name an `image`, or remove the service",
         ),
@@ -40,6 +36,7 @@ fn in_cluster(fields: &Fields<'_>) -> Result<()> {
             "external_links",
             "containers outside the stack can't be linked: connect both to a network with `external: true`, and use the container's name there",
         ),
+        ("pre_start", HOOK),
         ("post_start", HOOK),
         ("pre_stop", HOOK),
         (

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use compose::{HostOptions, Owner, Project, Service};
-use engine::RunSpec;
+use engine::{Container, RunSpec};
 use model::{
     Dependency, FileKind, MountedFile, NetworkAttachment, ServiceMode, ServiceSpec, TaskSpec,
     UpdateOrder,
@@ -106,7 +106,8 @@ pub fn replicas(service: &Service) -> u64 {
 
 pub(crate) fn container_name(project: &Project, service: &Service, number: u64) -> String {
     let given = service.host.container_name.clone();
-    given.unwrap_or_else(|| format!("{}-{}-{number}", project.name, service.name))
+    let separator = if project.underscores { "_" } else { "-" };
+    given.unwrap_or_else(|| [&*project.name, &service.name, &number.to_string()].join(separator))
 }
 
 /// Refuses several containers for a service that can have only one.
@@ -210,6 +211,12 @@ impl Template<'_> {
         Ok(spec)
     }
 
+    /// Whether a container has the image, and the configuration of the replica `spec`.
+    pub(crate) fn matches(&self, spec: &RunSpec, container: &Container) -> bool {
+        container.record.labels.get(labels::HASH) == spec.container.labels.get(labels::HASH)
+            && container.record.image_id == self.image_id
+    }
+
     /// Everything whose change needs a new container, except the content of the image.
     fn configuration(&self, name: &str) -> Result<RunSpec> {
         let TaskSpec {
@@ -249,6 +256,7 @@ impl Template<'_> {
             // These say what commands do with the container.
             is_detached: _,
             build: _,
+            pre_start: _,
             post_start: _,
             pre_stop: _,
             watch: _,

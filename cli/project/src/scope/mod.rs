@@ -174,7 +174,7 @@ impl<'a> Scope<'a> {
             .definitions()
             .flat_map(|one| &one.spec.task.container.mounts);
         (project.volumes.iter()).any(|volume| volume.name == name && !volume.external)
-            && mounts.any(|mount| mount.source == name)
+            && (self.has_unused(project) || mounts.any(|mount| mount.source == name))
     }
 
     /// Whether `down` removes a network, on the same conditions.
@@ -184,7 +184,7 @@ impl<'a> Scope<'a> {
         };
         let mut attachments = self.definitions().flat_map(|one| &one.spec.task.networks);
         (project.networks.iter()).any(|network| network.name == name && !network.external)
-            && attachments.any(|on| on.network == name)
+            && (self.has_unused(project) || attachments.any(|on| on.network == name))
     }
 
     /// The images that `down --rmi` removes from the project with this name, if nothing uses them.
@@ -204,6 +204,10 @@ impl<'a> Scope<'a> {
             .filter(|(service, image)| which == RemoveImages::All || is_local(service, image))
             .map(|(_, image)| image.to_owned())
             .collect()
+    }
+
+    fn has_unused(&self, project: &Project) -> bool {
+        project.all_resources && self.selection.names.is_empty()
     }
 
     fn definitions(&self) -> impl Iterator<Item = &Service> {

@@ -1,5 +1,5 @@
-//! Options of Docker's `run`, `create` and `exec` that `minictl` doesn't have: why, and what to do
-//! instead. Pure.
+//! Options of Docker's `run`, `create`, `exec` and `compose` that `minictl` doesn't have: why, and
+//! what to do instead. Pure.
 
 /// What an option is to us.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,6 +62,30 @@ const MISSING: &[(&[&str], &[&str], Missing, &str)] = &[
         Missing::Refused,
         "all keys go to the command, and its terminal ends with `minictl exec`; use --detach, or tmux in the container, for a command that should stay",
     ),
+    (
+        &["compose build"],
+        &["--check"],
+        Missing::Refused,
+        "the builder has no lint rules; a build reports the errors of a Dockerfile",
+    ),
+    (
+        &["compose build"],
+        &["--print"],
+        Missing::NotApplicable,
+        "builds don't go through a bake file; use `minictl compose config --format json`",
+    ),
+    (
+        &["compose build"],
+        &["-m", "--memory"],
+        Missing::Refused,
+        "builds have no memory limit, as with BuildKit; remove this option",
+    ),
+    (
+        &["compose config"],
+        &["--hash"],
+        Missing::Refused,
+        "each container has its own hash, so a service has none; use `minictl up --dry-run` to see what has changed",
+    ),
 ];
 
 /// Why a verb doesn't have an option. `path` is the command without `minictl`.
@@ -72,5 +96,7 @@ pub(super) fn missing(path: &str, option: &str) -> Option<(Missing, &'static str
     row.map(|(_, _, missing, explanation)| (*missing, *explanation))
 }
 
+#[cfg(test)]
+mod compose_tests;
 #[cfg(test)]
 mod tests;

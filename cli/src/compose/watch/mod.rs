@@ -40,6 +40,13 @@ pub(crate) struct Args {
     /// Don't build and start the services first
     #[arg(long)]
     no_up: bool,
+    /// Don't show the progress of builds
+    #[arg(long)]
+    quiet: bool,
+    /// Remove the image that a rebuild has replaced, unless it has a name or is in use
+    #[arg(long, value_name = "BOOL", default_value = "true", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "true", action = clap::ArgAction::Set, hide_possible_values = true)]
+    prune: bool,
     #[command(flatten)]
     style: Style,
     /// Services (default: all)
@@ -52,12 +59,14 @@ pub(super) fn watch(args: &Args, source: &ProjectArgs, context: &Context) -> Out
     let services = project::select(&project, &args.services, true)?;
     let engine = context.engine()?;
     let options = UpOptions::default();
-    let watcher = Watcher::new(&engine, &project, &services, &options)?;
-    let images = (!args.no_up).then(ImageArgs::default);
+    let mut watcher = Watcher::new(&engine, &project, &services, &options)?;
+    (watcher.build.quiet, watcher.prune) = (args.quiet, args.prune);
+    let mut images = ImageArgs::default();
+    images.quiet_build = args.quiet;
     let shown = services.iter().filter(|service| !service.host.is_detached);
     let shown: Vec<String> = shown.map(|service| service.name.clone()).collect();
     let output = Output::new(&engine, args.style, false)?;
-    watcher.run(images.as_ref(), &output, &shown)
+    watcher.run((!args.no_up).then_some(&images), &output, &shown)
 }
 
 /// Watches the files of services.
@@ -68,6 +77,8 @@ pub(super) struct Watcher<'a> {
     options: &'a UpOptions,
     runner: Runner<'a>,
     inotify: Inotify,
+    pub(super) build: BuildOptions,
+    prune: bool,
 }
 
 /// The rules of a service, each with its files.
@@ -92,6 +103,8 @@ impl<'a> Watcher<'a> {
             services,
             options,
             runner: Runner::new(engine, &project.name, &report),
+            build: BuildOptions::default(),
+            prune: false,
             inotify: inotify.map_err(|errno| format!("watch files: {errno}"))?,
         })
     }
@@ -124,12 +137,7 @@ impl<'a> Watcher<'a> {
         let begun = Timestamp::now();
         if let Some(images) = images {
             let services: Vec<&Service> = watched.iter().map(|(service, _)| *service).collect();
-            build_all(
-                self.engine,
-                self.project,
-                &services,
-                &BuildOptions::default(),
-            )?;
+            build_all(self.engine, self.project, &services, &self.build)?;
             images.ensure(self.engine, self.project, self.services)?;
             (self.runner.up(self.project, self.services, self.options)).map_err(report_all)?;
         }
@@ -211,6 +219,22 @@ impl<'a> Watcher<'a> {
         Ok(None)
     }
 
+    /// Removes those images of former containers that have no name and no container now.
+    fn remove_images_of(&self, former: &[Container]) -> Result<(), Failure> {
+        let present = self.engine.containers(true)?;
+        for image in self.engine.images()? {
+            let id = image.id.to_string();
+            let has_it = |one: &Container| one.record.image_id == id;
+            if image.references.is_empty()
+                && former.iter().any(has_it)
+                && !present.iter().any(has_it)
+            {
+                self.engine.remove_image(&id, false)?;
+            }
+        }
+        Ok(())
+    }
+
     fn apply(
         &self,
         service: &Service,
@@ -218,12 +242,8 @@ impl<'a> Watcher<'a> {
     ) -> Result<(), Failure> {
         let has = |action| changed.iter().any(|(rule, _)| rule.action == action);
         if has(WatchAction::Rebuild) {
-            build_all(
-                self.engine,
-                self.project,
-                &[service],
-                &BuildOptions::default(),
-            )?;
+            let former = self.runner.replicas(std::slice::from_ref(&service.name))?;
+            build_all(self.engine, self.project, &[service], &self.build)?;
             let mut options = UpOptions {
                 scale: self.options.scale.clone(),
                 ..UpOptions::default()
@@ -241,6 +261,9 @@ impl<'a> Watcher<'a> {
                 .scale
                 .retain(|name, _| affected.iter().any(|one| one.name == *name));
             (self.runner.up(self.project, &affected, &options)).map_err(report_all)?;
+            if self.prune {
+                self.remove_images_of(&former)?;
+            }
         }
         for (rule, changes) in changed {
             self.sync(service, rule, changes)?;

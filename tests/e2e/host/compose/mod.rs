@@ -1,6 +1,7 @@
 //! `minictl up` and `minictl compose`: the services of compose files on one host.
 
 mod faults;
+mod options;
 mod restarts;
 mod scope;
 mod verbs;
@@ -432,6 +433,18 @@ services:
     });
     watch.signal(libc::SIGTERM);
     assert_ne!(watch.wait().code, 0);
+
+    let watch = shop.spawn("compose watch --quiet");
+    eventually("it watches", || {
+        watch.stderr().contains("Watching").then_some(())
+    });
+    let former = shop.run("compose images -q app").ok().text();
+    let exists = || shop.run(&format!("image inspect {former}")).code == 0;
+    assert!(exists());
+    write("version", "3");
+    eventually("the former image is removed", || (!exists()).then_some(()));
+    watch.signal(libc::SIGTERM);
+    assert!(!watch.wait().stderr.contains("Building"));
     shop.run("down --rmi local").ok();
     let images = shop.run("images --format {{.Repository}}").ok().text();
     assert!(

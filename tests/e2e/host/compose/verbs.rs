@@ -33,6 +33,7 @@ fn the_commands_for_containers_work_on_services() {
     compose("images --format '{{.ContainerName}} {{.Repository}}:{{.Tag}}' app")
         .ok()
         .prints(&format!("shop-app-1 {pushed}"));
+    compose("--version").ok().has("compose version");
     compose("version --short")
         .ok()
         .prints(env!("CARGO_PKG_VERSION"));
@@ -59,6 +60,11 @@ fn the_commands_for_containers_work_on_services() {
     assert_eq!([&created["service"], &created["action"]], ["app", "create"]);
 
     compose("push -q").ok().prints(&pushed);
+    compose("build -q --push").ok().prints(&pushed);
+    compose("ps --services --filter status=created")
+        .ok()
+        .prints("app");
+    compose("ls -q --filter name=other").ok().prints("");
     compose("down --rmi all").ok();
     shop.run("images -q").ok().prints("");
     shop.run(&format!("pull -q {pushed}")).ok();
@@ -74,6 +80,9 @@ fn scaling_a_service_leaves_its_dependencies_alone() {
         shop.containers(),
         "shop-db-1 running, shop-db-2 running, shop-web-1 running"
     );
+    let (db, web) = (shop.id("db"), shop.id("web"));
+    shop.run("up -d --always-recreate-deps web").ok();
+    assert!(!db.contains(&shop.id("db")) && shop.id("web") == web);
     shop.run("down").ok();
 }
 
@@ -136,10 +145,10 @@ services:
         let text = std::fs::read_to_string(shop.host.path("shop/notes/all"));
         text.expect("notes").lines().collect::<Vec<_>>().join(", ")
     };
-    write("true");
-    shop.run("up -d").ok();
+    write("sh -c 'sleep 1000 & echo warmed'");
+    says(&shop.run("up -d").ok(), "Hook: warmed");
     says(
-        &shop.run("compose restart").ok(),
+        &shop.run("compose restart").code(1),
         "warning: hook `false` failed",
     );
     assert_eq!(notes(), "started b 0, stopping, started b 0");
@@ -152,7 +161,7 @@ services:
     );
     assert_eq!(shop.id("web"), working);
     let before = notes();
-    shop.host.minictl("down -p shop").ok();
+    shop.host.minictl("down -p shop").code(1);
     assert_eq!(notes(), before + ", stopping");
 }
 
@@ -181,5 +190,67 @@ secrets: {v: {environment: V}}",
     shop.run("compose exec -e V part sh -c 'echo $V $W $(cat /run/secrets/w)'")
         .ok()
         .prints("outer inner inner");
+    shop.run("down").ok();
+}
+
+#[test]
+fn pre_start_runs_once_before_the_replicas_of_a_new_version() {
+    let shop = Shop::new(tests::host!());
+    let write = |script: &str| {
+        shop.write(&format!(
+            "services: {{web: {{<<: *base, scale: 2, environment: [V=a], volumes: [./notes:/notes, /own],
+  pre_start: [{{command: sh -c '{script}'}}, {{image: '{}', command: touch /own/made}}]}}}}",
+            shop.image
+        ));
+    };
+    let notes = || shop.run("compose exec web cat /notes/all").ok().text();
+    write("echo $$V >> /notes/all");
+    shop.run("up -d --scale web=1").ok();
+    shop.run("compose exec web ls /own/made").ok();
+    shop.run("up -d").ok();
+    assert_eq!(notes(), "a");
+    write("echo b >> /notes/all");
+    shop.run("up -d").ok();
+    shop.run("compose stop").ok();
+    shop.run("compose -p shop start --wait").ok();
+    write("echo broken; exit 17");
+    shop.run("up -d").refused(
+        1,
+        &[
+            "keeps running",
+            "pre_start[0] exited with code 17",
+            "broken",
+        ],
+    );
+    assert_eq!(notes(), "a\nb\nb");
+    assert_eq!(shop.containers(), "shop-web-1 running, shop-web-2 running");
+    shop.run("down -v").ok();
+}
+
+#[test]
+fn a_changed_network_is_created_again_under_the_same_containers() {
+    let shop = Shop::new(tests::host!());
+    let up = |subnet: u8| {
+        shop.write(&format!(
+            "services: {{web: {{<<: *base}}}}
+networks: {{default: {{ipam: {{config: [{{subnet: 10.9.{subnet}.0/24}}]}}}}}}"
+        ));
+        shop.run("up -d")
+    };
+    let address = || {
+        shop.run("compose exec web sh -c 'cat /kept && hostname -i'")
+            .ok()
+    };
+    up(1).ok();
+    shop.run("compose exec web touch /kept").ok();
+    shop.run("compose run -d --rm --name guest web").ok();
+    up(2).refused(1, &["guest uses it"]);
+    shop.run("rm -f guest").ok();
+    shop.run("network create --subnet 10.9.2.0/24 taken").ok();
+    up(2).refused(1, &["taken"]);
+    address().has("10.9.1.");
+    shop.run("network rm taken").ok();
+    up(2).ok();
+    address().has("10.9.2.");
     shop.run("down").ok();
 }

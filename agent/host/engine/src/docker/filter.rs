@@ -150,6 +150,6 @@ fn publishes(container: &Container, wanted: ExposedPort) -> bool {
 
 /// Whether the regular expression `filter` matches a part of the name. As in Docker, an invalid
 /// expression matches nothing.
-pub(super) fn name_matches(name: &str, filter: &str) -> bool {
+pub fn name_matches(name: &str, filter: &str) -> bool {
     Regex::new(filter).is_ok_and(|filter| filter.is_match(name))
 }

@@ -1,0 +1,118 @@
+//! Reports what `up` and `down` would do. Nothing here changes anything.
+
+use std::collections::BTreeMap;
+
+use compose::{Project, Service};
+use engine::ErrorKind;
+
+use crate::error::{Error, Result};
+use crate::lifecycle::{DownOptions, members, own_volumes};
+use crate::runner::{Runner, is_active};
+use crate::scope::{self, Member, Selection, Verb};
+use crate::up::{Recreate, UpOptions, of_service};
+use crate::{desired, labels, resources};
+
+impl Runner<'_> {
+    /// Reports what [`Runner::up`] would do with the images that this host has now.
+    pub fn dry_up(
+        &self,
+        project: &Project,
+        services: &[&Service],
+        options: &UpOptions,
+    ) -> Result<()> {
+        self.check(project, services, options)?;
+        let (networks, volumes) = (self.engine.networks()?, self.engine.volumes()?);
+        let networks = project
+            .networks_of(services)
+            .filter(|new| networks.iter().all(|old| old.name != new.name))
+            .map(|new| ("Network", &new.name, new.external));
+        let volumes = project
+            .volumes_of(services)
+            .filter(|new| volumes.iter().all(|old| old.name != new.name))
+            .map(|new| ("Volume", &new.name, new.external));
+        for (kind, name, external) in networks.chain(volumes) {
+            if external {
+                return Err(resources::missing(&kind.to_lowercase(), name));
+            }
+            self.tell(kind, name, "Would be created");
+        }
+        for orphan in self.orphans(project, &self.containers()?, options.remove_orphans) {
+            self.tell("Container", orphan.name(), "Would be removed");
+        }
+        for (network, _) in self.changed_networks(project, services, options)? {
+            let text = "Would be created again, and its containers restarted";
+            self.tell("Network", &network.name, text);
+        }
+        services
+            .iter()
+            .try_for_each(|service| self.dry_service(project, service, options))
+    }
+
+    fn dry_service(&self, project: &Project, service: &Service, options: &UpOptions) -> Result<()> {
+        let (all, directory) = (self.replicas(&[])?, self.directory());
+        let template =
+            match self.template(project, service, &directory, |name| of_service(&all, name)) {
+                // Its image, or a container that it shares with, would be new.
+                Err(Error::NotReady(_)) => None,
+                Err(Error::Engine(error)) if error.kind() == ErrorKind::NotFound => None,
+                other => Some(other?.0),
+            };
+        let (existing, mut outdated) = (of_service(&all, &service.name), BTreeMap::new());
+        for container in &existing {
+            let number = labels::number(container);
+            let is_current = match (&options.recreate, &template) {
+                (Recreate::Never, _) => true,
+                (Recreate::Also(names), _) if names.contains(&service.name) => false,
+                (_, Some(template)) => template.matches(&template.replica(number)?, container),
+                (_, None) => false,
+            };
+            outdated.insert(number, !is_current);
+        }
+        let numbers = scope::replica_numbers(&outdated, options.replicas(service));
+        for container in &existing {
+            let text = match labels::number(container) {
+                number if !numbers.contains(&number) => "Would be removed",
+                number if outdated[&number] => "Would be replaced",
+                _ if is_active(container) || options.no_start => "Up to date",
+                _ => "Would be started",
+            };
+            self.tell("Container", container.name(), text);
+        }
+        for number in numbers.iter().filter(|one| !outdated.contains_key(one)) {
+            let name = desired::container_name(project, service, *number);
+            self.tell("Container", &name, "Would be created");
+        }
+        Ok(())
+    }
+
+    /// Reports what [`Runner::down`] would remove.
+    pub fn dry_down(&self, selection: &Selection, options: &DownOptions) -> Result<()> {
+        let (scope, containers) = self.scope(Verb::Down, selection)?;
+        let tell =
+            |kind, name: &str| self.tell(kind, name, "Would be removed, unless still in use");
+        let is_own =
+            |labels: &_, name: &String| self.owns(labels) && !options.external.contains(name);
+        for container in &containers {
+            self.tell("Container", container.name(), "Would be removed");
+            if options.volumes && scope.has_service_of(&Member::of(container)) {
+                own_volumes(container).for_each(|name| tell("Volume", name));
+            }
+        }
+        for network in self.engine.networks()? {
+            if is_own(&network.labels, &network.name) && scope.has_network(&network.name) {
+                tell("Network", &network.name);
+            }
+        }
+        for volume in self.engine.volumes()?.iter().filter(|_| options.volumes) {
+            if is_own(&volume.labels, &volume.name) && scope.has_volume(&volume.name) {
+                tell("Volume", &volume.name);
+            }
+        }
+        if let Some(which) = options.images {
+            for image in scope.images(self.name, which, &members(&containers)) {
+                tell("Image", &image);
+            }
+        }
+        Ok(())
+    }
+}
