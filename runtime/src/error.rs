@@ -35,6 +35,8 @@ pub enum ErrorKind {
     CommandNotFound,
     /// The program exists but can't be executed: exit code 126.
     CommandNotExecutable,
+    /// A poststart hook has failed.
+    Poststart,
     /// The kernel refuses a limit.
     Limit,
     /// The caller is not allowed to do this.
@@ -46,13 +48,14 @@ pub enum ErrorKind {
 }
 
 impl ErrorKind {
-    const ALL: [(ErrorKind, &'static str); 10] = [
+    const ALL: [(ErrorKind, &'static str); 11] = [
         (ErrorKind::NotFound, "not_found"),
         (ErrorKind::AlreadyExists, "already_exists"),
         (ErrorKind::InvalidSpec, "invalid_spec"),
         (ErrorKind::WrongStatus, "wrong_status"),
         (ErrorKind::CommandNotFound, "command_not_found"),
         (ErrorKind::CommandNotExecutable, "command_not_executable"),
+        (ErrorKind::Poststart, "poststart"),
         (ErrorKind::Limit, "limit"),
         (ErrorKind::Permission, "permission"),
         (ErrorKind::Unsupported, "unsupported"),

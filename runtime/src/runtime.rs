@@ -63,9 +63,14 @@ impl Runtime {
     /// # Errors
     /// [`ErrorKind::WrongStatus`] if it was started before; [`ErrorKind::CommandNotFound`] and
     /// [`ErrorKind::CommandNotExecutable`] if its program can't be executed, and the container has
-    /// ended then.
+    /// ended then. After [`ErrorKind::Poststart`] it is deleted, as the specification requires.
     pub fn start(&self, id: &ContainerId) -> Result<()> {
-        start::start(&self.root, id)
+        match start::start(&self.root, id) {
+            Err(error) if error.kind() == ErrorKind::Poststart => {
+                self.delete(id, true).and(Err(error))
+            }
+            other => other,
+        }
     }
 
     /// Executes a process in a container. The calling process must have one thread, because this

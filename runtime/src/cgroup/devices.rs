@@ -113,6 +113,7 @@ fn parse(rule: &LinuxDeviceCgroup) -> Result<Rule> {
             'r' => READ,
             'w' => WRITE,
             'm' => MAKE,
+            'a' => READ | WRITE | MAKE,
             other => {
                 return Err(bad(format!("unknown access {other:?}: use r, w and m")));
             }

@@ -209,16 +209,34 @@ impl Cgroups {
     }
 
     /// The cgroups at `path` below these, for `exec` into a cgroup below the container's own.
+    /// `CONTROLLER[,...]:PATH` leaves the other hierarchies of cgroup v1 as they are.
     ///
     /// # Errors
     /// [`crate::ErrorKind::InvalidSpec`] for a path that leaves the container's cgroup.
     pub(crate) fn below(&self, path: &str) -> Result<Cgroups> {
+        let (names, path) = path.split_once(':').unwrap_or(("", path));
+        let names: Vec<&str> = names.split_terminator(',').collect();
+        let has = |group: &Group, name: &str| {
+            group.version == Version::V1 && group.names.iter().any(|own| own == name)
+        };
+        if let Some(name) = names
+            .iter()
+            .find(|name| !self.groups.iter().any(|group| has(group, name)))
+        {
+            return Err(crate::Error::invalid(format!(
+                "the container has no cgroup v1 controller {name:?}"
+            )));
+        }
+        let is_meant = |group| names.is_empty() || names.iter().any(|name| has(group, name));
         let relative = group::relative(path)?;
         Ok(Cgroups {
             groups: self
                 .groups
                 .iter()
-                .map(|group| group.below(&relative))
+                .map(|group| match is_meant(group) {
+                    true => group.below(&relative),
+                    false => group.clone(),
+                })
                 .collect(),
             plan: None,
         })

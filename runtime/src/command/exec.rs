@@ -33,7 +33,8 @@ Options:
       --no-new-privs         Prevent the process from gaining privileges
       --apparmor PROFILE     Run with this AppArmor profile
       --ignore-paused        Wait if the container is paused, instead of failing
-      --cgroup PATH          Run in this cgroup below the container's own
+      --cgroup PATH          Run in this cgroup below the container's own; on cgroup v1, CONTROLLER[,...]:PATH
+                             chooses it only for these controllers
   -d, --detach               Exit as soon as the process runs
       --null-stdio           Connect the standard streams to /dev/null
       --pipe-stdio           Relay the standard streams through pipes; without this option, the process gets the
@@ -44,6 +45,9 @@ Options:
       --pidfd-socket PATH    Send the process's pidfd to this Unix socket
       --preserve-fds N       Pass N more file descriptors to the process, starting with 3
 ";
+
+/// The exit code that tells a failure of the runtime from the usual one of a program.
+const FAILED: i32 = 255;
 
 #[derive(Default)]
 struct Arguments {
@@ -64,7 +68,19 @@ struct Arguments {
 }
 
 pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
-    let mut arguments = parse(parser)?;
+    let arguments = parse(parser)?;
+    // With --pipe-stdio, the exit code is that of the engine's own command.
+    let is_like_runc = !arguments.pipes;
+    match execute(global, arguments) {
+        Err(error) if is_like_runc && error.exit_code() == 1 => {
+            crate::logging::error(&error.chain());
+            Ok(FAILED)
+        }
+        other => other,
+    }
+}
+
+fn execute(global: &Global, mut arguments: Arguments) -> Result<i32> {
     let mut options = std::mem::take(&mut arguments.options);
     let (detach, pipes) = (arguments.detach, arguments.pipes);
     if detach && pipes {

@@ -13,7 +13,7 @@ Send a signal to the first process of a container
 Usage: minirun kill [OPTIONS] ID [SIGNAL]
 
 Arguments:
-  SIGNAL     Name or number: TERM (default), SIGTERM, 15
+  SIGNAL     Name or number: TERM (default), SIGTERM, 15; 0 only checks that it runs
 
 Options:
   -a, --all  Send the signal to all processes of the container
@@ -31,6 +31,9 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
         }
     }
     let name = name.unwrap_or_else(|| "TERM".to_owned());
-    let number = signal::parse(&name).map_err(|error| Error::invalid(error.to_string()))?;
+    let number = match name.as_str() {
+        "0" => 0,
+        name => signal::parse(name).map_err(|error| Error::invalid(error.to_string()))?,
+    };
     global.runtime.kill(&id.get()?, number, all).map(|()| 0)
 }

@@ -6,6 +6,7 @@ use lexopt::prelude::*;
 use oci_spec::runtime::LinuxResources;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
+use spec::size::ByteSize;
 
 use super::arguments::{Id, parsed, text, usage};
 use super::global::Global;
@@ -19,7 +20,7 @@ Usage: minirun update [OPTIONS] ID
 Options:
   -r, --resources FILE               Read the limits from this JSON file, or - for standard input
                                      (linux.resources in the OCI runtime specification)
-      --memory BYTES                 Limit the memory
+      --memory BYTES                 Limit the memory: 104857600, 100M, or -1 for no limit
       --memory-reservation BYTES     Reserve memory for when the host runs low
       --memory-swap BYTES            Limit memory and swap together
       --cpu-period MICROSECONDS      Set the period of the CPU quota
@@ -63,7 +64,10 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
             Long(name) => {
                 let name = name.to_owned();
                 if let Some((_, section, key)) = NUMBERS.iter().find(|(known, ..)| *known == name) {
-                    resources[section][key] = json!(parsed::<i64>(parser)?);
+                    resources[section][key] = match *section {
+                        "memory" => bytes(&text(parser)?)?,
+                        _ => json!(parsed::<i64>(parser)?),
+                    };
                 } else if let Some((_, section, key)) =
                     WORDS.iter().find(|(known, ..)| *known == name)
                 {
@@ -83,6 +87,14 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
     let config = global.runtime.stored_spec(&id)?;
     crate::spec::honour_zero_pids(config.version(), &resources, &mut limits);
     global.runtime.update(&id, &limits).map(|()| 0)
+}
+
+fn bytes(text: &str) -> Result<Json> {
+    match text.parse() {
+        _ if text == "-1" => Ok(json!(-1)),
+        Ok(ByteSize(bytes)) => Ok(json!(bytes)),
+        Err(error) => Err(Error::invalid(error.to_string())),
+    }
 }
 
 fn read(path: &str) -> Result<Json> {

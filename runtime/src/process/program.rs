@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, OpenHow, ResolveFlag, fcntl, openat2};
 use nix::sys::stat::{Mode, SFlag, fstat, makedev, umask};
-use nix::unistd::{Uid, fchdir, fchown};
+use nix::unistd::{Gid, Uid, fchdir, fchown};
 
 use super::sync::{Channel, Report};
 use crate::error::{Error, ErrorKind, Result};
@@ -267,7 +267,7 @@ pub(crate) fn exec_program(
 }
 
 fn drop_privileges(plan: &ProcessPlan, context: &ExecContext<'_>) -> Result<()> {
-    chown_streams(plan.uid);
+    chown_streams(plan.uid, plan.gid);
     if context.signals_wait {
         process::block_signals().map_err(Error::sys("block", "signals"))?;
     }
@@ -352,7 +352,7 @@ fn set_filter(plan: &ProcessPlan, channel: &Channel) -> Result<()> {
 /// Gives standard streams that are pipes or terminals to the container's user, so that it can open
 /// `/dev/stdout`. The null device is opened again inside the container, because the host's file
 /// must not be changed.
-fn chown_streams(uid: u32) {
+fn chown_streams(uid: u32, gid: u32) {
     let (input, output, errors) = (std::io::stdin(), std::io::stdout(), std::io::stderr());
     for stream in [input.as_fd(), output.as_fd(), errors.as_fd()] {
         let Ok(status) = fstat(stream) else { continue };
@@ -363,9 +363,11 @@ fn chown_streams(uid: u32) {
         } else if status.st_uid != uid
             && [SFlag::S_IFIFO, SFlag::S_IFCHR, SFlag::S_IFSOCK].contains(&kind)
         {
+            // A terminal keeps the group `tty`.
+            let group = (kind == SFlag::S_IFIFO).then_some(Gid::from_raw(gid));
             // If this fails (a read-only file system, another user namespace), the stream itself
             // still works.
-            let _ = fchown(stream, Some(Uid::from_raw(uid)), None);
+            let _ = fchown(stream, Some(Uid::from_raw(uid)), group);
         }
     }
 }

@@ -75,8 +75,10 @@ impl WaitingInit {
             ),
             None => Ok(()),
         };
-        let started = run_program(&self.channel, pidfd, hand_over)
-            .and_then(|()| hooks::run(Point::Poststart, &self.hooks, &self.state));
+        let started = run_program(&self.channel, pidfd, hand_over).and_then(|()| {
+            hooks::run(Point::Poststart, &self.hooks, &self.state)
+                .map_err(|error| error.with_kind(ErrorKind::Poststart))
+        });
         if started.is_err() {
             // It may have ended already.
             let _ = pidfd::signal(pidfd, libc::SIGKILL);

@@ -261,3 +261,32 @@ fn events_report_a_process_that_has_run_out_of_memory() {
     events.kill9();
     bundle.delete();
 }
+
+#[test]
+fn the_notations_of_runc_are_understood() {
+    let host = tests::host!();
+    let bundle = Bundle::new(&host, "c1", "sleep 999").set(
+        "/linux/resources",
+        json!({"devices": [{"allow": false, "access": "a"}]}),
+    );
+    bundle.start();
+    bundle.verb_with("update", &["--memory", "100M"], &[]).ok();
+    bundle
+        .verb_with("events", &["--stats"], &[])
+        .ok()
+        .has("104857600");
+    let exec = || {
+        bundle.verb_with(
+            "exec",
+            &["--cgroup", "pids:sub"],
+            &["grep", "/sub$", "/proc/self/cgroup"],
+        )
+    };
+    if let Some(path) = bundle.verb("state", &[]).ok().json()["cgroupPaths"]["pids"].as_str() {
+        host.sh(&format!("mkdir {path}/sub")).ok();
+        assert_eq!(exec().ok().has(":pids:").lines().len(), 1);
+    } else {
+        exec().refused(255, &["no cgroup v1 controller"]);
+    }
+    bundle.delete();
+}

@@ -65,3 +65,14 @@ fn a_hook_from_the_image_has_only_the_privileges_of_the_container() {
         .ok()
         .prints("7\nCapPrm:\t0000000000000000\nyes\n\"pid\":1");
 }
+
+#[test]
+fn a_failed_poststart_hook_deletes_the_container() {
+    let host = tests::host!();
+    let hooks = json!({"poststart": [shell("exit 1")], "poststop": [shell(": > stopped")]});
+    let bundle = Bundle::new(&host, "c1", "sleep 999").set("/hooks", hooks);
+    bundle.create().ok();
+    bundle.verb("start", &[]).refused(1, &["poststart"]);
+    bundle.verb("state", &[]).refused(1, &["c1"]);
+    assert!(bundle.directory().join("stopped").exists());
+}

@@ -80,6 +80,7 @@ fn exec_joins_all_namespaces() {
         .ok()
         .prints("1");
     bundle.verb("exec", &["sh", "-c", "exit 7"]).code(7);
+    bundle.verb("kill", &["0"]).ok();
     bundle.verb("exec", &["nosuch"]).refused(127, &["nosuch"]);
     bundle
         .verb_with(
@@ -96,7 +97,8 @@ fn exec_joins_all_namespaces() {
         .ok()
         .prints("from-file\n/etc");
     bundle.verb_with("delete", &["--force"], &[]).ok();
-    bundle.verb("exec", &["true"]).refused(1, &["c1"]);
+    bundle.verb("exec", &["true"]).refused(255, &["c1"]);
+    bundle.verb("kill", &["0"]).refused(1, &["c1"]);
 }
 
 #[test]
@@ -216,7 +218,7 @@ fn a_frozen_cgroup_does_not_block_commands() {
         let other = Bundle::new(&host, "c2", "true").set("/linux/cgroupsPath", path);
         other.run().refused(1, &["frozen"]);
     }
-    bundle.verb("exec", &["true"]).refused(1, &["paused"]);
+    bundle.verb("exec", &["true"]).refused(255, &["paused"]);
     std::thread::scope(|scope| {
         let waiting =
             scope.spawn(|| bundle.verb_with("exec", &["--ignore-paused"], &["echo", "ran"]));

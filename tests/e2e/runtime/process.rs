@@ -204,3 +204,12 @@ fn mask(status: &str, kind: &str) -> u64 {
     let value = value.and_then(|value| u64::from_str_radix(value, 16).ok());
     value.expect("a mask") & 0x7fff_ffff
 }
+
+#[test]
+fn pipes_belong_to_the_user_and_its_group() {
+    let host = tests::host!();
+    let bundle = Bundle::new(&host, "c1", "stat -Lc %u:%g /proc/self/fd/1")
+        .set("/process/user", json!({"uid": 1, "gid": 2}));
+    host.sh(&format!("{} | cat", bundle.command_line("run")))
+        .prints("1:2");
+}
