@@ -48,7 +48,8 @@ pub(super) fn report(
             break;
         };
         let (total, failed, _) = difference(&last, &now);
-        is_doubtful = now.waiting > 0;
+        // A request that is still connecting to its first task is in neither count.
+        is_doubtful = now.waiting > 0 || (total == 0 && began.elapsed() < 2 * INTERVAL);
         if (failed >= MIN_FAILED && failed > total / 2)
             || (is_doubtful && began.elapsed() > PATIENCE)
         {

@@ -124,6 +124,7 @@ async fn attempts(
                 request,
                 record.client.thread,
                 retries_left > 0,
+                held.take(),
             )
             .await
             {
@@ -145,11 +146,11 @@ async fn attempts(
                 .filter(|_| chosen.is_some())
                 .ok_or(reason)?;
         }
+        held = Some(target.counters.hold());
         if has_tried_all || chosen.is_none() {
             tried.clear();
             record.at_fault = true;
             if is_waiting {
-                held.get_or_insert_with(|| target.counters.hold());
                 waits_until.store(clock::now() + WAIT_INTERVAL.as_millis() as u64, Relaxed);
             }
             Box::pin(sleep(WAIT_INTERVAL)).await;
@@ -184,12 +185,14 @@ fn choose<'a>(
 type Delivered = (Response<Incoming>, Option<http1::SendRequest<Upload>>);
 
 /// Sends a request to one task. After a failure, it returns the request if that may be sent again.
+/// A request that is `held` counts as waiting until it has a connection.
 async fn deliver(
     backend: &Arc<Backend>,
     target: &Target,
     mut request: Request<Upload>,
     thread: usize,
     may_repeat: bool,
+    mut held: Option<Arc<()>>,
 ) -> Result<Delivered, (Failure, Option<Box<Request<Upload>>>)> {
     let (upload, is_repeatable) = (request.body().progress(), is_idempotent(request.method()));
     loop {
@@ -200,6 +203,7 @@ async fn deliver(
             backend.close_idle_of(thread);
             return Err((Failure::Unreachable, Some(request.into())));
         };
+        held.take();
         let spare = (is_repeatable && may_repeat)
             .then(|| copy(&request))
             .flatten();
