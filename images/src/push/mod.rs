@@ -15,15 +15,16 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use crate::artifact::Artifact;
 use crate::config_file;
 use crate::digest::Digest;
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::manifest::Blob;
 use crate::manifest_list::{ManifestList, fetch_member};
+use crate::media_type;
 use crate::options::PullOptions;
 use crate::progress::{PushEvent, UploadState};
 use crate::pull::unless_cancelled;
 use crate::reference::Reference;
 use crate::registry::{BlobUpload, Client, Uploader, block_on};
-use crate::store::{ImageContent, Store, StoreError};
+use crate::store::{Image, ImageContent, Store, StoreError};
 
 /// From how many repositories the registry is asked to mount a layer.
 const MAX_SOURCES: usize = 3;
@@ -57,6 +58,9 @@ pub fn push(
     let lease = store.lease(&format!("push of {reference}"))?;
     let content = store.content(&image, &lease)?;
     let push = Push::new(reference, options, progress)?;
+    if let Some(pushed) = block_on(push.within_index(store, &image, &content, options))?? {
+        return Ok(pushed);
+    }
     let pushed = block_on(push.image(store, &content, tag))??;
     store.record_push(&image, reference, &content.manifest, &lease)?;
     Ok(pushed)
@@ -176,6 +180,37 @@ impl<'a> Push<'a> {
         self.blobs(&content.config, &content.layers, upload).await?;
         self.manifest(target, content.media_type, &content.manifest)
             .await
+    }
+
+    /// Sends an image together with its index, if the tag refers to that index at the registry. The
+    /// image alone would take the other platforms away from the tag.
+    async fn within_index(
+        &self,
+        store: &Store,
+        image: &Image,
+        content: &ImageContent,
+        options: &PullOptions,
+    ) -> Result<Option<Pushed>> {
+        if image.digest == image.manifest {
+            return Ok(None);
+        }
+        let credentials = config_file::find(self.reference.registry(), &options.credentials)?;
+        let client = Client::new(self.reference, options, &credentials)?;
+        while client.skip_mirror() {}
+        let index = match client.manifest_of(self.reference).await {
+            Ok(index) if index.digest == image.digest => index,
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+            _ => return Ok(None),
+        };
+        self.image(store, content, &image.manifest.to_string())
+            .await?;
+        let media_type = index
+            .content_type
+            .as_deref()
+            .unwrap_or(media_type::OCI_INDEX);
+        self.manifest(tag_of(self.reference)?, media_type, &index.bytes)
+            .await
+            .map(Some)
     }
 
     /// Sends an index whose images the repository has.
