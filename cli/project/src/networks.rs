@@ -99,8 +99,9 @@ impl Runner<'_> {
         if let Err(error) = self.engine.create_network(new) {
             self.engine.create_network(&NetworkSpec {
                 name: old.name.clone(),
-                subnet: Some(old.subnet),
-                gateway: Some(old.gateway),
+                driver: old.driver,
+                subnets: old.subnets(),
+                ipv6: old.has_ipv6(),
                 internal: old.internal,
                 labels: old.labels.clone(),
                 options: old.options.clone(),

@@ -120,9 +120,12 @@ pub(crate) async fn remove(
     name_or_id: &str,
 ) -> Result<RemoveNetworkReply, Status> {
     manager
-        .change(request_id, |view| {if name_or_id == INGRESS && unused_ingress(view).is_some() {
-return Err(Status::invalid_argument("network ingress is predefined; to choose its settings, create a network with that name"));
-}
+        .change(request_id, |view| {
+            if name_or_id == INGRESS && unused_ingress(view).is_some() {
+                return Err(Status::invalid_argument(
+                    "network ingress is predefined; to choose its settings, create a network with that name",
+                ));
+            }
             let network = find(view.networks(), name_or_id)?;
             uses::refuse_if_used(view, &**network, |_, _| false, is_used)?;
             Ok(vec![Change::remove(&**network)])
