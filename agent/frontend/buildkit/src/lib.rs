@@ -30,6 +30,7 @@ mod request;
 mod server;
 mod session;
 
+pub use files::go_mode;
 pub use server::Server;
 
 /// Locks a mutex. No update of what they protect takes several steps.

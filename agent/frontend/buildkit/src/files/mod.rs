@@ -7,5 +7,6 @@ mod packet;
 mod receive;
 mod send;
 
+pub use packet::go_mode;
 pub(crate) use receive::{MAX_TEXT, read, receive};
 pub(crate) use send::{send_directory, send_file};

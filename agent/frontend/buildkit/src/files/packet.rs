@@ -37,7 +37,8 @@ pub(super) fn permissions(mode: u32) -> u32 {
         .fold(mode & 0o777, |all, it| all | it.1)
 }
 
-pub(super) fn go_mode(mode: u32) -> u32 {
+/// Converts an `st_mode` to the bits of Go's `fs.FileMode`.
+pub fn go_mode(mode: u32) -> u32 {
     let kind = KINDS
         .iter()
         .filter(|(_, ours)| mode & libc::S_IFMT == *ours);

@@ -102,7 +102,8 @@ mod tests {
     fn defaults_of_the_docker_command_ask_for_nothing() {
         let query = "buildargs={}&cachefrom=[]&cgroupparent=&cpuquota=0&dockerfile=Dockerfile&labels={}&memory=0&networkmode=default\
             &rm=1&shmsize=0&target=&ulimits=null&version=1";
-        assert_eq!(parse(&Query::parse(query)), Ok(Request::default()));
+        let request = parse(&Query::parse(query)).unwrap();
+        assert_eq!(format!("{request:?}"), format!("{:?}", Request::default()));
         assert!(
             parse(&Query::parse("memory=64")).is_err_and(|error| error.message.contains("memory"))
         );

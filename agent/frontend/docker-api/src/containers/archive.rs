@@ -1,8 +1,7 @@
 //! The files of a container: `docker cp`, `diff` and `export`.
 
-use std::fs::Metadata;
 use std::io::{self, Write};
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
@@ -119,7 +118,7 @@ fn with_stat(mut response: Response, info: &FileInfo) -> Result<Response> {
     let stat = json!({
         "name": info.name.to_string_lossy(),
         "size": info.metadata.len(),
-        "mode": go_mode(&info.metadata),
+        "mode": buildkit::go_mode(info.metadata.mode()),
         "mtime": Timestamp::try_from(info.metadata.modified()?).unwrap_or_default(),
         "linkTarget": info.link_target.as_deref().map(Path::to_string_lossy).unwrap_or_default(),
     });
@@ -127,22 +126,4 @@ fn with_stat(mut response: Response, info: &FileInfo) -> Result<Response> {
     let value = value.map_err(ApiError::internal)?;
     response.headers_mut().insert(STAT_HEADER, value);
     Ok(response)
-}
-
-/// The mode with the bits of Go's `fs.FileMode`.
-fn go_mode(metadata: &Metadata) -> u32 {
-    let (kind, mode) = (metadata.file_type(), metadata.mode());
-    let bits = [
-        (31, kind.is_dir()),
-        (27, kind.is_symlink()),
-        (26, kind.is_block_device() || kind.is_char_device()),
-        (25, kind.is_fifo()),
-        (24, kind.is_socket()),
-        (23, mode & 0o4000 != 0),
-        (22, mode & 0o2000 != 0),
-        (21, kind.is_char_device()),
-        (20, mode & 0o1000 != 0),
-    ];
-    let bits = bits.iter().map(|(bit, is_set)| u32::from(*is_set) << bit);
-    bits.sum::<u32>() | (mode & 0o777)
 }
