@@ -26,6 +26,8 @@ const LONGEST_IDLE_MS: u64 = 4_000;
 const FRESH_MS: u64 = 1_000;
 /// How long a task is tried last after a failed connect.
 const SUSPECT_MS: u64 = 1_000;
+/// A task that refuses connections for longer than this is not just starting.
+const REFUSING_MS: u64 = 5_000;
 /// For so long after a task has begun to drain, requests rather wait than keep it from stopping.
 const LEAVING_MS: u64 = 3_000;
 /// The maximum of idle connections per task and thread.
@@ -42,6 +44,8 @@ pub(crate) struct Backend {
     ready: AtomicBool,
     suspect_until: AtomicU64,
     leaving_until: AtomicU64,
+    /// Since when it has refused every connection; `u64::MAX` if it has not.
+    refusing_since: AtomicU64,
     /// The requests that have succeeded here, and those that have failed.
     outcomes: [AtomicU64; 2],
     in_flight: AtomicU32,
@@ -100,6 +104,7 @@ impl Backend {
             ready: AtomicBool::new(config.ready),
             suspect_until: AtomicU64::new(0),
             leaving_until: AtomicU64::new(0),
+            refusing_since: AtomicU64::new(u64::MAX),
             outcomes: Default::default(),
             cookie: pseudonym(&config.id),
             in_flight: AtomicU32::new(0),
@@ -166,7 +171,24 @@ impl Backend {
         self.suspect_until.store(clock::now() + SUSPECT_MS, Relaxed);
     }
 
+    /// Records that nothing listens on its port.
+    pub(crate) fn refused(&self) {
+        self.refusing_since.fetch_min(clock::now(), Relaxed);
+    }
+
+    /// Whether it should get requests, but has refused the last connection.
+    pub(crate) fn is_refusing(&self) -> bool {
+        self.is_ready() && self.refusing_since.load(Relaxed) != u64::MAX
+    }
+
+    /// Whether it has done so for too long.
+    pub(crate) fn keeps_refusing(&self) -> bool {
+        self.is_ready()
+            && clock::now().saturating_sub(self.refusing_since.load(Relaxed)) > REFUSING_MS
+    }
+
     pub(crate) fn connected(&self) {
+        self.refusing_since.store(u64::MAX, Relaxed);
         if self.suspect_until.load(Relaxed) != 0 {
             self.suspect_until.store(0, Relaxed);
         }

@@ -70,10 +70,16 @@ async fn open_new(backend: &Backend, thread: usize, protocol: Protocol) -> io::R
     Ok(Sender::Http2(sender))
 }
 
-async fn connect(backend: &Backend) -> io::Result<TcpStream> {
+/// Connects to a task, which remembers the outcome.
+pub(crate) async fn connect(backend: &Backend) -> io::Result<TcpStream> {
     let connected = tokio::time::timeout(CONNECT, TcpStream::connect(backend.address)).await;
     let stream = match connected {
-        Ok(connected) => connected.inspect_err(|_| backend.connect_failed())?,
+        Ok(connected) => connected.inspect_err(|error| {
+            backend.connect_failed();
+            if error.kind() == io::ErrorKind::ConnectionRefused {
+                backend.refused();
+            }
+        })?,
         Err(_) => {
             backend.connect_failed();
             return Err(io::ErrorKind::TimedOut.into());

@@ -1,7 +1,7 @@
 //! The running configuration, and how a new one is applied.
 
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,6 +17,7 @@ use crate::clock;
 use crate::config::{Certificate, Config, Listener, Problem, Protocol, Route};
 use crate::log;
 use crate::protocol::Applied;
+use crate::proxy::upstream;
 use crate::site::Site;
 use crate::stats::{Counters, Stats};
 use crate::table::{CHALLENGES, Table};
@@ -289,12 +290,31 @@ impl State {
             .ports
             .values()
             .flat_map(|port| port.problems.iter().chain(port.open.as_ref().err()));
-        self.mistakes.iter().chain(of_ports).cloned().collect()
+        let lasting = self.mistakes.iter().chain(of_ports).cloned();
+        lasting.chain(self.refusing()).collect()
+    }
+
+    /// One problem for each service and port on which a task doesn't listen.
+    fn refusing(&self) -> impl Iterator<Item = Problem> {
+        let backends = self.backends.iter().filter(|(_, it)| it.keeps_refusing());
+        let ports: BTreeSet<_> = backends
+            .map(|((service, ..), it)| (service, it.address.port()))
+            .collect();
+        ports.into_iter().map(|(service, port)| Problem {
+            port: None,
+            service: Some(service.clone()),
+            text: format!("{service} refuses connections to its port {port}: check that it listens on that port, and not only on localhost"),
+        })
     }
 
     /// To be called every second.
     pub(crate) fn tick(&mut self) {
         self.backends.values().for_each(|backend| backend.tick());
+        // Their problem must end when they listen, even if no request comes.
+        for backend in self.backends.values().filter(|it| it.is_refusing()) {
+            let backend = backend.clone();
+            tokio::spawn(async move { upstream::connect(&backend).await });
+        }
         for limiter in self.sites.values().flat_map(|site| &site.limiter) {
             limiter.forget_rested(clock::now());
         }
