@@ -12,7 +12,7 @@ use crate::remote::Client;
 const INTERVAL: Duration = Duration::from_secs(2);
 /// How long its new tasks may keep requests waiting.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Fewer failures in one interval prove nothing.
+/// Fewer failures prove nothing.
 const MIN_FAILED: u64 = 3;
 
 /// The counters of a stack now; `None` if the managers can't tell, which holds up no deployment.
@@ -38,10 +38,10 @@ pub(super) fn report(
     let Some(mut last) = count(client, stack) else {
         return Ok(code);
     };
-    let (began, mut is_doubtful) = (
-        Instant::now(),
-        last.waiting > 0 || difference(before, &last).0 > 0,
-    );
+    // A change that replaces no task can be over before the next request comes.
+    let is_visited = last.services.values().any(|it| it.total > 0);
+    let (began, mut is_doubtful) = (Instant::now(), last.waiting > 0 || is_visited);
+    let mut failures = 0;
     while code == 0 && is_doubtful {
         sleep(INTERVAL);
         let Some(now) = count(client, stack) else {
@@ -49,10 +49,16 @@ pub(super) fn report(
         };
         let (total, failed, _) = difference(&last, &now);
         // A request that is still connecting to its first task is in neither count.
-        is_doubtful = now.waiting > 0 || (total == 0 && began.elapsed() < 2 * INTERVAL);
-        if (failed >= MIN_FAILED && failed > total / 2)
-            || (is_doubtful && began.elapsed() > PATIENCE)
-        {
+        let has_stalled =
+            total == 0 && difference(before, &now).0 > 0 && began.elapsed() < 2 * INTERVAL;
+        let is_failing = failed > total / 2;
+        failures = if is_failing || total == 0 {
+            failures + failed
+        } else {
+            0
+        };
+        is_doubtful = now.waiting > 0 || has_stalled || is_failing;
+        if failures >= MIN_FAILED || (is_doubtful && began.elapsed() > PATIENCE) {
             print_error(&format!(
                 "its tasks run, but requests to stack {stack} keep failing; check its ports and HTTP rules, or use `minictl stack rollback {stack}`"
             ));
