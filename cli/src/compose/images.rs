@@ -188,7 +188,11 @@ pub(crate) fn build_all(
             }
         };
         tell("Building");
-        build_image(engine, &request(project, service, build, options)?, progress)?;
+        build_image(
+            engine,
+            &request(project, service, build, options)?,
+            progress,
+        )?;
         tell("Built");
     }
     Ok(())

@@ -6,12 +6,10 @@ use crate::view::{Fields, View};
 
 /// Reports each of them that a service has.
 pub(super) fn service(fields: &Fields<'_>) -> Result<()> {
-    fields.refuse(&[
-        (
-            "provider",
-            "providers are not supported: name an `image`, or remove the service",
-        ),
-    ])?;
+    fields.refuse(&[(
+        "provider",
+        "providers are not supported: name an `image`, or remove the service",
+    )])?;
     fields.unsupported(&[
         ("cpu_count", "use `deploy.resources.limits.cpus`"),
         ("cpu_percent", "use `deploy.resources.limits.cpus`"),
