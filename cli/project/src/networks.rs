@@ -1,6 +1,8 @@
 //! Creates networks again whose settings have changed. Containers know their networks by name, so
 //! they only have to stop meanwhile, and keep their files.
 
+use std::net::IpAddr;
+
 use compose::{Project, Service};
 use engine::{Network, NetworkSpec};
 
@@ -42,6 +44,9 @@ impl Runner<'_> {
                     "network {name} keeps its former settings; run `minictl down` to create it again"
                 ));
                 continue;
+            }
+            for service in services {
+                check_addresses(service, &spec)?;
             }
             let mut own = self.replicas(&[])?;
             own.retain(|one| {
@@ -111,4 +116,25 @@ impl Runner<'_> {
         self.tell("Network", &old.name, "Recreated");
         Ok(())
     }
+}
+
+/// Fails if a fixed address would keep a service from starting on the new network.
+fn check_addresses(service: &Service, network: &NetworkSpec) -> Result<()> {
+    let name = &network.name;
+    let ip4 = service
+        .spec
+        .endpoint
+        .addresses
+        .get(name)
+        .and_then(|it| it.parse().ok());
+    let ip6 = service.host.endpoints.get(name).and_then(|it| it.ip6);
+    for address in ip4.into_iter().chain(ip6.map(IpAddr::V6)) {
+        if !network.subnets.iter().any(|it| it.cidr.contains(&address)) {
+            return Err(Error::Invalid(format!(
+                "the address {address} of service {} is in no subnet of network {name}; change one of the two",
+                service.name
+            )));
+        }
+    }
+    Ok(())
 }

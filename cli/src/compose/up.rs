@@ -21,7 +21,7 @@ use super::source::{ProjectArgs, Timeout, report, report_all};
 use super::watch::Watcher;
 use crate::certificate::scope as certificates;
 use crate::context::Context;
-use crate::failure::{Failure, Outcome, print_stderr};
+use crate::failure::{Failure, Outcome, print_stderr, warn};
 
 /// Create and start the services of a compose file on this host
 #[derive(Debug, clap::Args)]
@@ -125,17 +125,15 @@ pub(super) struct CreateArgs {
 }
 
 impl CreateArgs {
-    /// Refuses `--yes` where it would be the consent to lose data.
+    /// Warns of volumes whose settings have changed, and refuses `--yes`, which would be the
+    /// consent to lose their data.
     pub(super) fn check_volumes(
         &self,
         engine: &Engine,
         project: &Project,
         services: &[&Service],
     ) -> Result<(), Failure> {
-        for wanted in project
-            .volumes_of(services)
-            .filter(|one| self.yes && !one.external)
-        {
+        for wanted in project.volumes_of(services).filter(|one| !one.external) {
             let (name, spec) = (&wanted.name, &wanted.spec);
             let differs = |old: &Volume| {
                 let mut labels = spec.labels.iter();
@@ -147,6 +145,12 @@ impl CreateArgs {
                 .iter()
                 .any(|old| old.name == *name && differs(old))
             {
+                if !self.yes {
+                    warn(&format!(
+                        "volume {name} keeps its former settings and its data; for the new settings, give it another name"
+                    ));
+                    continue;
+                }
                 return Err(Failure::new(format!(
                     "the settings of volume {name} have changed, and --yes does not delete data; run `minictl down` and `minictl volume rm {name}`, or leave out --yes to keep it"
                 )));

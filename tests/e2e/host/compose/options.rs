@@ -58,6 +58,7 @@ volumes: {spare: {labels: [v=1]}}\nnetworks: {spare: {}}";
 
     shop.write(&text.replace("v=1", "v=2"));
     compose("--all-resources up -y").refused(1, &["does not delete data"]);
+    compose("--all-resources create").refused(0, &["keeps its former settings"]);
     compose("--all-resources down -v").ok();
     compose("volumes -q").ok().prints("");
 }

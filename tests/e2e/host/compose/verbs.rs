@@ -251,6 +251,11 @@ networks: {{default: {{ipam: {{config: [{{subnet: 10.9.{subnet}.0/24}}]}}}}}}"
     address().has("10.9.1.");
     shop.run("network rm taken").ok();
     up(2).ok();
+    shop.write(
+        "services: {web: {<<: *base, networks: {default: {ipv4_address: 10.9.2.9}}}}
+networks: {default: {ipam: {config: [{subnet: 10.9.3.0/24}]}}}",
+    );
+    shop.run("up -d").refused(1, &["is in no subnet"]);
     address().has("10.9.2.");
     shop.run("down").ok();
 }
