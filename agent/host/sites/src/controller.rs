@@ -274,6 +274,8 @@ impl Controller<'_> {
             }
         }
         self.shared.engine.open_site_ports(&open)?;
+        let mut seen = BTreeSet::new();
+        problems.retain(|it| seen.insert((it.service.clone(), it.text.clone())));
         Ok(problems)
     }
 
