@@ -28,6 +28,8 @@ pub(crate) struct Client {
     pub(crate) project: String,
     /// The ignore file beside the Dockerfile, which replaces that of the main context.
     pub(crate) ignore_file: Option<String>,
+    /// Files that earlier builds have received are not used.
+    pub(crate) no_cache: bool,
 }
 
 impl builder::Client for Client {
@@ -47,6 +49,9 @@ impl builder::Client for Client {
         };
         let ignore = Ignore::parse(&text.unwrap_or_default())
             .map_err(|why| io::Error::other(format!(".dockerignore: {why}")))?;
+        if self.no_cache {
+            files::forget(cache)?;
+        }
         Ok((
             files::receive(&self.session, directory, paths, &ignore, cache)?,
             ignore,
@@ -71,7 +76,8 @@ impl builder::Client for Client {
             "/moby.sshforward.v1.SSH/CheckAgent",
             CheckAgentRequest { id: id.to_owned() },
         ) {
-            // A client with other agents gives no better code. Errors of the connection have a source.
+            // A client with other agents gives no better code. Errors of the connection have a
+            // source.
             Err(status)
                 if status.code() == Code::Unknown
                     && std::error::Error::source(&status).is_none() =>

@@ -6,7 +6,8 @@
 //!
 //! 1. `Control.Solve` names the outputs and a *session*, and stays open. A session is a second
 //!    connection, on which the client is the server: it has the files, secrets and credentials.
-//! 2. `LLBBridge.Solve` has the options. It runs the steps; `Control.Status` streams their progress.
+//! 2. `LLBBridge.Solve` has the options. It runs the steps; `Control.Status` streams their
+//!    progress.
 //! 3. `LLBBridge.Return` lets `Control.Solve` write the outputs, and answer.
 //!
 //! The first calls arrive in any order. Each build has a thread that may block.

@@ -84,6 +84,7 @@ impl Order<'_> {
             session: self.session.clone(),
             project: self.project(&request),
             ignore_file,
+            no_cache: request.no_cache,
         });
         request.context = match remote {
             None if self.frontend.frontend_inputs.contains_key(CONTEXT) => return Err(no_graphs()),

@@ -156,7 +156,8 @@ impl Output {
                 .push(annotation(level.trim_start_matches('-'), key, &value)?);
         }
         // A stored image is always unpacked and found by its digest, and has no attestations.
-        for key in ["unpack", "name-canonical", "oci-artifact"] {
+        // Compose 2 adds `load`, which repeats what the type says.
+        for key in ["load", "unpack", "name-canonical", "oci-artifact"] {
             given.flag(key)?;
         }
         given.finish().map(|()| output)

@@ -8,5 +8,5 @@ mod receive;
 mod send;
 
 pub use packet::go_mode;
-pub(crate) use receive::{MAX_TEXT, read, receive};
+pub(crate) use receive::{MAX_TEXT, forget, read, receive};
 pub(crate) use send::{send_directory, send_file};

@@ -25,6 +25,8 @@ use sys::files::{self, Durable, if_there};
 use super::packet::{expect, kind, packet, permissions, unexpected};
 use crate::session::{Requests, Responses, Session, both};
 
+/// The file that lists what a copy has.
+const INDEX: &str = "index";
 const NANOSECONDS: i64 = 1_000_000_000;
 /// The most bytes of a file that is read into memory.
 pub(crate) const MAX_TEXT: usize = 16 << 20;
@@ -176,6 +178,12 @@ pub(crate) fn receive(
     })
 }
 
+/// Has the next [`receive`] ask for every file.
+pub(crate) fn forget(cache: &Path) -> io::Result<()> {
+    files::remove(&cache.join(INDEX))?;
+    Ok(())
+}
+
 type Writer<'a> = &'a mut dyn FnMut(usize, &[u8]) -> io::Result<()>;
 
 fn update(
@@ -183,7 +191,7 @@ fn update(
     entries: Vec<Stat>,
     fetch: impl FnOnce(&[usize], Writer<'_>) -> io::Result<()>,
 ) -> io::Result<PathBuf> {
-    let (root, index) = (cache.join("files"), cache.join("index"));
+    let (root, index) = (cache.join("files"), cache.join(INDEX));
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
     let old = if_there(fs::read(&index))?
         .and_then(|it| Index::decode(&it[..]).ok())
@@ -286,7 +294,8 @@ fn kept<'a>(old: &[Stat], new: &'a [Stat]) -> HashSet<&'a str> {
             .is_some_and(|old| match kind(entry.mode) {
                 libc::S_IFDIR => (old.mode, &old.xattrs) == (entry.mode, &entry.xattrs),
                 _ if is_hard_link(entry) => *old == entry && kept.contains(&*entry.linkname),
-                // A time in whole seconds was set by a program such as tar, and says nothing about the content.
+                // A time in whole seconds was set by a program such as tar, and says nothing about
+                // the content.
                 libc::S_IFREG => *old == entry && entry.mod_time % NANOSECONDS != 0,
                 _ => *old == entry,
             });
@@ -364,7 +373,8 @@ fn has_content(entry: &Stat) -> bool {
 mod tests {
     use super::*;
 
-    /// `d/` is a directory, `a>b` a symbolic link, `a=b` a hard link, and `f@7` a file of that time.
+    /// `d/` is a directory, `a>b` a symbolic link, `a=b` a hard link, and `f@7` a file of that
+    /// time.
     fn entries(list: &str) -> Vec<Stat> {
         let entry = |text: &str| {
             let stat = |path: &str, mode: u32, link: &str, mod_time| Stat {

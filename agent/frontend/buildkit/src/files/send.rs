@@ -1,4 +1,5 @@
-//! Sends the outputs of a build to its client. `output` is the position of one in the client's list.
+//! Sends the outputs of a build to its client. `output` is the position of one in the client's
+//! list.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
