@@ -207,8 +207,8 @@ impl Layer {
         }
     }
 
-    /// The same layer with a blob that zstd has compressed at `level`; 0 is its default. The blob is
-    /// added to the lease.
+    /// The same layer with a blob that zstd has compressed at `level`; 0 is its default. The blob
+    /// is added to the lease.
     ///
     /// # Errors
     /// I/O errors.

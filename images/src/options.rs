@@ -25,8 +25,9 @@ pub struct PullOptions {
     /// Registries (`host` or `host:port`) that may use plain HTTP, or a certificate that can't be
     /// verified. Loopback addresses always may.
     pub insecure: Vec<String>,
-    /// Directories like Docker's `certs.d`. The first that has `HOST[:PORT]/` is used for that host:
-    /// `*.crt` are authorities to trust, and `NAME.cert` with `NAME.key` is a client certificate.
+    /// Directories like Docker's `certs.d`. The first that has `HOST[:PORT]/` is used for that
+    /// host: `*.crt` are authorities to trust, and `NAME.cert` with `NAME.key` is a client
+    /// certificate.
     pub certificates: Vec<PathBuf>,
     /// Mirrors of a registry (`docker.io`), in the order in which they are tried: `host`,
     /// `host:port`, or a URL. They get no credentials.

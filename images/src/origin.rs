@@ -22,7 +22,8 @@ use crate::store::{Descriptor, Layer, Lease, StoreError, chain_id, hash_file};
 /// How many manifests and indexes are read at most.
 const MAX_DOCUMENTS: usize = 64;
 
-/// Where an image, or an index of images, is. Its methods block, so don't call them from async code.
+/// Where an image, or an index of images, is. Its methods block, so don't call them from async
+/// code.
 #[derive(Debug)]
 pub enum Origin {
     /// In a registry.

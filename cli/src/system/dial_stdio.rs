@@ -1,4 +1,5 @@
-//! `minictl system dial-stdio`: what `docker -H ssh://HOST` runs on that host, by the name `docker`.
+//! `minictl system dial-stdio`: what `docker -H ssh://HOST` runs on that host, by the name
+//! `docker`.
 
 use std::fs::File;
 use std::io::{self, Read, Write};

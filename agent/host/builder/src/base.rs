@@ -9,7 +9,8 @@ use crate::error::{Error, Result};
 use crate::progress::Running;
 use crate::request::{Request, Source};
 
-/// In a plan, the image of an additional context that has no reference is this and the context's name.
+/// In a plan, the image of an additional context that has no reference is this and the context's
+/// name.
 pub(crate) const OF_CONTEXT: &str = "the context ";
 
 /// Returns an image whose layers are kept as long as the lease and the request.

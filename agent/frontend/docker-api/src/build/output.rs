@@ -63,7 +63,8 @@ impl Progress for Output<'_> {
     fn event(&self, event: Event<'_>) {
         let text = match event {
             _ if self.quiet => return,
-            // Nothing is sent before the Dockerfile has been read, so that its mistakes get a status.
+            // Nothing is sent before the Dockerfile has been read, so that its mistakes get a
+            // status.
             Event::Started(1, _) => return,
             Event::Started(step, title) => format!("Step {step} : {title}\n"),
             Event::Output(step, bytes) => self.lines(step, bytes, false),

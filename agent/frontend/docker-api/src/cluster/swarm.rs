@@ -175,7 +175,8 @@ async fn leave(call: Call) -> Result<Response> {
     Ok(response::empty(StatusCode::OK))
 }
 
-/// Docker answers 503 if the host is in the wrong state to join or leave, and libraries expect that.
+/// Docker answers 503 if the host is in the wrong state to join or leave, and libraries expect
+/// that.
 fn of_membership(status: tonic::Status) -> ApiError {
     match status.code() {
         tonic::Code::FailedPrecondition => {

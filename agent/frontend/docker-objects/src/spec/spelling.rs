@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 /// The keys that lead to a value, what we show there, and what the client has written.
 type Difference = (Vec<String>, Value, Value);
 
-/// Docker too replaces names by IDs in the first. Labels are translated, and always shown in one form.
+/// Docker too replaces names by IDs in the first. Labels are translated, and always shown in one
+/// form.
 const LEFT_OUT: [&str; 2] = ["Networks", "Labels"];
 
 /// The places where `shown` lacks a value of `written`, or has another; empty if there are none.
