@@ -27,20 +27,23 @@ pub(crate) fn update(args: &Args, context: &Context) -> Outcome {
         ));
     }
     let client = Client::of(context)?;
-    let cluster = client.call(GetClusterRequest {}, |channel, request| async move {
-        api::control(channel).get_cluster(request).await
-    })?;
-    let mut spec = cluster.spec.unwrap_or_default();
-    let locked = spec.autolock;
-    args.settings.apply(&mut spec);
-    let locks = spec.autolock && !locked;
-    let version = cluster.meta.unwrap_or_default().version;
-    let request = UpdateClusterRequest {
-        version,
-        spec: Some(spec),
-        rotate_unlock_key: false,
+    let mut locks = false;
+    let prepare = || {
+        let cluster = client.call(GetClusterRequest {}, |channel, request| async move {
+            api::control(channel).get_cluster(request).await
+        })?;
+        let mut spec = cluster.spec.unwrap_or_default();
+        let locked = spec.autolock;
+        args.settings.apply(&mut spec);
+        locks = spec.autolock && !locked;
+        let version = cluster.meta.unwrap_or_default().version;
+        Ok(UpdateClusterRequest {
+            version,
+            spec: Some(spec),
+            rotate_unlock_key: false,
+        })
     };
-    client.call(request, |channel, request| async move {
+    client.update(prepare, |channel, request| async move {
         api::control(channel).update_cluster(request).await
     })?;
     print("Cluster updated.\n")?;

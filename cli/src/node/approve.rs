@@ -1,6 +1,6 @@
 //! `minictl node approve`.
 
-use super::requests::{get, replace};
+use super::requests::{get, update};
 use crate::context::Context;
 use crate::failure::{Outcome, for_each, print};
 use crate::remote::Client;
@@ -24,7 +24,7 @@ pub(crate) fn approve(args: &Args, context: &Context) -> Outcome {
         if !node.pending {
             return print(&format!("Node {name} is already approved.\n"));
         }
-        replace(&client, &node, node.spec.clone(), true)?;
+        update(&client, &node.id, true, |_| Ok(()))?;
         print(&format!("Node {name} approved.\n"))
     })
 }

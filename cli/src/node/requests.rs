@@ -36,33 +36,33 @@ pub(super) fn get(client: &Client, name: &str) -> Result<(Node, NodeView), Failu
     Ok((view.node.clone().unwrap_or_default(), view))
 }
 
-/// Changes the spec of a node. Fails if another client has changed it meanwhile.
+/// Changes the spec of a node.
 pub(super) fn change(
     client: &Client,
     name: &str,
     change: impl Fn(&mut NodeSpec) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let (node, _) = get(client, name)?;
-    let mut spec = node.spec.clone();
-    change(&mut spec)?;
-    replace(client, &node, spec, false)
+    update(client, name, false, change)
 }
 
-/// Replaces the spec of a node, if it hasn't changed since it was read. `approve` also approves a
-/// pending node.
-pub(super) fn replace(
+/// The same. `approve` also approves a pending node.
+pub(super) fn update(
     client: &Client,
-    node: &Node,
-    spec: NodeSpec,
+    name: &str,
     approve: bool,
+    change: impl Fn(&mut NodeSpec) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let request = UpdateNodeRequest {
-        node: node.id.clone(),
-        version: node.meta.version,
-        spec: Some(spec),
-        approve,
+    let prepare = || {
+        let (mut node, _) = get(client, name)?;
+        change(&mut node.spec)?;
+        Ok(UpdateNodeRequest {
+            node: node.id,
+            version: node.meta.version,
+            spec: Some(node.spec),
+            approve,
+        })
     };
-    client.call(request, |channel, request| async move {
+    client.update(prepare, |channel, request| async move {
         api::control(channel).update_node(request).await
     })?;
     Ok(())

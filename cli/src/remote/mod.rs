@@ -22,6 +22,9 @@ pub(crate) use target::{Target, variable};
 use crate::context::Context;
 use crate::failure::Failure;
 
+/// How often an update is tried whose object keeps changing.
+const UPDATE_ATTEMPTS: u32 = 10;
+
 /// A way to a daemon.
 pub(crate) struct Client {
     runtime: Runtime,
@@ -75,6 +78,25 @@ impl Client {
         F: Future<Output = Result<Response<A>, Status>>,
     {
         api::retry::call(&self.channel, &identity::new_id(), message, call).await
+    }
+
+    /// Sends an update that `prepare` bases on the current version of an object. Starts again if
+    /// that has changed meanwhile, which a mere report of its status can cause.
+    pub(crate) fn update<Q: Clone, A, F>(
+        &self,
+        mut prepare: impl FnMut() -> Result<Q, Failure>,
+        call: impl Fn(Channel, Request<Q>) -> F,
+    ) -> Result<A, Failure>
+    where
+        F: Future<Output = Result<Response<A>, Status>>,
+    {
+        for _ in 1..UPDATE_ATTEMPTS {
+            match self.run(self.call_async(prepare()?, &call)) {
+                Err(status) if status.code() == Code::Aborted => {}
+                other => return other.map_err(|status| self.failure(&status)),
+            }
+        }
+        self.call(prepare()?, call)
     }
 
     /// Carries work out to its end.

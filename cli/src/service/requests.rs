@@ -2,14 +2,10 @@
 
 use api::v1::{GetServiceRequest, ServiceReply, ServiceView, UpdateServiceRequest};
 use model::{Service, ServiceSpec};
-use tonic::Code;
 
 use crate::failure::{Failure, warn};
 use crate::remote::Client;
 use crate::wait::{Target, WaitOptions, WaitOutcome, wait_for};
-
-/// How often an update is repeated after conflicts with other clients.
-const ATTEMPTS: u32 = 10;
 
 pub(super) fn get(client: &Client, name: &str) -> Result<(Service, ServiceView), Failure> {
     let view = get_reply(client, name)?.service.unwrap_or_default();
@@ -40,31 +36,27 @@ pub(super) fn change(
     name: &str,
     change: impl Fn(&mut ServiceSpec) -> Result<(), Failure>,
 ) -> Result<ChangedService, Failure> {
-    let mut attempt = 1;
-    loop {
+    let mut before = None;
+    let prepare = || {
         let (service, _) = get(client, name)?;
-        let before = service.rollout.as_ref().map(|rollout| rollout.started_ms);
-        let mut spec = service.spec.clone();
+        before = service.rollout.as_ref().map(|rollout| rollout.started_ms);
+        let mut spec = service.spec;
         change(&mut spec)?;
-        let request = UpdateServiceRequest {
+        Ok(UpdateServiceRequest {
             service: service.id,
             version: service.meta.version,
             spec: Some(spec),
-        };
-        let reply = client.call_async(request, |channel, request| async move {
-            api::control(channel).update_service(request).await
-        });
-        match client.run(reply) {
-            Ok(reply) => {
-                reply.warnings.iter().for_each(|warning| warn(warning));
-                let view = reply.service.unwrap_or_default();
-                let service = view.service.unwrap_or_default();
-                return Ok(ChangedService { service, before });
-            }
-            Err(status) if status.code() == Code::Aborted && attempt < ATTEMPTS => attempt += 1,
-            Err(status) => return Err(client.failure(&status)),
-        }
-    }
+        })
+    };
+    let reply = client.update(prepare, |channel, request| async move {
+        api::control(channel).update_service(request).await
+    })?;
+    reply.warnings.iter().for_each(|warning| warn(warning));
+    let service = reply
+        .service
+        .and_then(|view| view.service)
+        .unwrap_or_default();
+    Ok(ChangedService { service, before })
 }
 
 /// Whether a verb stays until it is done.
