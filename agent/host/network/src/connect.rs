@@ -477,7 +477,7 @@ fn plug(
         route.create_child(draft, bridge, spec.netns, network.driver, switching)?;
         inside.set_mtu(draft, endpoint.mtu)?;
         if network.driver == Driver::Macvlan {
-            inside.set_mac(draft, mac_of(spec, endpoint.ip))?;
+            direct::when_free(|| inside.set_mac(draft, mac_of(spec, endpoint.ip)))?;
         }
         inside.rename(draft, spec.ifname, draft)?;
         return direct::when_free(|| configure(spec, network, endpoint, &mut inside));
