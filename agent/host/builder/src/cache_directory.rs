@@ -14,8 +14,8 @@ use crate::cache::retry;
 use crate::error::{Error, Result};
 use crate::progress::Running;
 
-/// Locks a directory in `place`, and returns the path to mount with the lock. If it is missing, `fill`
-/// creates its content.
+/// Locks a directory in `place`, and returns the path to mount with the lock. If it is missing,
+/// `fill` creates its content.
 pub(crate) fn lock(
     engine: &Engine,
     place: &Path,
