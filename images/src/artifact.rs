@@ -29,7 +29,7 @@ pub struct Artifact {
 /// One image of a new [`Artifact`].
 #[derive(Debug)]
 pub struct ImageDraft {
-    /// What it is listed for in an index.
+    /// The platform of its entry in an index.
     pub platform: Platform,
     /// Its configuration (image-spec, config.md), without `rootfs`.
     pub config: Value,

@@ -30,7 +30,7 @@ pub struct DiskUsage {
 /// One object on the disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredObject {
-    /// What it is.
+    /// The kind of object.
     pub kind: GcKind,
     /// The digits of its digest, or the container of a snapshot.
     pub name: String,

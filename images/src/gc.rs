@@ -62,7 +62,7 @@ impl GcReport {
 /// One object of the store.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct GcItem {
-    /// What it is.
+    /// The kind of object.
     pub kind: GcKind,
     /// A name, digest, or container.
     pub name: String,

@@ -138,7 +138,7 @@ pub fn address<T: FromStr<Err = AddrParseError>>(text: &str) -> Result<T, ParseE
 pub struct ContainerLink {
     /// The name or ID of the other container.
     pub container: String,
-    /// What it is called.
+    /// The name that resolves to it.
     pub alias: String,
 }
 

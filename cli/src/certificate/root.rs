@@ -19,7 +19,7 @@ pub(crate) fn root(args: &Args, context: &Context) -> Outcome {
         .root_pem;
     if root.is_empty() {
         return Err(Failure::new(
-            "there is no root yet; it is created with the first site that needs it. For that of a cluster, ask a manager",
+            "there is no root certificate yet; it is created with the first site that needs it. In a cluster, run this command on a manager",
         ));
     }
     print(&root)?;

@@ -113,7 +113,7 @@ pub struct Blob {
     pub digest: Digest,
     /// Bytes.
     pub size: u64,
-    /// What it is.
+    /// The media type of the content.
     pub media_type: String,
 }
 

@@ -19,7 +19,7 @@ const IN_USE: &str = "a running build";
 pub struct CacheItem {
     /// Hexadecimal.
     pub id: String,
-    /// What it is.
+    /// The part of the cache that it belongs to.
     pub kind: CacheKind,
     /// The instruction of a step, the ID of a cache mount, or the name of a context.
     pub description: String,

@@ -60,7 +60,7 @@ pub struct Network {
     /// Driver options as given.
     #[serde(default)]
     pub options: BTreeMap<String, String>,
-    /// What they ask for.
+    /// The same options, parsed.
     #[serde(default)]
     pub settings: DriverOptions,
     /// When it was made.

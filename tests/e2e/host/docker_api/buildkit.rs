@@ -33,6 +33,14 @@ fn docker_builds_with_its_default_settings() {
 }
 
 #[test]
+fn a_source_whose_name_begins_like_an_exception_is_copied() {
+    job(
+        r#"mkdir in; echo 1 >'in/!x'; printf 'FROM scratch\nCOPY !x* /' >in/Dockerfile
+        docker build -o out in; prints 1 cat 'out/!x'"#,
+    );
+}
+
+#[test]
 fn docker_builds_as_in_ci() {
     job(". $JOBS/buildx-ci");
 }

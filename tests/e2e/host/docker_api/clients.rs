@@ -152,7 +152,17 @@ fn what_inspect_shows_creates_the_same_container() {
     socket
         .post("/containers/create", &one)
         .refused(400, "nosuch");
-    socket.docker("rm -f one two").ok();
+    let mac = "02:00:00:00:00:07";
+    socket.docker("network create front").ok();
+    socket.docker(format!("create --name three {image}")).ok();
+    let request = serde_json::json!({"Container": "three", "EndpointConfig": {"MacAddress": mac}});
+    socket.post("/networks/front/connect", &request).is(200);
+    assert_eq!(
+        host.inspect("three", "/NetworkSettings/Networks/front/MacAddress"),
+        mac
+    );
+    socket.docker("rm -f one two three").ok();
+    socket.docker("network rm front").ok();
 }
 
 #[test]

@@ -52,7 +52,8 @@ impl Transfer {
         ignore: &Ignore,
     ) -> io::Result<(Transfer, Vec<Stat>)> {
         let paths = Vec::from_iter(paths.iter().map(|it| dockerfile::path::clean(it)));
-        let is_all = paths.iter().any(String::is_empty);
+        // The client would take a leading `!` for an exception, and leave the file out.
+        let is_all = paths.iter().any(|it| it.is_empty() || it.starts_with('!'));
         let values = (paths
             .iter()
             .filter(|_| !is_all)

@@ -116,7 +116,7 @@ fn knows(endpoint: &Endpoint, patience: Duration) -> bool {
         })
     };
     match endpoint.is_direct() {
-        // If its namespace is gone, nobody waits for answers.
+        // An endpoint whose namespace is gone needs no resolver.
         true => upstream::inside(endpoint, || Ok(answers())).is_ok_and(|it| it != Some(false)),
         false => answers(),
     }
