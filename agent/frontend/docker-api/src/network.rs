@@ -59,6 +59,9 @@ async fn find(call: &mut Call) -> Result<Value> {
     let local = local.await;
     let part = local.as_ref().ok().filter(|it| it["Scope"] == "swarm");
     let is_local = local.is_ok() && part.is_none();
+    if scope.as_deref() == Some("local") && part.is_some() {
+        return Err(ApiError::no_such("network", &call.name));
+    }
     if scope.as_deref() == Some("local") || (is_local && !wants_swarm) {
         return local;
     }
