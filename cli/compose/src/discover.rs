@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use crate::error::Error;
+use crate::file_system::PathKind;
 use crate::location::Notes;
 use crate::project;
 use crate::request::{Request, Source};
@@ -47,7 +48,7 @@ pub fn discover(mut request: Request) -> Result<Request, Error> {
 }
 
 fn add_variables(request: &mut Request) -> Result<(), Error> {
-    let notes = Notes::default();
+    let notes = Notes::new(request);
     let found = project::environment(request, &request.directory, &notes);
     request.env = found.map_err(|fault| fault.into_error(&notes))?.to_map();
     Ok(())
@@ -64,7 +65,7 @@ fn default_files(request: &Request) -> Vec<PathBuf> {
         let first = |names: [&str; 4]| {
             let mut paths = names.into_iter().map(|name| directory.join(name));
             // A broken link must fail to load, or the command would act on another project.
-            paths.find(|path| path.symlink_metadata().is_ok())
+            paths.find(|path| (request.file_system.kind)(path) != PathKind::Missing)
         };
         if let Some(main) = first(MAIN_FILES) {
             return [main].into_iter().chain(first(OVERRIDE_FILES)).collect();

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use crate::dotenv::{self, Variables};
 use crate::error::{Error, Fault, Result};
 use crate::location::{File, Notes, Path, TextRange};
+use crate::request::Request;
 
 /// Variables. Existing ones take precedence.
 #[derive(Clone, Debug, Default)]
@@ -35,11 +36,11 @@ impl Environment {
     ) -> Result<Environment> {
         let mut read = Variables::new();
         for NamedFile { path, named } in files {
-            let text = match std::fs::read_to_string(path) {
+            let text = match notes.file_system.read_to_string(path) {
                 Ok(text) => text,
                 Err(error) if !must && error.kind() == std::io::ErrorKind::NotFound => continue,
                 // Python's virtual environments are often called `.env`.
-                Err(_) if !must && path.is_dir() => continue,
+                Err(_) if !must && notes.file_system.is_directory(path) => continue,
                 Err(error) => return Err(unreadable_file(path, *named, error)),
             };
             let lookup = |name: &str| self.get(name);
@@ -59,17 +60,19 @@ impl Environment {
     }
 }
 
-/// The variables of files in the notation of `env_file`. They may refer to those in `known`.
+/// The variables of files in the notation of `env_file`. They may refer to those of `request`.
 pub fn read_env_files(
     paths: &[PathBuf],
-    known: &BTreeMap<String, String>,
+    request: &Request,
 ) -> Result<BTreeMap<String, String>, Error> {
-    let (notes, mut read) = (Notes::default(), Variables::new());
+    let (notes, mut read) = (Notes::new(request), Variables::new());
     let result = paths.iter().try_for_each(|path| {
-        let text =
-            std::fs::read_to_string(path).map_err(|error| unreadable_file(path, None, error))?;
+        let text = notes
+            .file_system
+            .read_to_string(path)
+            .map_err(|error| unreadable_file(path, None, error))?;
         read_into(&mut read, &notes, path, text, |text, read| {
-            dotenv::parse(text, &|name| known.get(name).cloned(), read)
+            dotenv::parse(text, &|name| request.env.get(name).cloned(), read)
         })
     });
     result.map_err(|fault| fault.into_error(&notes))?;

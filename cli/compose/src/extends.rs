@@ -172,7 +172,10 @@ impl<'a> Extender<'a> {
         if let Some(services) = self.files.get(path) {
             return Ok(Rc::clone(services));
         }
-        let text = std::fs::read_to_string(path)
+        let text = self
+            .notes
+            .file_system
+            .read_to_string(path)
             .map_err(|error| unreadable_file(path, Some((base.at, &base.path)), error))?;
         let input = InputFile {
             name: path.display().to_string(),

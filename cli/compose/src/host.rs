@@ -45,6 +45,8 @@ pub struct Project {
     pub all_resources: bool,
     /// Whether containers are named as by Compose 1: `shop_web_1`.
     pub underscores: bool,
+    /// The absolute source of each bind mount, and how the files have written it, such as `./data`.
+    pub bind_sources: BTreeMap<String, String>,
 }
 
 impl Project {

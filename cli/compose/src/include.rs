@@ -118,7 +118,9 @@ impl Include {
                 );
                 return Err(Fault::new(*at, &self.path, why));
             }
-            let text = std::fs::read_to_string(file)
+            let text = notes
+                .file_system
+                .read_to_string(file)
                 .map_err(|error| unreadable_file(file, Some((*at, &self.path)), error))?;
             let input = InputFile {
                 name: file.display().to_string(),

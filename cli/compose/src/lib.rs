@@ -15,6 +15,7 @@ mod dotenv;
 mod environment;
 mod error;
 mod extends;
+mod file_system;
 mod host;
 mod include;
 mod interpolate;
@@ -40,6 +41,7 @@ pub use discover::discover;
 pub use document::Document;
 pub use environment::read_env_files;
 pub use error::{Error, Location, Warning};
+pub use file_system::{FileSystem, PathKind};
 pub use host::{
     Build, BuildSecret, Hook, HostOptions, Network, Owner, Project, Service, Volume, WatchAction,
     WatchRule, built_image,
@@ -67,7 +69,7 @@ pub struct Loaded {
 
 /// Loads files. Returns the first error.
 pub fn load(request: &Request) -> Result<Loaded, Error> {
-    let notes = Notes::default().printed(request.only_printed);
+    let notes = Notes::new(request);
     let (stack, sources) = resolved(request, &notes)
         .and_then(Resolved::named)
         .and_then(|resolved| resolved.convert(&notes))
@@ -82,7 +84,7 @@ pub fn load(request: &Request) -> Result<Loaded, Error> {
 /// The files as one, everything resolved and in long form, as YAML. Loading that gives the same
 /// stack. It needs no name.
 pub fn render(request: &Request) -> Result<String, Error> {
-    let notes = Notes::default().printed(request.only_printed);
+    let notes = Notes::new(request);
     let rendered = resolved(request, &notes).and_then(|resolved| {
         resolved.convert(&notes)?;
         Ok(write::write(&render::arrange(
@@ -108,6 +110,7 @@ pub fn load_project(request: &Request) -> Result<(Project, Vec<Warning>), Error>
             directory: resolved.directory,
             files: resolved.files,
             disabled: resolved.disabled,
+            bind_sources: notes.bind_sources.take(),
             all_resources: request.all_resources,
             underscores: request.underscores,
             ..convert::project(&request.stack, &resolved.root, &notes)?

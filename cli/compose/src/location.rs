@@ -1,11 +1,13 @@
 //! Locations in files, and the warnings about them.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path as FilePath, PathBuf};
 use std::rc::Rc;
 
 use crate::environment::Environment;
+use crate::file_system::FileSystem;
 use crate::request::{Request, Unresolved};
 
 /// One of the files that were read.
@@ -77,6 +79,9 @@ pub(crate) struct Notes {
     /// Whether networks that no service uses are kept.
     pub(crate) all_resources: bool,
     pub(crate) unresolved: Unresolved,
+    pub(crate) file_system: FileSystem,
+    /// See `Project::bind_sources`.
+    pub(crate) bind_sources: RefCell<BTreeMap<String, String>>,
     files: RefCell<Vec<Rc<File>>>,
     warnings: RefCell<Vec<(TextRange, Path, String)>>,
     unset: RefCell<Vec<(TextRange, String)>>,
@@ -87,19 +92,20 @@ impl Notes {
     pub(crate) fn for_host(request: &Request) -> Notes {
         Notes {
             on_host: true,
-            only_printed: request.only_printed,
+
             only_outline: request.only_outline,
             all_resources: request.all_resources,
             unresolved: request.unresolved,
-            ..Notes::default()
+            ..Notes::new(request)
         }
     }
 
-    /// Sets whether the files are only printed.
-    pub(crate) fn printed(self, only_printed: bool) -> Notes {
+    /// For files that are to run in a cluster, or whose use doesn't matter.
+    pub(crate) fn new(request: &Request) -> Notes {
         Notes {
-            only_printed,
-            ..self
+            only_printed: request.only_printed,
+            file_system: request.file_system,
+            ..Notes::default()
         }
     }
 

@@ -66,7 +66,9 @@ pub(crate) fn load_all(request: &Request, notes: &Notes) -> Result<Merged> {
             },
             Source::File(path) => {
                 let full = clean(&working.join(path));
-                let text = std::fs::read_to_string(&full)
+                let text = notes
+                    .file_system
+                    .read_to_string(&full)
                     .map_err(|error| unreadable_file(path, None, error))?;
                 InputFile {
                     name: path.display().to_string(),

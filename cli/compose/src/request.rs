@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use crate::file_system::FileSystem;
+
 /// A request to load files.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
@@ -35,6 +37,8 @@ pub struct Request {
     pub underscores: bool,
     /// What a [`Document`](crate::Document) leaves as it is written.
     pub unresolved: Unresolved,
+    /// Where all files are read from.
+    pub file_system: FileSystem,
 }
 
 /// The parts of compose files that can be left as they are written.

@@ -156,7 +156,7 @@ fn variables_of(
     };
     let resolved = absolute(path.text()?, path.at(), environment, notes);
     let resolved = FilePath::new(&resolved);
-    let text = match std::fs::read_to_string(resolved) {
+    let text = match notes.file_system.read_to_string(resolved) {
         Ok(text) => text,
         Err(error) if !required && error.kind() == ErrorKind::NotFound => return Ok(()),
         Err(error) => {
@@ -183,7 +183,9 @@ fn labels(service: &mut Map, path: &Path, environment: &Environment, notes: &Not
     for file in View::new(&files, path.key("label_file"), notes).items()? {
         let resolved = absolute(file.text()?, file.at(), environment, notes);
         let resolved = FilePath::new(&resolved);
-        let text = std::fs::read_to_string(resolved)
+        let text = notes
+            .file_system
+            .read_to_string(resolved)
             .map_err(|error| unreadable_file(resolved, Some((file.at(), &file.path)), error))?;
         // Labels only refer to other labels, as in Compose.
         let before = read.clone();
@@ -207,7 +209,7 @@ fn volumes(service: &mut Map, environment: &Environment, notes: &Notes) {
         if kind == Some("bind")
             && let Some(source) = mount.get_mut("source")
         {
-            make_absolute(source, environment, notes);
+            resolve_bind_source(source, environment, notes);
         }
     }
 }
@@ -278,8 +280,18 @@ fn device(volume: &mut Node, environment: &Environment, notes: &Notes) {
         && let Some(device) = options.get_mut("device")
         && device.as_text().is_some_and(|text| !text.is_empty())
     {
-        make_absolute(device, environment, notes);
+        resolve_bind_source(device, environment, notes);
     }
+}
+
+fn resolve_bind_source(node: &mut Node, environment: &Environment, notes: &Notes) {
+    let written = node.as_text().map(str::to_owned);
+    make_absolute(node, environment, notes);
+    let resolved = node.as_text().map(str::to_owned);
+    notes
+        .bind_sources
+        .borrow_mut()
+        .extend(resolved.zip(written));
 }
 
 fn make_absolute(node: &mut Node, environment: &Environment, notes: &Notes) {

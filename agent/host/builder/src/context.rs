@@ -19,8 +19,10 @@ use crate::progress::Running;
 use crate::request::{Dockerfile, Source};
 use crate::{cache_directory, remote};
 
-const DOCKERFILES: [&str; 3] = ["Dockerfile", "dockerfile", "Containerfile"];
-const IGNORE_FILES: [&str; 2] = [".dockerignore", ".containerignore"];
+/// The default names of a Dockerfile. The first that exists is used.
+pub const DOCKERFILES: [&str; 3] = ["Dockerfile", "dockerfile", "Containerfile"];
+/// The names of a context's ignore file, likewise.
+pub const IGNORE_FILES: [&str; 2] = [".dockerignore", ".containerignore"];
 
 /// The files of a context. A directory of the host is read where it is.
 pub(crate) struct Context<'a> {

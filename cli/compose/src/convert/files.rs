@@ -15,6 +15,7 @@ use spec::suggest::did_you_mean;
 use super::names::full;
 use crate::environment::unreadable_file;
 use crate::error::Result;
+use crate::file_system::PathKind;
 use crate::host::{BuildSecret, Project};
 use crate::view::{ValueLocation, View};
 
@@ -59,11 +60,12 @@ struct Definition {
 
 impl Definition {
     /// Its file or directory, if that can be mounted. A pipe can only be read once.
-    fn path(&self) -> Option<&str> {
+    fn path(&self, view: &View<'_>) -> Option<&str> {
         let Content::File(path, _) = &self.content else {
             return None;
         };
-        (Path::new(path).is_file() || Path::new(path).is_dir()).then_some(path)
+        let kind = (view.notes.file_system.kind)(Path::new(path));
+        matches!(kind, PathKind::File | PathKind::Directory).then_some(path)
     }
 }
 
@@ -124,9 +126,9 @@ impl<'a> Files<'a> {
         reference.source = self.full_name(&source, short)?;
         if view.on_host()
             && reference.sets_access()
-            && let Some(path) = self.definition(&source, short)?.path()
+            && let Some(path) = self.definition(&source, short)?.path(view)
         {
-            if Path::new(path).is_dir() {
+            if view.notes.file_system.is_directory(Path::new(path)) {
                 return Err(
                     view.fault("a directory is mounted as it is: remove `uid`, `gid` and `mode`")
                 );
@@ -209,11 +211,15 @@ impl<'a> Files<'a> {
                     );
                 }
             },
-            Content::File(path, _) if view.on_host() && Path::new(path).is_dir() => Bytes::new(),
+            Content::File(path, _)
+                if view.on_host() && view.notes.file_system.is_directory(Path::new(path)) =>
+            {
+                Bytes::new()
+            }
             Content::File(path, location) => {
                 let path = Path::new(path);
                 let named = Some((location.at, &location.path));
-                let data = match std::fs::read(path) {
+                let data = match (view.notes.file_system.read)(path) {
                     Err(error)
                         if error.kind() == ErrorKind::NotFound && view.notes.only_printed =>
                     {
@@ -257,7 +263,7 @@ impl<'a> Files<'a> {
             labels.remove(Project::FILE_LABEL);
             labels.extend(
                 definition
-                    .path()
+                    .path(view)
                     .map(|path| (Project::FILE_LABEL.to_owned(), path.to_owned())),
             );
         }

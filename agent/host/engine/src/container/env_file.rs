@@ -10,7 +10,12 @@ use crate::error::{Error, Result};
 /// line, nothing of it interpreted.
 pub fn read_env_file(path: &Path) -> Result<Vec<String>> {
     let text = std::fs::read_to_string(path).map_err(Error::io("read", path))?;
-    let variables = env_file::variables(&text).map_err(|error| {
+    parse_env_file(path, &text)
+}
+
+/// The same for a file that has been read. `path` is for errors.
+pub fn parse_env_file(path: &Path, text: &str) -> Result<Vec<String>> {
+    let variables = env_file::variables(text).map_err(|error| {
         let (line, why) = (error.line, error.message);
         Error::Invalid(format!("{}:{line}: {why}", path.display()))
     })?;

@@ -45,6 +45,15 @@ pub struct CopyOptions {
     pub archive: bool,
 }
 
+impl CopyOptions {
+    fn owner_on_host(self) -> Owner {
+        match self.archive {
+            true => Owner::Original,
+            false => Owner::Caller,
+        }
+    }
+}
+
 /// Access to the files of a container. A stopped container can't be started or removed until this
 /// is dropped.
 #[derive(Debug)]
@@ -117,21 +126,8 @@ impl ContainerFiles {
     /// # Errors
     /// As [`copy_in`](Self::copy_in).
     pub fn copy_out(&self, source: &Path, target: &Path, options: &CopyOptions) -> Result<u64> {
-        let host = open_host_root()?;
-        let host = Side::host(&host);
         let source = self.side().source(source, options.follow_link)?;
-        let (directory, name) = host.target(target, &source)?;
-        let owner = match options.archive {
-            true => Owner::Original,
-            false => Owner::Caller,
-        };
-        // The target directory is the root here, so that nothing from the container can be written
-        // outside of it.
-        let root = host.open_directory(&directory)?;
-        let extractor = Extractor::new(root.as_fd(), Path::new("/"), owner)
-            .with_shift(self.shift_out())
-            .durable();
-        Ok(extractor.copy(source.directory.as_fd(), &source.name, &name)?)
+        copy_to_host(&source, target, options, self.shift_out())
     }
 
     /// Writes a file or directory of the container to `out` as a tar archive.
@@ -258,6 +254,60 @@ impl ContainerFiles {
             container: Some(&self.record.name),
         }
     }
+}
+
+/// Writes the content of a directory of the host to `out` as a tar archive.
+///
+/// # Errors
+/// I/O errors.
+pub fn archive_directory(path: &Path, out: impl Write) -> Result<()> {
+    let (directory, here) = (
+        File::open(path).map_err(Error::io("open", path))?,
+        OsStr::new("."),
+    );
+    Ok(write_tar_of(directory.as_fd(), here, here, None, out)?)
+}
+
+/// Like [`ContainerFiles::copy_out`], for the archive that [`ContainerFiles::write_archive`] has
+/// made of `source`. It is extracted to the empty directory `staging` first, so `target` stays as
+/// it is if the archive is incomplete. The archive is not trusted.
+///
+/// # Errors
+/// As [`ContainerFiles::copy_out`], or the archive is damaged.
+pub fn copy_from_archive(
+    mut archive: impl Read + Send,
+    staging: &Path,
+    source: &Path,
+    target: &Path,
+    options: &CopyOptions,
+) -> Result<u64> {
+    let root = OwnedFd::from(File::open(staging).map_err(Error::io("open", staging))?);
+    Extractor::new(root.as_fd(), Path::new("/"), options.owner_on_host()).extract(&mut archive)?;
+    io::copy(&mut archive, &mut io::sink()).map_err(Error::io("read", "the archive"))?;
+    let name = source
+        .file_name()
+        .filter(|_| Ending::of(source) != Ending::Dot);
+    let source =
+        Side::host(&root).source(&Path::new("/").join(name.unwrap_or(OsStr::new("."))), false)?;
+    copy_to_host(&source, target, options, None)
+}
+
+fn copy_to_host(
+    source: &Source,
+    target: &Path,
+    options: &CopyOptions,
+    shift: Option<IdShift>,
+) -> Result<u64> {
+    let host = open_host_root()?;
+    let host = Side::host(&host);
+    let (directory, name) = host.target(target, source)?;
+    // The target directory is the root here, so that nothing from the container can be written
+    // outside of it.
+    let root = host.open_directory(&directory)?;
+    let extractor = Extractor::new(root.as_fd(), Path::new("/"), options.owner_on_host())
+        .with_shift(shift)
+        .durable();
+    Ok(extractor.copy(source.directory.as_fd(), &source.name, &name)?)
 }
 
 fn open_host_root() -> Result<OwnedFd> {
