@@ -1,14 +1,16 @@
 //! Where a verb reads or writes a tar archive: a file, or standard input or output, but never a
 //! terminal.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
 use std::os::fd::AsFd;
 use std::path::Path;
 
-use sys::files::{Draft, Durable};
+use engine::Engine;
 
+use crate::caller::{self, Destination, Source};
 use crate::failure::Failure;
+use crate::output::file;
 
 /// Lets `write` write an archive to `path`, or to standard output without one or with `-`. A
 /// regular file is replaced only when the archive is complete, and only its owner may read it.
@@ -17,38 +19,50 @@ pub(crate) fn write(
     write: impl FnOnce(&mut dyn Write) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let Some(path) = path.filter(|path| *path != Path::new("-")) else {
-        return write_through(io::stdout().as_fd().try_clone_to_owned()?.into(), write);
+        return file::write_through(io::stdout().as_fd().try_clone_to_owned()?.into(), write);
     };
-    let failed = |error: io::Error| Failure::new(format!("write {}: {error}", path.display()));
-    if fs::symlink_metadata(path).is_ok_and(|metadata| !metadata.is_file()) {
-        return write_through(File::create(path).map_err(failed)?, write);
+    match caller::link() {
+        Some(link) => link.write(path, write).map(drop),
+        None => file::replace(path, write),
     }
-    let mut draft = Draft::new(path).map_err(failed)?;
-    write(&mut *draft)?;
-    draft.publish(Durable::Yes).map_err(failed)
 }
 
-fn write_through(
-    mut file: File,
-    write: impl FnOnce(&mut dyn Write) -> Result<(), Failure>,
-) -> Result<(), Failure> {
-    if file.is_terminal() {
-        return Err(Failure::new(
-            "refusing to write an archive to a terminal; use --output FILE, or redirect the output",
-        ));
+/// Names the path of [`write`] before the engine is opened, for a command on another host.
+pub(crate) fn will_write(path: Option<&Path>) {
+    if let Some(path) = path {
+        caller::expect(path, Destination::File);
     }
-    write(&mut file)
+}
+
+/// The same for [`open`].
+pub(crate) fn will_open(path: Option<&Path>) {
+    if let Some(path) = path {
+        caller::offer(path, Source::default());
+    }
 }
 
 /// Opens the archive at `path`, or standard input without one or with `-`. One that is compressed
 /// with xz or bzip2 is expanded.
-pub(crate) fn open(path: Option<&Path>) -> Result<Box<dyn Read + Send>, Failure> {
+pub(crate) fn open(path: Option<&Path>, engine: &Engine) -> Result<Box<dyn Read + Send>, Failure> {
     let path = path.filter(|path| *path != Path::new("-"));
     let name = path.unwrap_or(Path::new("standard input"));
     let failed = |error: io::Error| Failure::new(format!("read {}: {error}", name.display()));
     let file = match path {
+        Some(path) if let Some(link) = caller::link() => {
+            let workspace = engine.build_workspace()?;
+            File::open(link.fetch(
+                path,
+                Vec::new(),
+                workspace.directory(),
+                Path::new("archive"),
+            )?)
+            .map_err(failed)?
+        }
         Some(path) => File::open(path).map_err(failed)?,
-        None => io::stdin().as_fd().try_clone_to_owned()?.into(),
+        None => {
+            caller::open_input(false)?;
+            io::stdin().as_fd().try_clone_to_owned()?.into()
+        }
     };
     if file.is_terminal() {
         return Err(Failure::new(

@@ -1,11 +1,10 @@
 //! Finds the compose files of a command line, for `stack` and for `compose`.
 
-use std::env;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use compose::{Request, Source};
 
+use crate::caller;
 use crate::failure::Failure;
 use crate::terminal::prompt::announce;
 
@@ -16,14 +15,13 @@ pub(crate) fn request(
     env_files: &[PathBuf],
     project_directory: Option<&Path>,
 ) -> Result<Request, Failure> {
-    let here = env::current_dir()
+    let here = caller::directory()
         .map_err(|error| Failure::new(format!("find the working directory: {error}")))?;
-    let variables = env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     let files = given.iter().map(|path| source(path));
     let request = Request {
         files: files.collect::<Result<_, _>>()?,
-        env: variables.collect(),
+        env: caller::variables(),
+        file_system: caller::FILES,
         env_files: env_files.to_vec(),
         directory: here,
         project_directory: project_directory.map(Path::to_owned),
@@ -48,11 +46,10 @@ fn source(path: &Path) -> Result<Source, Failure> {
     if path != Path::new("-") {
         return Ok(Source::File(path.to_owned()));
     }
-    announce("the compose file");
-    let mut text = String::new();
-    std::io::stdin()
-        .lock()
-        .read_to_string(&mut text)
+    if caller::link().is_none() {
+        announce("the compose file");
+    }
+    let text = caller::read_input()
         .map_err(|error| Failure::new(format!("read standard input: {error}")))?;
     Ok(Source::Stdin(text))
 }

@@ -3,11 +3,13 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::Args;
-use engine::{Config, Engine};
+use engine::{Config, CredentialSource, Engine};
 use nix::sys::stat::{Mode, umask};
 
+use crate::caller;
 use crate::failure::{Failure, print_error};
 use crate::remote::saved::DEFAULT;
 use crate::remote::{Endpoint, Target};
@@ -57,8 +59,8 @@ pub(crate) struct Global {
         help_heading = "Global options"
     )]
     pub(crate) insecure_registries: Vec<String>,
-    /// Manage the cluster of this daemon: unix:///PATH or ssh://[USER@]HOST; commands of one host,
-    /// such as run and up, refuse another host [env: MINI_HOST=] [default: this host's]
+    /// Act on this host: ssh://[USER@]HOST[:PORT], or unix:///PATH for the cluster of a daemon
+    /// [env: MINI_HOST=]
     #[arg(
         short = 'H',
         long,
@@ -67,7 +69,7 @@ pub(crate) struct Global {
         help_heading = "Global options"
     )]
     pub(crate) host: Option<String>,
-    /// Use the daemon of this context, as with -H; 'default' is this host [env: MINI_CONTEXT=]
+    /// Act on the host of this context, as with -H; 'default' is this host [env: MINI_CONTEXT=]
     #[arg(
         long,
         global = true,
@@ -134,6 +136,22 @@ impl Context {
         self.elsewhere.is_none()
     }
 
+    /// The host that was named, if it is reached through ssh.
+    pub(crate) fn ssh_host(&self) -> Option<&str> {
+        match &self.elsewhere.as_ref()?.endpoint {
+            Endpoint::Ssh(host) => Some(host),
+            _ => None,
+        }
+    }
+
+    /// Ends the first run of a verb for another host: see [`caller`].
+    pub(crate) fn forward_if_remote(&self) -> Result<(), Failure> {
+        match caller::is_recording() && !self.is_local() {
+            true => Err(Failure::forward()),
+            false => Ok(()),
+        }
+    }
+
     /// Fails if another host was named.
     pub(crate) fn require_local(&self) -> Result<(), Failure> {
         let Some(Target { setting, undo, .. }) = &self.elsewhere else {
@@ -171,13 +189,18 @@ impl Context {
     /// The engine without that cleanup, for our own processes and for commands that only enter a
     /// running container.
     pub(crate) fn engine_without_heal(&self) -> Result<Engine, Failure> {
+        self.forward_if_remote()?;
         self.require_local()?;
         // What the engine keeps is the host's: a person's own umask would shut containers out of
         // their volumes, or let others in.
         umask(Mode::S_IWGRP | Mode::S_IWOTH);
         let config = self.config()?;
         engine::rootless::enter(&config)?;
-        Ok(Engine::open(config)?)
+        let engine = Engine::open(config)?;
+        Ok(match caller::link() {
+            Some(link) => engine.with_credentials(CredentialSource::Provider(Arc::new(link))),
+            None => engine,
+        })
     }
 
     /// The engine's settings as the command line has them.

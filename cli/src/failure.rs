@@ -13,6 +13,8 @@ pub(crate) struct Failure {
     message: Option<String>,
     code: i32,
     not_found: bool,
+    /// See [`Failure::forward`].
+    forward: bool,
 }
 
 /// What a verb ends in: the exit code, or why there is none.
@@ -28,6 +30,7 @@ impl Failure {
             message: Some(message.into()),
             code: 1,
             not_found: false,
+            forward: false,
         }
     }
 
@@ -42,7 +45,20 @@ impl Failure {
             message: None,
             code,
             not_found: false,
+            forward: false,
         }
+    }
+
+    /// Ends the first run of a verb for another host, so that it is forwarded.
+    pub(crate) fn forward() -> Self {
+        Failure {
+            forward: true,
+            ..Failure::new("this command can't be forwarded to another host")
+        }
+    }
+
+    pub(crate) fn is_forward(&self) -> bool {
+        self.forward
     }
 
     pub(crate) fn with_code(mut self, code: i32) -> Self {

@@ -7,6 +7,7 @@
 mod archive_file;
 mod arguments;
 mod build_cache;
+mod caller;
 mod certificate;
 mod cluster;
 mod cluster_images;
@@ -21,6 +22,7 @@ mod contexts;
 mod docker_socket;
 mod events;
 mod failure;
+mod forward;
 mod image;
 mod inspect;
 mod internal;
@@ -32,6 +34,7 @@ mod network;
 mod node;
 mod output;
 mod progress;
+mod provision;
 mod reach;
 mod registry;
 mod remote;
@@ -47,25 +50,50 @@ mod volume;
 mod wait;
 mod why;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
-use command::CommandLine;
+use command::{Command, CommandLine, Noun};
+use context::Context;
+use failure::{Failure, Outcome};
+use internal::InternalCommand;
 
 /// The program `minictl`.
 pub fn main() -> ExitCode {
     sys::signals::reset_inherited();
     sys::process::make_streams_blocking();
-    let code = match arguments::parse(std::env::args_os().collect()) {
-        Ok(line) => perform(line),
-        Err(error) => arguments::refuse(&error),
-    };
+    let code = run(std::env::args_os().collect());
     ExitCode::from(code as u8)
 }
 
-fn perform(line: CommandLine) -> i32 {
-    let context = reach::context_for(&line.verb, line.global);
-    match context.and_then(|context| command::perform(line.command, &context)) {
-        Ok(code) => code,
-        Err(failure) => failure.report(),
+fn run(words: Vec<OsString>) -> i32 {
+    match arguments::parse(words) {
+        Ok(line) => perform(line).unwrap_or_else(Failure::report),
+        Err(error) => arguments::refuse(&error),
     }
+}
+
+fn perform(line: CommandLine) -> Outcome {
+    if let Command::Internal(Noun {
+        verb: InternalCommand::Forwarded(args),
+    }) = &line.command
+    {
+        return Ok(run(args.receive()?));
+    }
+    if caller::link().is_some() {
+        // This is the host that the command line names.
+        return command::perform(line.command, &Context::new(line.global, None));
+    }
+    let context = reach::context_for(&line.verb, line.global)?;
+    let (Some(host), Some(forwarding)) = (context.ssh_host(), reach::forwarding(&line.verb)) else {
+        return command::perform(line.command, &context);
+    };
+    caller::record(forwarding.shares_logins);
+    if forwarding.runs_here_first {
+        match command::perform(line.command, &context) {
+            Err(failure) if failure.is_forward() => {}
+            finished => return finished,
+        }
+    }
+    forward::forward(host, &line.verb)
 }

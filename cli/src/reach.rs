@@ -1,7 +1,8 @@
 //! Which verbs can act on another host. A command acts on the host that was named, or fails.
 //!
-//! Only the cluster can be reached from elsewhere. A verb that is not listed here is refused before
-//! it begins. A listed one is refused when it asks for this host's engine: see [`Context::engine`].
+//! Over ssh, a verb either asks the daemon about the cluster, or is [forwarded](crate::forward).
+//! Any other connection reaches only the cluster. A verb that is not listed for that is refused
+//! before it begins, and a listed one when it asks for this host's engine: see [`Context::engine`].
 
 use crate::context::{Context, Global};
 use crate::failure::Failure;
@@ -37,10 +38,41 @@ pub(crate) fn context_for(verb: &str, global: Global) -> Result<Context, Failure
     };
     let failed = |failure: Failure| failure.with_code(code);
     let context = Context::new(global, target.map_err(failed)?);
-    if reach != Reach::Daemon {
+    if reach != Reach::Daemon && (context.ssh_host().is_none() || forwarding(verb).is_none()) {
         context.require_local().map_err(failed)?;
     }
     Ok(context)
+}
+
+/// How a verb is forwarded over ssh.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Forwarding {
+    /// It may name files of this machine, so it runs here first: see [`crate::caller`].
+    pub(crate) runs_here_first: bool,
+    /// It may use a registry, with the credentials of this machine.
+    pub(crate) shares_logins: bool,
+}
+
+/// `None` for a verb that runs on this machine.
+pub(crate) fn forwarding(verb: &str) -> Option<Forwarding> {
+    let (noun, name) = verb.split_once(' ').unwrap_or(("", verb));
+    let (runs_here_first, shares_logins) = match (noun, name) {
+        _ if matches!(reach(verb), Reach::NoHost | Reach::ThisMachine) => return None,
+        ("", "ui" | "docker-socket") | ("system", "dial-stdio") => return None,
+        ("" | "builder" | "compose" | "container" | "image", _) => match name {
+            "build" | "create" | "pull" | "push" | "run" | "scale" | "up" => (true, true),
+            "cp" | "down" | "exec" | "export" | "import" | "load" | "save" => (true, false),
+            _ => (noun == "compose", false),
+        },
+        ("volume", "backup" | "backups" | "restore") => (true, false),
+        ("manifest", _) => (false, true),
+        ("network" | "system" | "volume", _) => (false, false),
+        _ => return None,
+    };
+    Some(Forwarding {
+        runs_here_first,
+        shares_logins,
+    })
 }
 
 fn reach(verb: &str) -> Reach {
@@ -48,7 +80,7 @@ fn reach(verb: &str) -> Reach {
         ("completion" | "context" | "login" | "logout" | "search", _)
         | ("compose", "config" | "version")
         | ("stack", "config") => Reach::NoHost,
-        ("internal" | "lab", _) => Reach::ThisMachine,
+        ("internal" | "lab", _) | ("system", "install") => Reach::ThisMachine,
         ("cluster" | "node" | "stack" | "service" | "task" | "secret" | "config", _)
         | ("doctor" | "events" | "inspect" | "ui" | "why" | "images" | "push" | "rmi", _)
         | ("certificate", _)

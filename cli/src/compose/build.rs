@@ -73,6 +73,8 @@ pub(super) fn build(args: &Args, source: &ProjectArgs, context: &Context) -> Out
                 None => (text.clone(), None),
             }));
     }
+    super::images::offer_contexts(&project);
+    context.forward_if_remote()?;
     let mut services = project::select(&project, &args.services, args.with_dependencies)?;
     services.retain(|service| service.host.build.is_some());
     if services.is_empty() {
@@ -82,7 +84,7 @@ pub(super) fn build(args: &Args, source: &ProjectArgs, context: &Context) -> Out
         report_each(&services, "Would be built");
         return Ok(0);
     }
-    let given = spec::environment::resolve(&args.build_args, &|name| std::env::var(name).ok());
+    let given = spec::environment::resolve(&args.build_args, &crate::caller::variable);
     let options = BuildOptions {
         args: pairs(&given.map_err(String::from)?),
         no_cache: args.no_cache,

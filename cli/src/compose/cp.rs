@@ -41,6 +41,7 @@ pub(super) fn copy(args: &Args, project: &ProjectArgs, context: &Context) -> Out
             "either the source or the target must be in a service; write it as SERVICE:PATH",
         ));
     };
+    args.options.announce(source, target);
     let opened = project.open(context)?;
     let mut containers = opened.runner().containers()?;
     project.check(&[service.to_owned()], &containers)?;

@@ -19,7 +19,7 @@ pub(crate) struct Args {
 }
 
 pub(super) fn create(args: &Args, source: &ProjectArgs, context: &Context) -> Outcome {
-    let project = source.load(&args.services)?;
+    let (project, uploads) = super::images::load_to_run(source, &args.services, context)?;
     let services = project::select(&project, &args.services, true)?;
     let named = project::select(&project, &args.services, false)?;
     let engine = context.engine()?;
@@ -32,5 +32,6 @@ pub(super) fn create(args: &Args, source: &ProjectArgs, context: &Context) -> Ou
         return args.create.dry_run(&engine, &project, &services, &options);
     }
     args.create.images.ensure(&engine, &project, &services)?;
+    uploads.send(&engine, &project, &services)?;
     detached(&engine, &project, &services, &options)
 }

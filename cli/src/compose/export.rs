@@ -19,6 +19,7 @@ pub(crate) struct Args {
 }
 
 pub(super) fn export(mut args: Args, project: &ProjectArgs, context: &Context) -> Outcome {
+    crate::archive_file::will_write(args.plain.output.as_deref());
     let (_, container) = project.container(&args.plain.container, args.index, context)?;
     args.plain.container = container.record.id;
     export::export(args.plain, context)

@@ -10,7 +10,10 @@ use spec::mode::PullPolicy;
 use spec::network::NetworkAttach;
 
 use super::settings::Settings;
-use super::source::report;
+use super::source::{ProjectArgs, report};
+use super::uploads::Uploads;
+use crate::caller;
+use crate::context::Context;
 use crate::failure::Failure;
 use crate::image::build::{ProgressMode, build_image, caches};
 use crate::image::pull;
@@ -117,6 +120,28 @@ impl ImageArgs {
             engine.image(image_of(service))?;
         }
         Ok(())
+    }
+}
+
+/// Loads a project whose containers are to be created.
+pub(super) fn load_to_run(
+    source: &ProjectArgs,
+    services: &[String],
+    context: &Context,
+) -> Result<(Project, Uploads), Failure> {
+    let mut project = source.load(services)?;
+    offer_contexts(&project);
+    let uploads = Uploads::plan(&mut project, context)?;
+    Ok((project, uploads))
+}
+
+/// Lets another host read what the builds of a project need.
+pub(super) fn offer_contexts(project: &Project) {
+    for service in project.services.iter().filter(|_| caller::is_recording()) {
+        if let Some(build) = &service.host.build {
+            // That host gets the same error if it has to build the image.
+            let _ = request(project, service, build, &BuildOptions::default());
+        }
     }
 }
 
@@ -245,7 +270,7 @@ fn request(
         BuildSecret::Value(value) => (id, Secret::Value(value)),
         BuildSecret::Variable(name) => (id, Secret::Env(name)),
     };
-    Ok(builder::Request {
+    caller::build::adapt(builder::Request {
         context: source(&context),
         dockerfile: match (dockerfile, dockerfile_inline) {
             (Some(path), _) => Dockerfile::Path(path),

@@ -34,6 +34,7 @@ mod stop;
 mod top;
 mod unpause;
 pub(crate) mod up;
+mod uploads;
 mod version;
 mod volumes;
 mod wait;

@@ -82,17 +82,18 @@ pub(crate) struct Args {
 /// The exit code is that of the container, if it was waited for.
 pub(super) fn run(mut args: Args, source: &ProjectArgs, context: &Context) -> Outcome {
     source.fill_in(&mut args.process.env)?;
-    let read = compose::read_env_files(&args.env_from_file, &source.found()?.env);
+    let read = compose::read_env_files(&args.env_from_file, source.found()?);
     for (name, value) in read.map_err(|error| Failure::of(&error))? {
         args.process.env.insert(0, format!("{name}={value}"));
     }
     let name = &args.service_and_command[..1];
-    let project = source.load(name)?;
+    let (project, uploads) = super::images::load_to_run(source, name, context)?;
     let service = project::select(&project, name, false)?[0];
     let mut needed = project::select(&project, name, !args.no_deps)?;
     let change = args.change()?;
     let engine = context.engine()?;
     args.images.ensure(&engine, &project, &needed)?;
+    uploads.send(&engine, &project, &needed)?;
     needed.retain(|other| other.name != service.name);
     let runner = Runner::new(&engine, &project.name, &report);
     let options = UpOptions {
@@ -134,12 +135,13 @@ pub(super) fn run(mut args: Args, source: &ProjectArgs, context: &Context) -> Ou
 impl Args {
     /// Checks the options. Returns the function that applies them to a container of the service.
     fn change(&self) -> Result<impl FnOnce(&mut RunSpec), Failure> {
-        let here = std::env::current_dir()?;
-        let mounts = self
-            .volumes
-            .iter()
-            .map(|text| MountSpec::parse_volume(text, &here));
-        let mounts: Vec<MountSpec> = mounts.collect::<Result<_, _>>().map_err(String::from)?;
+        let mounts = crate::container::inputs::mounts(|here| {
+            let mounts = self
+                .volumes
+                .iter()
+                .map(|text| MountSpec::parse_volume(text, here));
+            Ok(mounts.collect::<Result<_, _>>().map_err(String::from)?)
+        })?;
         let entrypoint = self.entrypoint.as_deref().map(spec::shell_words::split);
         let entrypoint = entrypoint.transpose().map_err(String::from)?;
         Ok(move |spec: &mut RunSpec| {

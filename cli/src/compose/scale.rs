@@ -22,10 +22,11 @@ pub(crate) struct Args {
 
 pub(super) fn scale(args: &Args, source: &ProjectArgs, context: &Context) -> Outcome {
     let names: Vec<String> = args.numbers.iter().map(|(name, _)| name.clone()).collect();
-    let project = source.load(&names)?;
+    let (project, uploads) = super::images::load_to_run(source, &names, context)?;
     let services = project::select(&project, &names, !args.no_deps)?;
     let engine = context.engine()?;
     ImageArgs::default().ensure(&engine, &project, &services)?;
+    uploads.send(&engine, &project, &services)?;
     let options = UpOptions {
         scale: args.numbers.iter().cloned().collect(),
         keep_other_scales: true,

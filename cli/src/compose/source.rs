@@ -9,6 +9,7 @@ use engine::{Container, Engine};
 use project::{Event, Runner, Selection, Verb, labels};
 
 use super::settings::{Progress, Settings};
+use crate::caller;
 use crate::compose_files;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, for_each, print_stderr, warn};
@@ -122,7 +123,7 @@ impl ProjectArgs {
             names: services.to_vec(),
             // In Docker Compose, `down` and `kill` take this from the environment, never from
             // `.env`.
-            orphans: std::env::var_os(REMOVE_ORPHANS).is_some() && self.removes_orphans()?,
+            orphans: caller::variable(REMOVE_ORPHANS).is_some() && self.removes_orphans()?,
         })
     }
 
@@ -174,6 +175,10 @@ impl ProjectArgs {
             },
             None => self.request(&[])?,
         };
+        if caller::is_recording() {
+            // The command may load the files later, and reports their errors if it needs them.
+            let _ = self.outline(&[]);
+        }
         Ok(Opened {
             name: compose::project_name(&request).map_err(|error| Failure::of(&error))?,
             engine: context.engine()?,
@@ -346,7 +351,7 @@ pub(super) struct Timeout {
 pub(super) fn load(request: &Request) -> Result<Project, Failure> {
     let (project, warnings) =
         compose::load_project(request).map_err(|error| Failure::of(&error))?;
-    for warning in &warnings {
+    for warning in warnings.iter().filter(|_| !caller::is_recording()) {
         warn(&warning.to_string());
     }
     Ok(project)

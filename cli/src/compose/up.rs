@@ -214,7 +214,13 @@ pub(super) fn time_limit(seconds: Option<u64>) -> Option<Duration> {
 pub(crate) fn up(mut args: Args, source: &ProjectArgs, context: &Context) -> Outcome {
     args.create.remove_orphans |= source.removes_orphans()?;
     args.style.separate_stderr = true;
-    let project = source.load(&args.services)?;
+    if args.watch {
+        crate::caller::require_same_machine(
+            "watching files",
+            "run `up -d --build` after a change",
+        )?;
+    }
+    let (project, uploads) = super::images::load_to_run(source, &args.services, context)?;
     let services = project::select(&project, &args.services, !args.no_deps)?;
     for (option, names) in [
         ("--exit-code-from", args.exit_code_from.as_slice()),
@@ -237,6 +243,7 @@ pub(crate) fn up(mut args: Args, source: &ProjectArgs, context: &Context) -> Out
         return watching(&args, &engine, &project, &services);
     }
     args.create.images.ensure(&engine, &project, &services)?;
+    uploads.send(&engine, &project, &services)?;
     if args.detach || args.wait || args.no_start {
         let options = args.options(&services);
         return match detached(&engine, &project, &services, &options)? {

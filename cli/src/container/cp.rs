@@ -10,6 +10,7 @@ use engine::{CopyOptions, Engine};
 use spec::units;
 
 use crate::archive_file;
+use crate::caller::{self, Destination, Source};
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print_stderr};
 
@@ -49,11 +50,36 @@ pub(crate) struct CopyArgs {
 
 pub(crate) fn copy(args: Args, context: &Context) -> Outcome {
     let (source, target) = (Place::of(&args.source), Place::of(&args.target));
+    args.options.announce(source, target);
     args.options.copy(&context.engine()?, source, target)?;
     Ok(0)
 }
 
 impl CopyArgs {
+    /// Names the path of the caller, for a copy to or from another host.
+    pub(crate) fn announce(&self, source: Place<'_>, target: Place<'_>) {
+        match (source, target) {
+            (Place::Host(path), Place::Container(..)) => caller::offer(
+                path,
+                Source {
+                    keep_link: !self.follow_link,
+                    ..Source::default()
+                },
+            ),
+            (Place::Container(_, source), Place::Host(path)) => {
+                caller::expect(path, Destination::Copy(source.to_owned(), self.options()))
+            }
+            _ => {}
+        }
+    }
+
+    fn options(&self) -> CopyOptions {
+        CopyOptions {
+            follow_link: self.follow_link,
+            archive: self.archive,
+        }
+    }
+
     /// Copies from a container or into one.
     pub(crate) fn copy(
         &self,
@@ -61,11 +87,42 @@ impl CopyArgs {
         source: Place<'_>,
         target: Place<'_>,
     ) -> Result<(), Failure> {
-        let options = CopyOptions {
-            follow_link: self.follow_link,
-            archive: self.archive,
-        };
+        let options = self.options();
         let copied = match (source, target) {
+            (Place::Host(source), Place::Container(name, target))
+                if let Some(link) = caller::link() =>
+            {
+                let (files, workspace) = (engine.files(name)?, engine.build_workspace()?);
+                // The copy is named as the source was typed: `dir/.` means the content.
+                let typed = source
+                    .as_os_str()
+                    .as_bytes()
+                    .rsplit(|byte| *byte == b'/')
+                    .find(|part| !part.is_empty());
+                let name = source
+                    .file_name()
+                    .filter(|name| Some(name.as_bytes()) == typed);
+                let copy = link.fetch(
+                    source,
+                    Vec::new(),
+                    workspace.directory(),
+                    &Path::new("copy").join(name.unwrap_or(OsStr::new("content"))),
+                )?;
+                files.copy_in(
+                    &if name.is_some() { copy } else { copy.join(".") },
+                    target,
+                    &options,
+                )?
+            }
+            (Place::Container(name, source), Place::Host(target))
+                if let Some(link) = caller::link() =>
+            {
+                let files = engine.files(name)?;
+                link.write(
+                    target,
+                    |out| Ok(files.write_archive(source, &options, out)?),
+                )?
+            }
             (Place::Host(source), Place::Container(name, target)) => {
                 engine.files(name)?.copy_in(source, target, &options)?
             }
@@ -74,7 +131,7 @@ impl CopyArgs {
             }
             (Place::Stream, Place::Container(name, target)) => {
                 let files = engine.files(name)?;
-                files.extract(archive_file::open(None)?, target, &options)?
+                files.extract(archive_file::open(None, engine)?, target, &options)?
             }
             (Place::Container(name, source), Place::Stream) => {
                 let files = engine.files(name)?;

@@ -57,6 +57,7 @@ pub(crate) fn exec(mut args: Args, context: &Context) -> Outcome {
     if args.interactive && args.tty && !args.detach {
         foreground::require_terminal()?;
     }
+    super::inputs::inline_variables(&mut args.env_files, &mut args.env)?;
     let command = args.container_and_command.split_off(1);
     let spec = ExecSpec {
         command,
@@ -84,6 +85,9 @@ pub(crate) fn become_command(
     let mut command = engine
         .exec_command(name, spec)
         .map_err(explain(context, "exec", name))?;
+    if spec.stdin && !spec.detach {
+        crate::caller::open_input(spec.tty && crate::terminal::raw::stdin_is_terminal())?;
+    }
     let error = command.exec();
     let minirun = engine.config().minirun.display();
     Err(Failure::new(format!("start {minirun}: {error}")))

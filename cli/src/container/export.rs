@@ -12,12 +12,13 @@ use crate::failure::Outcome;
 pub(crate) struct Args {
     /// Write to this file instead of standard output
     #[arg(short, long, value_name = "FILE")]
-    output: Option<PathBuf>,
+    pub(crate) output: Option<PathBuf>,
     /// Name or ID
     pub(crate) container: String,
 }
 
 pub(crate) fn export(args: Args, context: &Context) -> Outcome {
+    archive_file::will_write(args.output.as_deref());
     let engine = context.engine()?;
     archive_file::write(args.output.as_deref(), |out| {
         Ok(engine.export(&args.container, out)?)

@@ -51,7 +51,7 @@ pub(crate) fn start_and(
     on_start: impl FnOnce(),
 ) -> Outcome {
     let mut signals = Signals::watch()?;
-    let raw = raw_mode(&foreground)?;
+    let raw = open_input(&foreground)?;
     let size = size::of(stdin().as_fd()).filter(|_| foreground.tty);
     let (rows, columns) = size.map_or((0, 0), |size| (size.rows, size.columns));
     let started = engine
@@ -73,14 +73,19 @@ pub(crate) fn start_and(
 pub(crate) fn attach(engine: &Engine, id: &str, foreground: Foreground) -> Outcome {
     let client = engine.attach(id)?;
     let mut signals = Signals::watch()?;
-    let raw = raw_mode(&foreground)?;
+    let raw = open_input(&foreground)?;
     relay(engine, id, client, foreground, &mut signals, raw)
 }
 
-fn raw_mode(foreground: &Foreground) -> std::io::Result<Option<RawMode>> {
-    (foreground.stdin && foreground.tty && stdin_is_terminal())
+fn open_input(foreground: &Foreground) -> std::io::Result<Option<RawMode>> {
+    if !foreground.stdin {
+        return Ok(None);
+    }
+    let raw = (foreground.tty && stdin_is_terminal())
         .then(RawMode::enter)
-        .transpose()
+        .transpose()?;
+    crate::caller::open_input(raw.is_some())?;
+    Ok(raw)
 }
 
 fn relay(

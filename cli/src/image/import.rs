@@ -41,10 +41,11 @@ pub(crate) fn import(args: Args, context: &Context) -> Outcome {
             .or_else(|| Some(format!("Imported from {shown}"))),
         changes: args.changes,
     };
+    archive_file::will_open(Some(&args.file));
     let engine = context.engine()?;
     let input = match source.starts_with("http://") || source.starts_with("https://") {
         true => download(&engine, &source)?,
-        false => archive_file::open(Some(&args.file))?,
+        false => archive_file::open(Some(&args.file), &engine)?,
     };
     let image = engine.import(input, &new, args.platform.as_deref())?;
     print(&format!("{}\n", image.id))?;
@@ -56,5 +57,5 @@ fn download(engine: &Engine, url: &str) -> Result<Box<dyn Read + Send>, Failure>
     let workspace = engine.build_workspace()?;
     let path = workspace.directory().join("archive");
     builder::download(url, &path).map_err(|error| Failure::of(&error))?;
-    archive_file::open(Some(&path))
+    Ok(engine::expand_xz_or_bzip2(std::fs::File::open(path)?)?)
 }

@@ -28,8 +28,9 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn load(args: &Args, context: &Context) -> Outcome {
+    archive_file::will_open(args.input.as_deref());
     let engine = context.engine()?;
-    let input = archive_file::open(args.input.as_deref())?;
+    let input = archive_file::open(args.input.as_deref(), &engine)?;
     let mut printed = Ok(());
     engine.load_images(input, args.platform.as_deref(), &mut |loaded| {
         if printed.is_ok() {

@@ -24,6 +24,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn save(args: &Args, context: &Context) -> Outcome {
+    archive_file::will_write(args.output.as_deref());
     let engine = context.engine()?;
     let mut images = Vec::new();
     for name in &args.images {

@@ -1,25 +1,20 @@
 //! `minictl internal dial-stdio`: the remote end of an ssh connection to the daemon.
 
-use tokio::io::{copy_bidirectional, join, stdin, stdout};
-use tokio::net::UnixStream;
+use std::os::unix::net::UnixStream;
 
 use crate::context::Context;
 use crate::failure::Outcome;
+use crate::remote::Endpoint;
+use crate::system::dial_stdio::connect_stdio;
 
 /// Connect standard input and output to the daemon's socket
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {}
 
-/// Until one end closes.
+/// Until the daemon closes the connection.
 pub(super) fn dial(_: &Args, context: &Context) -> Outcome {
     let path = context.own_socket();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    runtime.block_on(async {
-        let mut socket = UnixStream::connect(path).await?;
-        let mut near = join(stdin(), stdout());
-        copy_bidirectional(&mut near, &mut socket).await
-    })?;
-    Ok(0)
+    connect_stdio(
+        UnixStream::connect(&path).map_err(|error| Endpoint::Unix(path).explain(error.kind()))?,
+    )
 }

@@ -4,6 +4,7 @@ mod backup;
 mod cleanup;
 mod dial_stdio;
 mod firewall;
+mod forwarded;
 mod guard_pause;
 mod heal;
 mod health;
@@ -32,6 +33,9 @@ pub(crate) enum InternalCommand {
     TidyNetworks(tidy_networks::Args),
     Uplink(uplink::Args),
     DialStdio(dial_stdio::Args),
+    /// Run a command for the minictl at the other end of standard input and output
+    Relay,
+    Forwarded(forwarded::Args),
     Manual(manual::Args),
     LabHost(crate::lab::host::Args),
 }
@@ -49,6 +53,10 @@ pub(crate) fn perform(command: InternalCommand, context: &Context) -> Outcome {
         InternalCommand::TidyNetworks(args) => tidy_networks::tidy(args, context),
         InternalCommand::Uplink(args) => uplink::uplink(args, context),
         InternalCommand::DialStdio(args) => dial_stdio::dial(&args, context),
+        InternalCommand::Relay => crate::forward::relay(),
+        InternalCommand::Forwarded(_) => {
+            unreachable!("it is replaced by the command of the caller")
+        }
         InternalCommand::Manual(args) => manual::manual(&args),
         InternalCommand::LabHost(args) => crate::lab::host::hold(args),
     }

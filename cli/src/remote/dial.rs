@@ -26,16 +26,7 @@ struct Pipe {
 
 impl Pipe {
     fn open(host: &str) -> io::Result<Self> {
-        let mut ssh = Command::new("ssh");
-        sys::user_namespace::start_as_ordinary_user(ssh.as_std_mut());
-        ssh.args(["-o", "BatchMode=yes", "-T"]);
-        // ssh(1) takes the port apart from the host.
-        match host.rsplit_once(':') {
-            Some((name, port)) => ssh.args(["-p", port, "--", name]),
-            None => ssh.args(["--", host]),
-        };
-        let mut child = ssh
-            .args(["minictl", "internal", "dial-stdio"])
+        let mut child = Command::from(super::ssh::command(host, "minictl internal dial-stdio"))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .kill_on_drop(true)

@@ -101,7 +101,7 @@ impl Endpoint {
     }
 
     /// Explains a connection error, and what to do.
-    pub(super) fn explain(&self, kind: io::ErrorKind) -> String {
+    pub(crate) fn explain(&self, kind: io::ErrorKind) -> String {
         match (self, kind) {
             (Endpoint::Unix(path), io::ErrorKind::PermissionDenied) => format!(
                 "permission denied on {}: run as root, or join the group `mini` (`usermod -aG mini $USER`, then log in again)",

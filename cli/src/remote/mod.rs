@@ -4,6 +4,7 @@ mod dial;
 mod endpoint;
 mod manager;
 pub(crate) mod saved;
+pub(crate) mod ssh;
 mod target;
 
 use std::future::Future;

@@ -16,6 +16,7 @@ pub(crate) fn confirmed(warning: &str) -> Result<bool, Failure> {
     print(&format!(
         "WARNING! {warning}\nAre you sure you want to continue? [y/N] "
     ))?;
+    crate::caller::open_input(false)?;
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer)?;
     Ok(matches!(answer.trim(), "y" | "Y" | "yes"))

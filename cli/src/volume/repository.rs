@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use engine::Engine;
 use spec::backup::{Destination, Keep, Keys, Location};
 
+use crate::caller::FILES;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::remote::Client;
@@ -35,6 +36,14 @@ impl RepositoryArgs {
         name: &str,
         context: &Context,
     ) -> Result<Option<Client>, Failure> {
+        if let Some(path) = self
+            .secret_file
+            .as_ref()
+            .filter(|_| crate::caller::is_recording())
+        {
+            FILES.read_to_string(path).map_err(sys::error::at(path))?;
+        }
+        context.forward_if_remote()?;
         match self.repo {
             Some(_) => Ok(None),
             None => self.scope.managers(name, context),
@@ -48,7 +57,7 @@ impl RepositoryArgs {
                 .scheduled_backups(&engine.volume(name)?)?
                 .map(|it| it.schedule.destination));
         };
-        let secret = std::fs::read_to_string(path).map_err(sys::error::at(path))?;
+        let secret = FILES.read_to_string(path).map_err(sys::error::at(path))?;
         Location::parse(&to)
             .and_then(|location| Keys::parse(&secret, &location))
             .map_err(Failure::new)?;

@@ -12,6 +12,7 @@ mod api;
 mod containers;
 mod images;
 mod podman;
+mod remote;
 mod rows;
 mod runtimes;
 
@@ -21,7 +22,7 @@ use crate::row::{self, Row};
 type Measure = fn(&rows::Bench<'_>) -> Vec<Row>;
 
 /// Every row, by the name that selects it.
-pub(crate) const ROWS: [(&str, Measure); 14] = [
+pub(crate) const ROWS: [(&str, Measure); 15] = [
     ("none", rows::none),
     ("bridge", rows::bridge),
     ("memory", rows::memory),
@@ -34,6 +35,7 @@ pub(crate) const ROWS: [(&str, Measure); 14] = [
     ("api", api::all),
     ("build", images::build),
     ("docker-build", images::docker_build),
+    ("ssh", remote::rows),
     ("push", images::push),
     ("pull", images::pull),
 ];

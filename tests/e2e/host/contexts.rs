@@ -57,7 +57,7 @@ fn no_verb_acts_on_this_host_if_another_is_named() {
 fn a_refusal_says_which_setting_names_the_host() {
     let host = tests::host!();
     host.minictl("volume create data").ok();
-    host.minictl("context create prod --endpoint ssh://prod")
+    host.minictl("context create prod --endpoint unix:///prod")
         .ok();
     let refused = |variable: &str, options: &str, words: &[&str]| {
         minictl(&host, variable, &format!("{options} volume prune -af")).refused(1, words);
@@ -65,11 +65,11 @@ fn a_refusal_says_which_setting_names_the_host() {
             .ok()
             .prints("data");
     };
-    refused("", "-H ssh://prod", &["-H ssh://prod", "leave out -H"]);
+    refused("", "-H unix:///prod", &["-H unix:///prod", "leave out -H"]);
     refused("", "-H ''", &["not a valid host"]);
     refused("", "--context prod", &["--context prod"]);
     refused("", "--context typo", &["no such context: typo"]);
-    refused("MINI_HOST=ssh://prod", "", &["unset MINI_HOST"]);
+    refused("MINI_HOST=unix:///prod", "", &["unset MINI_HOST"]);
     refused("MINI_HOST=prod", "", &["MINI_HOST=prod", "not a valid"]);
     refused("MINI_CONTEXT=prod", "", &["unset MINI_CONTEXT"]);
     refused("DOCKER_HOST=ssh://prod", "", &["DOCKER_HOST", "MINI_HOST"]);
@@ -182,6 +182,7 @@ fn line_for(host: &Host, verb: &str) -> String {
     let mut line: Vec<&str> = required
         .map(|word| match word.trim_matches(['<', '>', '.']) {
             "PORT" => "80",
+            "URL" => "ssh://x",
             "SERVICE=NUMBER" => "x=1",
             "worker|manager" => "worker",
             name if name.starts_with(char::is_uppercase) => "x",
@@ -190,6 +191,7 @@ fn line_for(host: &Host, verb: &str) -> String {
         .collect();
     line.push(match verb {
         "secret create" | "lab partition" | "volume backup" | "volume restore" => "x",
+        "cluster upgrade" => "--reboot",
         "cluster join" => "--token x",
         "cluster update" => "--autolock=true",
         "service move" => "x --without-data",

@@ -36,6 +36,7 @@ mod process;
 mod pull;
 mod push;
 mod registries;
+mod remote;
 mod removal;
 mod restarts;
 mod rootless;

@@ -40,6 +40,7 @@ pub mod other_users;
 pub mod peer;
 pub mod random;
 pub mod registry;
+pub mod sshd;
 pub mod sweep;
 
 pub use cluster::Cluster;

@@ -55,6 +55,7 @@ pub(crate) struct Args {
 }
 
 pub(super) fn watch(args: &Args, source: &ProjectArgs, context: &Context) -> Outcome {
+    crate::caller::require_same_machine("watching files", "run `up -d --build` after a change")?;
     let project = source.load(&args.services)?;
     let services = project::select(&project, &args.services, true)?;
     let engine = context.engine()?;

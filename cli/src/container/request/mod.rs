@@ -1,8 +1,7 @@
 //! From the options as typed to the engine's request. The engine's own types read the values.
 
-use std::env;
 use std::net::AddrParseError;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -14,6 +13,7 @@ use spec::mount::MountSpec;
 use spec::resources::Resources;
 use spec::{ContainerConfig, ParseError, environment};
 
+use crate::container::inputs;
 use crate::container::options::{
     ChangeableLimits, HealthOptions, LimitOptions, Options, StorageOptions,
 };
@@ -40,9 +40,12 @@ pub(crate) fn read(options: Options) -> Result<Request, Failure> {
     })
 }
 
-fn spec(options: Options) -> Result<RunSpec, Failure> {
+fn spec(mut options: Options) -> Result<RunSpec, Failure> {
     refuse_unsupported(&options)?;
-    let mounts = mounts(&options.storage)?;
+    inputs::inline_variables(&mut options.process.env_files, &mut options.process.env)?;
+    inputs::inline_files(&mut options.label_files, &mut options.labels)?;
+    inputs::inline_seccomp(&mut options.security.security_opt)?;
+    let mounts = inputs::mounts(|here| mounts(&options.storage, here))?;
     let resources = resources(&options.limits)?;
     let health = health(&options.health)?;
     let Options {
@@ -205,17 +208,16 @@ fn health(options: &HealthOptions) -> Result<Option<HealthCheck>, Failure> {
     }
 }
 
-/// `-v`, then `--mount`, then `--tmpfs`. Relative paths start at the working directory.
-fn mounts(storage: &StorageOptions) -> Result<Vec<MountSpec>, Failure> {
-    let here = env::current_dir().unwrap_or_else(|_| PathBuf::from("/"));
+/// `-v`, then `--mount`, then `--tmpfs`. Relative paths start at `here`.
+fn mounts(storage: &StorageOptions, here: &Path) -> Result<Vec<MountSpec>, Failure> {
     let volumes = storage
         .volumes
         .iter()
-        .map(|text| MountSpec::parse_volume(text, &here));
+        .map(|text| MountSpec::parse_volume(text, here));
     let mounts = storage
         .mounts
         .iter()
-        .map(|text| MountSpec::parse_mount(text, Some(&here)));
+        .map(|text| MountSpec::parse_mount(text, Some(here)));
     let tmpfs = storage
         .tmpfs
         .iter()
@@ -229,6 +231,12 @@ fn mounts(storage: &StorageOptions) -> Result<Vec<MountSpec>, Failure> {
 
 /// Refuses values of Docker's that have no counterpart.
 fn refuse_unsupported(options: &Options) -> Result<(), Failure> {
+    if options.cidfile.is_some() {
+        crate::caller::require_same_machine(
+            "--cidfile",
+            "use --name, or the ID that `create` and `run -d` print",
+        )?;
+    }
     if options.disable_content_trust == Some(false) {
         return Err(Failure::new(
             "--disable-content-trust=false is not supported: signatures of images are not checked; name the image by its digest, NAME@sha256:..., to get exactly that content",

@@ -3,7 +3,6 @@
 mod options;
 mod progress;
 
-use std::fs;
 use std::panic::resume_unwind;
 use std::path::PathBuf;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -14,6 +13,7 @@ use builder::{Exported, Request};
 use engine::{Engine, Image};
 use sys::signals::Signals;
 
+use crate::caller::{self, Destination};
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
 pub(crate) use options::{Args, caches};
@@ -28,11 +28,21 @@ const GRACE: Duration = Duration::from_secs(5);
 pub(crate) fn build(args: Args, context: &Context) -> Outcome {
     let request = args.request()?;
     let mode = args.progress_mode();
+    for path in args.iidfile.iter().chain(&args.metadata_file) {
+        caller::expect(path, Destination::File);
+    }
     let engine = context.engine()?;
-    let exported = run(&engine, &request, mode)?;
+    let exported = match caller::link() {
+        Some(link) => caller::build::with_outputs(
+            link,
+            request.clone(),
+            engine.build_workspace()?.directory(),
+            |request| run(&engine, request, mode),
+        )?,
+        None => run(&engine, &request, mode)?,
+    };
     let write = |path: &Option<PathBuf>, text: String| match path {
-        Some(path) => fs::write(path, text)
-            .map_err(|error| format!("can't write {}: {error}", path.display())),
+        Some(path) => caller::write(path, text.as_bytes()),
         None => Ok(()),
     };
     write(

@@ -12,6 +12,7 @@ use spec::network::{ExtraHost, NetworkAttach};
 use spec::size::ByteSize;
 
 use super::progress::ProgressMode;
+use crate::caller;
 use crate::failure::Failure;
 use crate::output::pairs;
 
@@ -137,12 +138,11 @@ impl Args {
     }
 
     pub(super) fn request(&self) -> Result<Request, Failure> {
-        let from_environment = |name: &str| std::env::var(name).ok();
         let given = [&["SOURCE_DATE_EPOCH".to_owned()], &self.args[..]].concat();
-        let args = spec::environment::resolve(&given, &from_environment).map_err(String::from)?;
+        let args = spec::environment::resolve(&given, &caller::variable).map_err(String::from)?;
         let context = Source::parse(&self.path, Path::new(""));
         let secret = |text: &String| {
-            secret(text, |name| std::env::var_os(name).is_some())
+            secret(text, |name| caller::variable(name).is_some())
                 .map_err(|why| format!("invalid --secret {text}: {why}"))
         };
         let request = Request {
@@ -176,7 +176,7 @@ impl Args {
                 "refusing to write an archive to a terminal; add dest=FILE, or redirect the output",
             ));
         }
-        Ok(request)
+        caller::build::adapt(request)
     }
 
     fn outputs(&self) -> Result<Vec<Output>, String> {
@@ -222,9 +222,9 @@ impl Args {
                     "the context and the Dockerfile can't both be on standard input; put the Dockerfile into the archive",
                 ));
             }
-            (Some(file), _) if file == "-" => Dockerfile::Text(io::read_to_string(io::stdin())?),
-            (Some(file), Source::Path(path)) if path.is_dir() => {
-                Dockerfile::Path(std::path::absolute(file)?)
+            (Some(file), _) if file == "-" => Dockerfile::Text(caller::read_input()?),
+            (Some(file), Source::Path(path)) if caller::FILES.is_directory(path) => {
+                Dockerfile::Path(caller::directory()?.join(file))
             }
             (Some(file), _) => Dockerfile::Path(file.clone()),
         })

@@ -1,0 +1,287 @@
+//! The caller's side of the requests. The other host is not trusted: it reads and writes only what
+//! the command line and the compose files name.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, Metadata};
+use std::io::{self, BufReader, Read};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+
+use dockerfile::Ignore;
+use engine::{CopyOptions, Credentials};
+use serde_json::{Value, json};
+use sys::error::at;
+
+use super::tree::{self, Content, Listing};
+use super::wire::{self, Ask, Invocation, Login, StreamReader};
+use crate::failure::{Failure, print_error};
+use crate::output::file;
+
+/// How a path is read.
+#[derive(Debug, Default)]
+pub(crate) struct Source {
+    /// If the path itself is a symbolic link, the link is sent instead of its target.
+    pub(crate) keep_link: bool,
+    pub(crate) ignore: Ignore,
+}
+
+/// How a path is written.
+#[derive(Debug)]
+pub(crate) enum Destination {
+    /// A file, which is replaced when it is complete.
+    File,
+    /// A directory that gets the content of a tar archive.
+    Directory,
+    /// The target of `cp`, for a tar archive of this path of a container.
+    Copy(PathBuf, CopyOptions),
+}
+
+#[derive(Default)]
+pub(super) struct Offers {
+    /// Several builds may read one directory, each with its own ignore file.
+    pub(super) sources: BTreeMap<PathBuf, Vec<Source>>,
+    pub(super) destinations: BTreeMap<PathBuf, Destination>,
+    pub(super) share_logins: bool,
+    /// The entries that the other host has been told about.
+    pub(super) listed: BTreeMap<PathBuf, Listing>,
+}
+
+pub(super) fn serve(
+    stream: UnixStream,
+    invocation: Invocation,
+    mut offers: Offers,
+    mut send_input: impl FnMut(bool) -> io::Result<()>,
+) {
+    let (mut input, mut output) = (BufReader::new(&stream), &stream);
+    let message = match complete(invocation) {
+        Ok(message) => message,
+        Err(error) => return print_error(&format!("send the command: {error}")),
+    };
+    // These end with the connection, whose state the main thread reports.
+    let mut sent = wire::write_block(&mut output, &message);
+    while sent.is_ok()
+        && let Ok(ask) = wire::receive(&mut input)
+    {
+        let answer: Result<Value, Failure> = match ask {
+            Ask::Input { raw } => send_input(raw).map(|()| Value::Null).map_err(Failure::from),
+            Ask::Credentials(registry) => offers.credentials(&registry).map(|it| json!(Login(it))),
+            Ask::List { root, names } => offers.list(&root, &names).map(|it| json!(it)),
+            Ask::Read { root, files } => offers.send(&root, &files, output).map(|()| Value::Null),
+            Ask::Write(path) => {
+                let mut content = StreamReader::new(&mut input);
+                let stored = offers.store(&path, &mut content);
+                content
+                    .finish()
+                    .map_err(Failure::from)
+                    .and(stored)
+                    .map(Value::from)
+            }
+        };
+        sent = wire::send(&mut output, &answer.map_err(Failure::into_message));
+    }
+}
+
+/// The variables of this process that are valid text.
+pub(super) fn environment() -> BTreeMap<String, String> {
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
+}
+
+fn complete(mut invocation: Invocation) -> io::Result<Vec<u8>> {
+    invocation.words = std::env::args_os().collect();
+    invocation.directory = std::env::current_dir()?;
+    invocation.variables = environment()
+        .into_iter()
+        .filter(|(name, _)| is_needed(name, &invocation))
+        .collect();
+    Ok(serde_json::to_vec(&invocation)?)
+}
+
+/// Whether a command may use a variable. The others, such as the tokens of a CI job, are not sent.
+fn is_needed(name: &str, invocation: &Invocation) -> bool {
+    let is_letter = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+    let has_word = |text: &Vec<u8>| {
+        let text = String::from_utf8_lossy(text);
+        text.match_indices(name).any(|(at, _)| {
+            !text[..at].ends_with(is_letter) && !text[at + name.len()..].starts_with(is_letter)
+        })
+    };
+    name.starts_with("COMPOSE_")
+        || matches!(name, "HOME" | "SOURCE_DATE_EPOCH")
+        || invocation
+            .words
+            .iter()
+            .any(|word| word.to_string_lossy().contains(name))
+        || invocation.files.values().flatten().any(has_word)
+}
+
+impl Offers {
+    fn credentials(&self, registry: &str) -> Result<Credentials, Failure> {
+        match self.share_logins {
+            true => super::link::stored_credentials(registry),
+            false => Ok(Credentials::Anonymous),
+        }
+    }
+
+    fn list(&mut self, root: &Path, names: &[String]) -> Result<Listing, Failure> {
+        let (root, sources) = self
+            .sources
+            .get_key_value(root)
+            .ok_or_else(|| not_offered(root))?;
+        let is_offered = |path: &Path, metadata: &Metadata| {
+            let path = path.to_string_lossy();
+            sources.iter().any(|Source { ignore, .. }| {
+                !ignore.excludes(&path) || (metadata.is_dir() && ignore.has_exceptions_below(&path))
+            })
+        };
+        let follow = sources.iter().any(|it| !it.keep_link);
+        let is_named =
+            |path: &Path| names.is_empty() || names.iter().any(|name| path.starts_with(name));
+        let listing = tree::list(root, follow, |path, metadata| {
+            is_named(path) && is_offered(path, metadata)
+        })?;
+        // A link may lead to an entry that was not named.
+        if !names.is_empty()
+            && listing
+                .values()
+                .any(|it| matches!(it.content, Content::Link(_)))
+        {
+            return self.list(&root.clone(), &[]);
+        }
+        self.listed
+            .entry(root.clone())
+            .or_default()
+            .extend(listing.clone());
+        Ok(listing)
+    }
+
+    /// Sends a stream for each file, which is cut short after an error.
+    fn send(&self, root: &Path, files: &[PathBuf], mut output: &UnixStream) -> Result<(), Failure> {
+        let mut result = Ok(());
+        for name in files {
+            let (path, entry) = (
+                tree::below(root, name),
+                self.listed.get(root).and_then(|it| it.get(name)),
+            );
+            wire::send_stream(&mut output, |out| {
+                result = std::mem::replace(&mut result, Ok(())).and_then(|()| {
+                    match entry.map(|it| &it.content) {
+                        Some(Content::File(_)) => Ok(File::open(&path)
+                            .and_then(|mut file| io::copy(&mut file, out))
+                            .map(drop)
+                            .map_err(at(&path))?),
+                        _ => Err(not_offered(&path)),
+                    }
+                });
+                io::Result::Ok(())
+            })?;
+        }
+        result
+    }
+
+    /// Returns the bytes of a copy.
+    fn store(&mut self, path: &Path, mut content: impl Read + Send) -> Result<u64, Failure> {
+        let (path, destination) = self
+            .destinations
+            .remove_entry(path)
+            .ok_or_else(|| not_offered(path))?;
+        let (source, options) = match destination {
+            Destination::File => {
+                return file::replace(&path, |out| {
+                    Ok(io::copy(&mut content, out).map(drop).map_err(at(&path))?)
+                })
+                .map(|()| 0);
+            }
+            Destination::Copy(source, options) => (source, options),
+            Destination::Directory => {
+                fs::create_dir_all(&path).map_err(at(&path))?;
+                (".".into(), CopyOptions::default())
+            }
+        };
+        // Beside the target, because /tmp may be small.
+        let whole = std::path::absolute(&path)?;
+        let near = whole.ancestors().find(|it| it.is_dir()).unwrap_or(&whole);
+        let private = tempfile::tempdir_in(near).map_err(at(near))?.keep();
+        let staging = private.join("files");
+        let copied = fs::create_dir(&staging)
+            .map_err(Failure::from)
+            .and_then(|()| {
+                Ok(engine::copy_from_archive(
+                    content, &staging, &source, &path, &options,
+                )?)
+            });
+        sys::files::remove_tree(&private).map_err(at(&private))?;
+        copied
+    }
+}
+
+fn not_offered(path: &Path) -> Failure {
+    format!(
+        "the other host has asked for {}, which this command doesn't name",
+        path.display()
+    )
+    .into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_variables_that_are_named_are_sent() {
+        let invocation = Invocation {
+            words: vec!["-eGLUED".into()],
+            files: [(
+                "compose.yaml".into(),
+                Ok(b"image: web:${TAG:-1}\nAPI_TOKEN:".to_vec()),
+            )]
+            .into(),
+            ..Invocation::default()
+        };
+        for (name, is_sent) in [
+            ("GLUED", true),
+            ("TAG", true),
+            ("API_TOKEN", true),
+            ("COMPOSE_FILE", true),
+            ("TOKEN", false),
+            ("API", false),
+        ] {
+            assert_eq!(is_needed(name, &invocation), is_sent, "{name}");
+        }
+    }
+
+    #[test]
+    fn the_other_host_gets_only_what_was_offered() {
+        let directory = tempfile::tempdir().unwrap();
+        let (outside, root) = (
+            directory.path().join("key"),
+            directory.path().join("context"),
+        );
+        fs::create_dir(&root).unwrap();
+        for path in [&outside, &root.join("ignored"), &root.join("source")] {
+            fs::write(path, "x").unwrap();
+        }
+        std::os::unix::fs::symlink(&outside, root.join("link")).unwrap();
+        let source = Source {
+            ignore: Ignore::parse("ignored").unwrap(),
+            ..Source::default()
+        };
+        let mut offers = Offers {
+            sources: [(root.clone(), vec![source])].into(),
+            ..Offers::default()
+        };
+
+        assert!(offers.list(directory.path(), &[]).is_err());
+        assert!(offers.store(&outside, &b"new"[..]).is_err());
+        offers.list(&root, &[]).unwrap();
+        let (output, _input) = UnixStream::pair().unwrap();
+        for name in ["source", "ignored", "link", "../key"] {
+            assert_eq!(
+                offers.send(&root, &[name.into()], &output).is_ok(),
+                name == "source",
+                "{name}"
+            );
+        }
+    }
+}

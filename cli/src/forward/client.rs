@@ -1,0 +1,194 @@
+//! The end of a forwarded command where it was typed.
+
+use std::io::{self, BufReader, IsTerminal, Read, Write};
+use std::os::fd::AsFd;
+use std::os::unix::net::UnixStream;
+
+use std::sync::mpsc::{self, Receiver, SyncSender};
+use std::thread;
+
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::signal::Signal;
+
+use super::frame::{Control, ERRORS, Frame, INPUT, OUTPUT, REQUESTS, Sender, Start, is_greeted};
+use crate::caller;
+use crate::failure::{Failure, Outcome, print_error};
+use crate::remote::{ssh, variable};
+use crate::terminal::raw::RawMode;
+use crate::terminal::signals::Signals;
+use crate::terminal::size;
+
+/// How many frames of input may be under way. The relay keeps them in memory, so that it goes on
+/// reading signals while the command reads nothing.
+const INPUT_WINDOW: usize = 32;
+
+/// Runs the command line of this process on `host`. `verb` is its name, such as `volume rm`.
+pub(crate) fn forward(host: &str, verb: &str) -> Outcome {
+    let mut signals = Signals::watch()?;
+    let (from_ssh, to_ssh) = (io::pipe()?, io::pipe()?);
+    let mut child = ssh::command(host, "minictl internal relay")
+        .stdin(to_ssh.0)
+        .stdout(from_ssh.1)
+        .spawn()
+        .map_err(ssh::not_installed)?;
+    let (sender, mut frames) = (Sender::new(to_ssh.1), BufReader::new(from_ssh.0));
+    sender.control(&Control::Start(start(verb)));
+    send_size(&sender);
+
+    let (requests, answerer) = UnixStream::pair()?;
+    let (window, taken) = mpsc::sync_channel(INPUT_WINDOW);
+    let (answers, of_answers, of_input) = (requests.try_clone()?, sender.clone(), sender.clone());
+    thread::spawn(move || of_answers.stream(REQUESTS, answers, || {}));
+    let answering = thread::spawn(move || answer(answerer, &of_input, window));
+
+    while let Some(signal) = next_signal(&mut signals, frames.get_ref()) {
+        if !matches!(signal, Signal::SIGWINCH | Signal::SIGCONT) {
+            child.kill()?;
+            return Ok(128 + signal as i32);
+        }
+    }
+    let greeted = is_greeted(&mut frames);
+    if !matches!(greeted, Ok(true)) {
+        if greeted.is_ok() {
+            child.kill()?;
+        }
+        return Err(not_started(host, child.wait()?.code()));
+    }
+
+    let (finished, working) = io::pipe()?;
+    let receiving = thread::spawn(move || {
+        let _working = working;
+        let ended = receive(frames, &requests, &taken);
+        requests.shutdown(std::net::Shutdown::Both).and(ended)
+    });
+    while let Some(signal) = next_signal(&mut signals, &finished) {
+        match signal {
+            Signal::SIGWINCH => send_size(&sender),
+            _ => sender.control(&Control::Signal(signal.to_string())),
+        }
+    }
+    child.kill()?;
+    child.wait()?;
+    join(answering);
+    join(receiving)?.ok_or_else(|| {
+        Failure::new(format!(
+            "the connection to {host} was lost; the command may or may not have finished there"
+        ))
+        .with_code(ssh::CONNECTION_FAILED)
+    })
+}
+
+fn start(verb: &str) -> Start {
+    let mut display = Vec::from_iter(
+        ["TERM", "NO_COLOR"]
+            .into_iter()
+            .filter_map(|name| Some((name.to_owned(), variable(name)?))),
+    );
+    let zone =
+        variable("TZ").or_else(|| Some(jiff::tz::TimeZone::system().iana_name()?.to_owned()));
+    display.extend(zone.map(|zone| ("TZ".to_owned(), zone)));
+    Start {
+        terminals: [
+            io::stdin().is_terminal(),
+            io::stdout().is_terminal(),
+            io::stderr().is_terminal(),
+        ],
+        display,
+        hangup: hangup(verb).map(|signal| signal.to_string()),
+    }
+}
+
+/// The signal for a command whose client has disappeared. Without one, it runs to its end, so that
+/// a `restart`, for example, doesn't leave its container stopped.
+fn hangup(verb: &str) -> Option<Signal> {
+    match verb.rsplit(' ').next()? {
+        // These may never end, and would pass any other signal on to their container.
+        "attach" | "events" | "exec" | "logs" | "run" | "start" | "stats" | "wait" => {
+            Some(Signal::SIGKILL)
+        }
+        // These undo what they have not finished.
+        "build" | "up" => Some(Signal::SIGHUP),
+        _ => None,
+    }
+}
+
+fn not_started(host: &str, code: Option<i32>) -> Failure {
+    Failure::new(match code {
+Some(ssh::CONNECTION_FAILED) => ssh::login_hint(host),
+Some(127) => format!("{host} has no minictl in its PATH; install it with `minictl system install ssh://{host} --package FILE`"),
+_ => format!("minictl on {host} does not answer as expected; install the same version there, and check that the login prints nothing"),
+}).with_code(ssh::CONNECTION_FAILED)
+}
+
+/// Answers the command's requests. Standard input is only read if it asks for that, because it may
+/// belong to the script around this command.
+fn answer(stream: UnixStream, sender: &Sender, window: SyncSender<()>) {
+    let (mut window, mut raw_mode) = (Some(window), None);
+    caller::answer(stream, |raw| {
+        if raw && raw_mode.is_none() {
+            raw_mode = Some(RawMode::enter()?);
+        }
+        if let (Some(window), sender) = (window.take(), sender.clone()) {
+            thread::spawn(move || {
+                // The window is closed only when the command has ended.
+                if let Err(error) =
+                    sender.stream(INPUT, io::stdin(), || window.send(()).unwrap_or(()))
+                {
+                    print_error(&format!("read standard input: {error}"));
+                    sender.control(&Control::Signal(Signal::SIGKILL.to_string()));
+                }
+            });
+        }
+        Ok(())
+    });
+}
+
+/// Prints the command's output. Returns its exit code, or `None` if the connection ends before.
+fn receive(
+    mut frames: impl Read,
+    mut requests: &UnixStream,
+    taken: &Receiver<()>,
+) -> io::Result<Option<i32>> {
+    loop {
+        match Frame::read(&mut frames) {
+            Ok(Frame::Data(OUTPUT, bytes)) => io::stdout()
+                .write_all(&bytes)
+                .and_then(|()| io::stdout().flush())?,
+            Ok(Frame::Data(ERRORS, bytes)) => io::stderr().write_all(&bytes)?,
+            Ok(Frame::Data(REQUESTS, bytes)) => requests.write_all(&bytes)?,
+            Ok(Frame::Control(Control::InputTaken)) if taken.try_recv().is_ok() => {}
+            Ok(Frame::Control(Control::Exit(code))) => return Ok(Some(code)),
+            _ => return Ok(None),
+        }
+    }
+}
+
+fn send_size(sender: &Sender) {
+    let streams = (io::stdin(), io::stdout(), io::stderr());
+    if let Some(size) = [streams.0.as_fd(), streams.1.as_fd(), streams.2.as_fd()]
+        .into_iter()
+        .find_map(size::of)
+    {
+        sender.control(&Control::Resize(size.rows, size.columns));
+    }
+}
+
+/// Waits for a signal; `None` as soon as `until` is readable or closed.
+fn next_signal(signals: &mut Signals, until: &impl AsFd) -> Option<Signal> {
+    loop {
+        let mut events =
+            [until.as_fd(), signals.as_fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
+        if poll(&mut events, PollTimeout::NONE).is_ok() && events[0].any() == Some(true) {
+            return None;
+        }
+        if let Some(signal) = signals.next() {
+            return Some(signal);
+        }
+    }
+}
+
+fn join<T>(thread: thread::JoinHandle<T>) -> T {
+    thread
+        .join()
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}

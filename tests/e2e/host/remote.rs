@@ -1,0 +1,140 @@
+//! Commands for another host, through a real sshd.
+
+use tests::registry::{PASSWORD, Registry, USER};
+use tests::sshd::Sshd;
+use tests::wait;
+
+fn on_laptop(script: &str) {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    Sshd::start(&host, "")
+        .laptop(&format!("IMAGE={image}\n{script}"))
+        .wait_for(wait::timeout() * 4)
+        .ok();
+}
+
+#[test]
+fn streams_signals_and_exit_codes_cross_the_connection() {
+    on_laptop(
+        r#"
+        code() { local status=0; "${@:2}" || status=$?; [ $status = $1 ]; }
+        run='minictl run --rm --network none'
+        code 7 $run $IMAGE sh -c 'echo out; echo err >&2; exit 7' >out 2>err
+        [ "$(cat out)" = out ]; grep -qx err err
+        code 125 $run --pull never nothing
+        head -c 9M /dev/urandom >big; $run -i $IMAGE cat <big | cmp - big
+        echo mine | { minictl ps; prints mine cat; }
+        echo y | prints reclaimed minictl volume prune
+        printf 'A=1\nB\n' >env; B=2 C=3 prints 123 $run --env-file env -eC $IMAGE sh -c 'echo $A$B$C'
+        refuses 'relative path' $run -v ./out:/out $IMAGE true
+
+        # A signal overtakes input that nobody reads.
+        $run -i $IMAGE sh -c 'trap "exit 9" TERM; echo ready; sleep 600 & wait' </dev/zero >log &
+        eventually grep ready log; kill $!; code 9 wait $!
+
+        minictl run -d --name web --init --network none $IMAGE sleep 600
+        for start in "$run -it $IMAGE" 'minictl exec -it web'; do
+            rm -f screen
+            { eventually grep '/ #' screen; echo 'stty size; sh -c "echo \$((6 * 7000)); exec sleep 600"'
+              eventually grep 42000 screen; printf '\3'; eventually grep -Pzq '42000[^#]*#' screen; echo 'exit 5'; eventually grep ended screen; } |
+                script -qc "stty rows 40 cols 132; $start sh; echo \$? \$(stty -a | grep -o .icanon) ended" /dev/null >screen
+            prints '40 132' cat screen; prints '5 icanon ended' cat screen
+        done
+        minictl rm -f web"#,
+    );
+}
+
+#[test]
+fn a_lost_connection_is_reported_and_stops_no_container() {
+    on_laptop(
+        r#"
+        minictl run --name db --network none $IMAGE sh -c 'trap exit HUP; trap "echo stopping; until rm /go; do sleep 0.1; done; exit" TERM; echo ready; sleep 600 & wait' >log 2>err &
+        eventually grep ready log; disconnect
+        wait $! && exit 1; grep 'was lost' err
+        prints running minictl inspect -f '{{.State.Status}}' db
+
+        minictl restart -t 600 db &
+        eventually prints stopping minictl logs db; disconnect
+        wait $! && exit 1
+        minictl exec -d db touch /go
+        eventually sh -c '[ $(minictl logs db | grep -c ready) = 2 ]'
+        minictl rm -f db
+        refuses 'connection to prod:1 has failed' minictl -H ssh://prod:1 ps"#,
+    );
+}
+
+#[test]
+fn files_that_a_command_names_are_those_of_the_laptop() {
+    on_laptop(
+        r#"
+        minictl create --name box $IMAGE
+        mkdir -p site/sub; echo 1 >site/sub/a; ln -s sub/a site/link; chmod 750 site/sub/a
+        minictl cp site box:/tmp; minictl cp site/. box:/copy; minictl cp -L site/link box:/file
+        minictl cp box:/tmp/site back; diff -r --no-dereference site back; prints 750 stat -c %a back/sub/a
+        mkdir into; minictl cp box:/copy/. into; diff -r --no-dereference site into
+        minictl cp box:/file .; prints 1 cat file
+        refuses nothing minictl cp nothing box:/; refuses nothing minictl cp box:/nothing file; prints 1 cat file
+        refuses 'no such' minictl export -o file nothing; prints 1 cat file
+        minictl export -o box.tar box; minictl import box.tar flat; minictl save -o flat.tar flat
+        minictl rmi flat; prints flat minictl load -i flat.tar; prints flat minictl load <flat.tar
+        minictl rm box; [ -z "$(ls -A | grep '^\.')" ]
+
+        echo private >site/ignored; echo private >token; echo site/ignored >.dockerignore
+        printf '%s\n' "FROM $IMAGE AS a" 'ARG V' 'COPY site /out' 'RUN --mount=type=secret,id=token echo $V $(wc -c </run/secrets/token) >/out/v' 'FROM scratch' 'COPY --from=a /out /' >Dockerfile
+        export V=2; build='minictl build --network none --build-arg V --secret id=token'
+        $build -o out .; prints '2 8' cat out/v; [ ! -e out/ignored ]
+        [ -z "$(find $SERVER_DATA -name ignored)" ]
+        touch -r site/sub/a time; echo 3 >site/sub/a; touch -r time site/sub/a; rm site/link
+        $build --load --iidfile id -o type=tar,dest=out.tar .; minictl image inspect $(cat id)
+        prints 3 tar xOf out.tar sub/a; refuses link tar tf out.tar link"#,
+    );
+}
+
+#[test]
+fn a_project_is_deployed_from_any_checkout_and_keeps_its_data() {
+    on_laptop(
+        r#"
+        cat >compose.yaml <<'END'
+services:
+  web:
+    build: app
+    command: sleep 600
+    init: true
+    environment: [FROM_SHELL, FROM_FILE]
+    secrets: [key]
+    volumes: ["./web.conf:/web.conf:ro", "../shared:/shared:ro", "./data:/data"]
+secrets: {key: {file: key}}
+END
+        mkdir app ../shared; printf "FROM $IMAGE\nCOPY code /" >app/Dockerfile
+        echo a >app/code; echo b >web.conf; echo c >../shared/c; echo d >key; echo FROM_FILE=e >.env; export FROM_SHELL=f
+        shown() { minictl compose exec web sh -c 'echo $(cat /code /web.conf /shared/* /run/secrets/key) $FROM_FILE $FROM_SHELL $(cat /data/*)'; }
+        minictl compose --dry-run up -d; [ ! -e $SERVER_DATA/uploads ]
+        minictl up -d; minictl compose exec web sh -c 'echo orders >/data/db'
+        prints 'a b c d e f orders' shown; first=$(minictl compose ps -q)
+
+        mkdir ~/ci; cp -r ~/shop ~/shared ~/ci; cd ~/ci/shop
+        minictl up -d --build; prints $first minictl compose ps -q
+        echo B >web.conf; rm ../shared/c; echo C >../shared/new; minictl up -d; prints 'a B C d e f orders' shown
+        echo A >app/code; minictl up -d --build; prints 'A B C d e f orders' shown
+
+        mkdir data; echo samples >data/db; echo broken >../shared/new
+        refuses 'data/db was written on the server' minictl up -d; prints 'A B C d e f orders' shown
+        minictl compose exec web ln -s $SERVER_DATA/../home /data/link; rm data/db; mkdir data/link; touch data/link/planted
+        refuses 'data/link was written' minictl up -d
+
+        sed -i "s|\./data|$SERVER_DATA/../home|" compose.yaml; minictl up -d
+        cd ~/shop; refuses 'would get a copy' minictl up -d
+        minictl down -v; prints orders cat $SERVER_DATA/uploads/shop/files/data/db"#,
+    );
+}
+
+#[test]
+fn the_server_uses_the_logins_of_the_laptop_without_storing_them() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let _registry = Registry::start(host.namespaces(), &host.path("private"), 5001, Some(()));
+    let script = format!("name=127.0.0.1:5001/app; minictl tag {image} $name; refuses denied minictl push $name
+        minictl login -u {USER} -p '{PASSWORD}' 127.0.0.1:5001; minictl push $name; minictl pull $name");
+    Sshd::start(&host, "").laptop(&script).wait().ok();
+    host.minictl("pull 127.0.0.1:5001/app").code(1);
+}
