@@ -1,5 +1,7 @@
 //! `minictl cluster init`.
 
+use std::path::PathBuf;
+
 use api::v1::host_client::HostClient;
 use api::v1::{InitReply, InitRequest};
 use model::{Availability, ClusterSpec};
@@ -8,6 +10,7 @@ use super::messages::{availability, join_command};
 use super::settings::Settings;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print, print_error};
+use crate::provision::Server;
 use crate::remote::Client;
 
 /// Create a cluster with this host as its first manager
@@ -16,7 +19,8 @@ use crate::remote::Client;
 Examples:
   minictl cluster init
   minictl cluster init --advertise-addr 10.0.0.1
-  minictl cluster init --autolock")]
+  minictl cluster init --autolock
+  minictl cluster init --ssh ssh://root@node1 --package mini_0.1.0_amd64.deb")]
 pub(crate) struct Args {
     #[command(flatten)]
     addresses: AddressArgs,
@@ -25,6 +29,12 @@ pub(crate) struct Args {
     /// Recover from the loss of most managers: continue with this one alone, and keep its state
     #[arg(long)]
     force_new_cluster: bool,
+    /// Check this server, and make it the first manager instead: ssh://root@HOST[:PORT]
+    #[arg(long, value_name = "URL", conflicts_with = "force_new_cluster")]
+    ssh: Option<Server>,
+    /// Install this Debian package of mini on that server first
+    #[arg(long, value_name = "FILE", requires = "ssh")]
+    package: Option<PathBuf>,
 }
 
 /// Where this host listens, and where it is found.
@@ -56,6 +66,19 @@ pub(crate) struct AddressArgs {
 pub(crate) fn init(args: Args, context: &Context) -> Outcome {
     let mut spec = ClusterSpec::standard();
     args.settings.apply(&mut spec);
+    if let Some(server) = &args.ssh {
+        let daemon =
+            server.prepare_node(&server.facts()?, args.package.as_deref(), &args.addresses)?;
+        let made = create_cluster(&daemon, &args.addresses, spec, false)?;
+        print(&format!(
+            "Cluster initialized: {server} is now a manager. To add a node, run:\n\n    minictl -H {server} node add ssh://root@HOST --package FILE\n"
+        ))?;
+        if !made.unlock_key.is_empty() {
+            print(&unlock_key_message(&made.unlock_key))?;
+        }
+        server.remember(&daemon, &made.node_id)?;
+        return Ok(0);
+    }
     let made = create_cluster(
         &Client::of(context)?,
         &args.addresses,

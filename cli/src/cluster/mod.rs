@@ -13,6 +13,7 @@ mod status;
 mod unlock;
 mod unlock_key;
 mod update;
+mod upgrade;
 
 use clap::Subcommand;
 
@@ -31,6 +32,7 @@ pub(crate) enum ClusterCommand {
     JoinToken(join_token::Args),
     Status(status::Args),
     Update(update::Args),
+    Upgrade(upgrade::Args),
     Ca(ca::Args),
     Unlock(unlock::Args),
     UnlockKey(unlock_key::Args),
@@ -46,6 +48,7 @@ pub(crate) fn perform(command: ClusterCommand, context: &Context) -> Outcome {
         ClusterCommand::JoinToken(args) => join_token::join_token(&args, context),
         ClusterCommand::Status(args) => status::status(&args, context),
         ClusterCommand::Update(args) => update::update(&args, context),
+        ClusterCommand::Upgrade(args) => upgrade::upgrade(&args, context),
         ClusterCommand::Ca(args) => ca::ca(&args, context),
         ClusterCommand::Unlock(args) => unlock::unlock(&args, context),
         ClusterCommand::UnlockKey(args) => unlock_key::unlock_key(&args, context),

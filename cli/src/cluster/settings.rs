@@ -41,7 +41,7 @@ pub(crate) struct Settings {
     default_addr_pool_mask_length: Option<u32>,
 }
 
-fn duration(text: &str) -> Result<Duration, String> {
+pub(super) fn duration(text: &str) -> Result<Duration, String> {
     parse_age(text)
         .ok_or_else(|| format!("`{text}` is not a valid duration: use 150ms, 5s or 2160h"))
 }

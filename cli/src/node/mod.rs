@@ -1,14 +1,15 @@
 //! The machines of a cluster: one file per verb.
 
+mod add;
 mod approve;
 mod demote;
 mod drain;
-mod evacuation;
+pub(crate) mod evacuation;
 pub(crate) mod inspect;
 mod ls;
 mod promote;
 mod ps;
-mod requests;
+pub(crate) mod requests;
 mod rm;
 mod stats;
 mod update;
@@ -23,6 +24,7 @@ use crate::failure::Outcome;
 pub(crate) enum NodeCommand {
     #[command(visible_alias = "list")]
     Ls(ls::Args),
+    Add(add::Args),
     Ps(ps::Args),
     Inspect(inspect::Args),
     Stats(stats::Args),
@@ -38,6 +40,7 @@ pub(crate) enum NodeCommand {
 pub(crate) fn perform(command: NodeCommand, context: &Context) -> Outcome {
     match command {
         NodeCommand::Ls(args) => ls::list(&args, context),
+        NodeCommand::Add(args) => add::add(&args, context),
         NodeCommand::Ps(args) => ps::list(&args, context),
         NodeCommand::Inspect(args) => inspect::inspect(&args, context),
         NodeCommand::Stats(args) => stats::stats(&args, context),

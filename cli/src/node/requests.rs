@@ -25,7 +25,7 @@ fn resolve(client: &Client, name: &str) -> Result<String, Failure> {
 }
 
 /// A node, and how the leader sees it.
-pub(super) fn get(client: &Client, name: &str) -> Result<(Node, NodeView), Failure> {
+pub(crate) fn get(client: &Client, name: &str) -> Result<(Node, NodeView), Failure> {
     let request = GetNodeRequest {
         node: resolve(client, name)?,
     };
@@ -37,7 +37,7 @@ pub(super) fn get(client: &Client, name: &str) -> Result<(Node, NodeView), Failu
 }
 
 /// Changes the spec of a node.
-pub(super) fn change(
+pub(crate) fn change(
     client: &Client,
     name: &str,
     change: impl Fn(&mut NodeSpec) -> Result<(), Failure>,

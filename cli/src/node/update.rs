@@ -48,7 +48,7 @@ impl Args {
     }
 }
 
-fn role(word: &str) -> Result<NodeRole, String> {
+pub(super) fn role(word: &str) -> Result<NodeRole, String> {
     word.parse()
         .map_err(|error: model::node::UnknownName| error.to_string())
 }

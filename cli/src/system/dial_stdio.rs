@@ -22,6 +22,11 @@ pub(crate) fn dial() -> Outcome {
         .strip_prefix("unix://")
         .ok_or_else(|| format!("DOCKER_HOST must be unix://PATH here, not {host}"))?;
     let socket = UnixStream::connect(path).map_err(|error| format!("can't connect to {path}: {error}; run `systemctl enable --now mini-docker.socket`, and be root or in the group mini"))?;
+    connect_stdio(socket)
+}
+
+/// Connects standard input and output to a socket, until its other end closes it.
+pub(crate) fn connect_stdio(socket: UnixStream) -> Outcome {
     let input = socket.try_clone()?;
     std::thread::spawn(move || relay(io::stdin(), &input).and(input.shutdown(Shutdown::Write)));
     // `Stdout` would hold back what has no line end.

@@ -2,9 +2,10 @@
 
 pub(crate) mod cluster;
 pub(crate) mod df;
-mod dial_stdio;
+pub(crate) mod dial_stdio;
 pub(crate) mod doctor;
 pub(crate) mod info;
+mod install;
 pub(crate) mod prune;
 pub(crate) mod start_containers;
 pub(crate) mod stop_containers;
@@ -25,6 +26,7 @@ pub(crate) enum SystemCommand {
     Doctor(doctor::Args),
     Events(events::Args),
     Info(info::Args),
+    Install(install::Args),
     Prune(prune::Args),
     StartContainers(start_containers::Args),
     StopContainers(stop_containers::Args),
@@ -37,6 +39,7 @@ pub(crate) fn perform(command: SystemCommand, context: &Context) -> Outcome {
         SystemCommand::Doctor(args) => doctor::doctor(&args, context),
         SystemCommand::Events(args) => events::events(&args, context),
         SystemCommand::Info(args) => info::info(args, context),
+        SystemCommand::Install(args) => install::install(&args),
         SystemCommand::Prune(args) => prune::prune(args, context),
         SystemCommand::StartContainers(_) => start_containers::start(context),
         SystemCommand::StopContainers(_) => stop_containers::stop(context),

@@ -1,0 +1,112 @@
+//! `minictl node add`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use api::v1::GetJoinTokensRequest;
+use model::{NodeRole, NodeState};
+
+use super::requests;
+use crate::cluster::{AddressArgs, join_cluster};
+use crate::context::Context;
+use crate::failure::{Failure, Outcome, print};
+use crate::provision::{Server, wait};
+use crate::remote::Client;
+
+/// How long a node that has joined may take to be ready.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Check a server, install mini on it, and join it to the cluster, over ssh
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  minictl node add ssh://root@node2 --package mini_0.1.0_amd64.deb
+  minictl node add ssh://root@node3 --role manager --advertise-addr eth1
+
+If it is interrupted, run it again.")]
+pub(crate) struct Args {
+    /// Install this Debian package of mini first
+    #[arg(long, value_name = "FILE")]
+    package: Option<PathBuf>,
+    /// Set the role of the node: worker or manager
+    #[arg(long, value_name = "WORD", default_value = "worker", value_parser = super::update::role)]
+    role: NodeRole,
+    #[command(flatten)]
+    addresses: AddressArgs,
+    /// Server: ssh://root@HOST[:PORT]
+    #[arg(value_name = "URL")]
+    server: Server,
+}
+
+pub(crate) fn add(args: &Args, context: &Context) -> Outcome {
+    let (client, server) = (Client::of(context)?, &args.server);
+    let id = join(args, &client)?;
+    let (node, _) = requests::get(&client, &id)?;
+    let (name, role) = (&node.description.hostname, node.spec.role());
+    if role != args.role {
+        return Err(format!(
+            "{name} is a {role} already; use `minictl node update --role {} {name}`",
+            args.role
+        )
+        .into());
+    }
+    // The login has shown who it is.
+    if node.pending {
+        requests::update(&client, &id, true, |_| Ok(()))?;
+    }
+    server.remember(&client, &id)?;
+
+    let (manager, _) = requests::get(&client, requests::SELF)?;
+    let of_manager = context
+        .ssh_host()
+        .and_then(|host| format!("ssh://{host}").parse::<Server>().ok());
+    let name = wait(READY_TIMEOUT, || {
+        let (node, view) = requests::get(&client, &id)?;
+        if node.status.state() != NodeState::Ready {
+            return Err(Failure::new("it is not ready"));
+        }
+        server.reach(&manager.status.address)?;
+        of_manager
+            .iter()
+            .try_for_each(|it| it.reach(&node.status.address))?;
+        view.alerts
+            .into_iter()
+            .next()
+            .map_or(Ok(node.description.hostname), |alert| Err(alert.into()))
+    })
+    .map_err(|failure| {
+        format!(
+            "{server} has joined, but doesn't work yet: {}\nRun this command again to check it.",
+            failure.into_message()
+        )
+    })?;
+    print(&format!("Node {name} is a {role} of the cluster.\n"))?;
+    if role == NodeRole::Manager {
+        requests::warn_of_even(&client)?;
+    }
+    Ok(0)
+}
+
+/// Returns the ID of the node, which may have joined in an earlier run.
+fn join(args: &Args, client: &Client) -> Result<String, Failure> {
+    let server = &args.server;
+    let reply = client.call(GetJoinTokensRequest {}, |channel, request| async move {
+        api::control(channel).get_join_tokens(request).await
+    })?;
+    let facts = server.facts()?;
+    if !facts.node_id().is_empty() {
+        return match requests::get(client, facts.node_id()) {
+Ok((node, _)) => { server.report("it has joined already, so nothing is installed"); Ok(node.id) }
+Err(failure) if failure.is_not_found() => Err(format!("{server} belongs to another cluster, or was removed from this one; run `minictl -H {server} cluster leave` first").into()),
+Err(failure) => Err(failure),
+};
+    }
+    let daemon = server.prepare_node(&facts, args.package.as_deref(), &args.addresses)?;
+    let tokens = reply.tokens.unwrap_or_default();
+    let token = match args.role {
+        NodeRole::Worker => tokens.worker,
+        NodeRole::Manager => tokens.manager,
+    };
+    server.report("joining");
+    Ok(join_cluster(&daemon, &args.addresses, token, reply.manager_addresses)?.node_id)
+}

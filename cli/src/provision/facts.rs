@@ -1,0 +1,123 @@
+//! What `facts.sh` says about a server, and whether it can run mini. Pure.
+
+use std::ops::RangeInclusive;
+
+/// The oldest kernel that mini runs on.
+const OLDEST_KERNEL: [u32; 2] = [5, 10];
+/// In seconds. Certificates, leases and schedules need clocks that agree.
+const MAX_CLOCK_ERROR: i64 = 30;
+
+/// A port and its protocol.
+pub(crate) type Port = (u16, &'static str);
+
+/// The ports that a node uses, besides that of the managers, which can be chosen.
+pub(crate) const NODE_PORTS: [Port; 6] = [
+    (7946, "tcp"),
+    (api::IMAGE_PORT, "tcp"),
+    (4789, "udp"),
+    (7946, "udp"),
+    (7947, "udp"),
+    (7948, "udp"),
+];
+
+pub(crate) struct Facts {
+    /// The `NAME=VALUE` lines.
+    pub(super) lines: String,
+    /// When the script has run by our clock, in seconds since 1970.
+    pub(super) asked: RangeInclusive<i64>,
+}
+
+impl Facts {
+    /// Empty if the server has none.
+    fn value(&self, name: &str) -> &str {
+        self.lines
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix('='))
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn has_mini(&self) -> bool {
+        !self.value("installed").is_empty()
+    }
+
+    /// The ID of its node, if its daemon runs and is in a cluster.
+    pub(crate) fn node_id(&self) -> &str {
+        self.value("node")
+    }
+
+    /// An ID that changes with each boot.
+    pub(crate) fn boot_id(&self) -> &str {
+        self.value("boot")
+    }
+
+    /// The checksum of the package, if it was installed over ssh.
+    pub(crate) fn package(&self) -> &str {
+        self.value("package")
+    }
+
+    /// Why it can't run mini with these ports, and what to do.
+    pub(super) fn problems(&self, ports: &[Port]) -> Vec<String> {
+        let mut problems = Vec::new();
+        if self.value("user") != "0" {
+            problems.push("the login is not root; use ssh://root@HOST".to_owned());
+        }
+        let kernel = self.value("kernel");
+        let version = kernel
+            .split(|letter: char| !letter.is_ascii_digit())
+            .map_while(|it| it.parse::<u32>().ok());
+        if version.lt(OLDEST_KERNEL) {
+            let [major, minor] = OLDEST_KERNEL;
+            problems.push(format!(
+                "it runs Linux {kernel}; install {major}.{minor} or later"
+            ));
+        }
+        let time: i64 = self.value("time").parse().unwrap_or(0);
+        let error = self
+            .asked
+            .start()
+            .saturating_sub(time)
+            .max(time.saturating_sub(*self.asked.end()));
+        if error > MAX_CLOCK_ERROR {
+            problems.push(format!("its clock differs from that of this machine by {error} s; run `timedatectl set-ntp true` on both"));
+        }
+        for (port, protocol) in ports {
+            if self
+                .lines
+                .contains(&format!("port={port:04X}/{protocol}\n"))
+            {
+                problems.push(format!("port {port}/{protocol} is in use, perhaps by Docker Swarm; `ss -lnp` shows the program"));
+            }
+        }
+        problems
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_obstacle_is_named() {
+        let good = "time=1000\nuser=0\nkernel=5.10.0-9-amd64\nport=0016/tcp\n";
+        for (from, to, expected) in [
+            ("5.10.0-9-amd64", "6.1", ""),
+            ("1000", "1040", ""),
+            ("0016/tcp", "12B5/tcp", ""),
+            ("5.10", "5.4", "Linux 5.4"),
+            ("user=0", "user=1000", "not root"),
+            ("1000", "1041", "by 31 s"),
+            ("1000", "900", "by 100 s"),
+            ("0016/tcp", "12B5/udp", "4789/udp"),
+        ] {
+            let facts = Facts {
+                lines: good.replace(from, to),
+                asked: 1000..=1010,
+            };
+            let found = facts.problems(&NODE_PORTS).concat();
+            assert!(
+                found.contains(expected) && found.is_empty() == expected.is_empty(),
+                "{to}: {found}"
+            );
+        }
+    }
+}

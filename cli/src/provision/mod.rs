@@ -1,0 +1,241 @@
+//! Prepares servers over ssh: checks them, and installs the package. They need only a shell.
+
+mod facts;
+
+use std::fmt;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::str::FromStr;
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+use model::Node;
+use sys::error::at;
+
+use crate::caller::tree::checksum;
+use crate::cluster::AddressArgs;
+use crate::failure::{Failure, print_stderr};
+use crate::node::requests;
+use crate::remote::{Client, Endpoint, ssh};
+pub(crate) use facts::Facts;
+use facts::{NODE_PORTS, Port};
+
+/// The label of a node with the URL by which it was added.
+pub(crate) const SSH_LABEL: &str = "mini.ssh";
+
+/// The pause between two looks at something that is waited for.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// A Debian package on this machine.
+pub(crate) struct Package {
+    path: PathBuf,
+    /// Its SHA-256, which also tells two builds of one version apart.
+    pub(crate) checksum: String,
+}
+
+impl Package {
+    pub(crate) fn open(path: &Path) -> io::Result<Package> {
+        let checksum = File::open(path)
+            .and_then(|file| checksum(file, io::sink()))
+            .map_err(at(path))?;
+        Ok(Package {
+            path: path.to_owned(),
+            checksum,
+        })
+    }
+}
+
+/// `[USER@]HOST[:PORT]`, written with `ssh://`.
+#[derive(Clone, Debug)]
+pub(crate) struct Server(String);
+
+impl FromStr for Server {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Server, Self::Err> {
+        match Endpoint::parse(text, None) {
+            // A label comes from the cluster, and ssh may put the name into a ProxyCommand.
+            Ok(Endpoint::Ssh(host))
+                if host
+                    .chars()
+                    .all(|it| it.is_alphanumeric() || "@.:_-[]".contains(it)) =>
+            {
+                Ok(Server(host))
+            }
+            _ => Err("use ssh://root@HOST[:PORT]"),
+        }
+    }
+}
+
+impl fmt::Display for Server {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ssh://{}", self.0)
+    }
+}
+
+impl Server {
+    /// The server in a node's label, or else root at its address.
+    pub(crate) fn of(node: &Node) -> Result<Server, Failure> {
+        let url = node
+            .spec
+            .labels
+            .get(SSH_LABEL)
+            .cloned()
+            .unwrap_or_else(|| format!("ssh://root@{}", node.status.address));
+        url.parse().map_err(|why| {
+            format!(
+                "node {}: invalid label {SSH_LABEL}={url}: {why}",
+                node.description.hostname
+            )
+            .into()
+        })
+    }
+
+    /// Stores this server in the label of a node.
+    pub(crate) fn remember(&self, client: &Client, node_id: &str) -> Result<(), Failure> {
+        requests::change(client, node_id, |spec| {
+            spec.labels.insert(SSH_LABEL.to_owned(), self.to_string());
+            Ok(())
+        })
+    }
+
+    /// A connection to its `minid`.
+    pub(crate) fn daemon(&self) -> Result<Client, Failure> {
+        Client::to(Endpoint::Ssh(self.0.clone()))
+    }
+
+    pub(crate) fn facts(&self) -> Result<Facts, Failure> {
+        let before = Timestamp::now().as_second();
+        let lines = self.run(include_str!("facts.sh"), &[], Stdio::null())?;
+        Ok(Facts {
+            lines,
+            asked: before..=Timestamp::now().as_second(),
+        })
+    }
+
+    /// Fails with all reasons why it can't run mini with these ports.
+    pub(crate) fn check(&self, facts: &Facts, ports: &[Port]) -> Result<(), Failure> {
+        match &facts.problems(ports)[..] {
+            [] => Ok(()),
+            problems => Err(format!("{self} is not ready:\n  {}", problems.join("\n  ")).into()),
+        }
+    }
+
+    /// Checks a server that is in no cluster, and installs the package unless it has it.
+    pub(crate) fn prepare(
+        &self,
+        facts: &Facts,
+        package: Option<&Package>,
+        ports: &[Port],
+    ) -> Result<(), Failure> {
+        if !facts.node_id().is_empty() {
+            return Err(format!("{self} is a node of a cluster already; for a new version, use `minictl cluster upgrade`").into());
+        }
+        self.check(facts, ports)?;
+        match package {
+            Some(package) if package.checksum != facts.package() => self.install(package),
+            None if !facts.has_mini() => Err(format!(
+                "mini is not installed on {self}; add --package FILE, which `make deb` builds"
+            )
+            .into()),
+            _ => {
+                self.report("mini is installed already");
+                Ok(())
+            }
+        }
+    }
+
+    /// The same for a future node. Returns a connection to its daemon.
+    pub(crate) fn prepare_node(
+        &self,
+        facts: &Facts,
+        package: Option<&Path>,
+        addresses: &AddressArgs,
+    ) -> Result<Client, Failure> {
+        let mut ports = NODE_PORTS.to_vec();
+        ports.extend(
+            addresses
+                .listen_addr
+                .is_empty()
+                .then_some((api::CLUSTER_PORT, "tcp")),
+        );
+        self.prepare(
+            facts,
+            package.map(Package::open).transpose()?.as_ref(),
+            &ports,
+        )?;
+        self.daemon()
+    }
+
+    /// Installs a package, and returns when its daemon runs.
+    pub(crate) fn install(&self, package: &Package) -> Result<(), Failure> {
+        self.report(&format!("installing {}", package.path.display()));
+        let file = File::open(&package.path).map_err(at(&package.path))?;
+        self.run(
+            include_str!("install.sh"),
+            &[&package.checksum],
+            file.into(),
+        )
+        .map(drop)
+    }
+
+    /// Schedules a reboot, unless the boot with this ID has ended already.
+    pub(crate) fn reboot(&self, boot_id: &str) -> Result<(), Failure> {
+        let script = r#"[ "$(cat /proc/sys/kernel/random/boot_id)" != "$1" ] ||
+            systemd-run --quiet --on-active=2 --timer-property=AccuracySec=1 systemctl reboot"#;
+        self.run(script, &[boot_id], Stdio::null()).map(drop)
+    }
+
+    /// Fails unless it can connect to the TCP ports of the node at `address`.
+    pub(crate) fn reach(&self, address: &str) -> Result<(), Failure> {
+        let script = r#"timeout 5 bash -c ': </dev/tcp/$0/$1' "$@" 2>/dev/null || {
+            echo "can't connect to port $2/tcp of $1; open the ports of a node in the firewalls" >&2; exit 1; }"#;
+        let mut ports = NODE_PORTS.iter().filter(|(_, protocol)| *protocol == "tcp");
+        ports.try_for_each(|(port, _)| {
+            self.run(script, &[address, &port.to_string()], Stdio::null())
+                .map(drop)
+        })
+    }
+
+    /// Prints a step.
+    pub(crate) fn report(&self, step: &str) {
+        print_stderr(&format!("{}: {step}\n", self.0));
+    }
+
+    /// Runs a shell script, and returns its output.
+    fn run(&self, script: &str, arguments: &[&str], input: Stdio) -> Result<String, Failure> {
+        let words = ["sh", "-euc", script, "minictl"]
+            .into_iter()
+            .chain(arguments.iter().copied());
+        let line = Vec::from_iter(words.map(|word| format!("'{}'", word.replace('\'', r"'\''"))))
+            .join(" ");
+        let output = ssh::command(&self.0, &line)
+            .stdin(input)
+            .output()
+            .map_err(ssh::not_installed)?;
+        let errors = String::from_utf8_lossy(&output.stderr);
+        match output.status.code() {
+            Some(0) => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
+            Some(ssh::CONNECTION_FAILED) => {
+                Err(format!("{}\n{}", ssh::login_hint(&self.0), errors.trim()).into())
+            }
+            _ => Err(format!("{self}: {}", errors.trim()).into()),
+        }
+    }
+}
+
+/// Repeats `check` until it succeeds. After `limit`, returns its last error.
+pub(crate) fn wait<T>(
+    limit: Duration,
+    mut check: impl FnMut() -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let begun = Instant::now();
+    loop {
+        match check() {
+            Err(_) if begun.elapsed() < limit => std::thread::sleep(PAUSE),
+            result => return result,
+        }
+    }
+}

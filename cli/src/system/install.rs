@@ -1,0 +1,26 @@
+//! `minictl system install`.
+
+use std::path::PathBuf;
+
+use crate::failure::Outcome;
+use crate::provision::{Package, Server};
+
+/// Install or upgrade mini on a server that is in no cluster, over ssh
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Example: minictl system install ssh://root@prod --package mini_0.1.0_amd64.deb"
+)]
+pub(crate) struct Args {
+    /// Install this Debian package of mini
+    #[arg(long, value_name = "FILE")]
+    package: PathBuf,
+    /// Server: ssh://root@HOST[:PORT]
+    #[arg(value_name = "URL")]
+    server: Server,
+}
+
+pub(super) fn install(args: &Args) -> Outcome {
+    let (package, facts) = (Package::open(&args.package)?, args.server.facts()?);
+    args.server.prepare(&facts, Some(&package), &[])?;
+    Ok(0)
+}
