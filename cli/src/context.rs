@@ -93,7 +93,7 @@ impl Context {
     pub(crate) fn new(global: Global, target: Option<Target>) -> Self {
         let elsewhere = target.filter(|target| match &target.endpoint {
             Endpoint::Unix(path) => !is_same_socket(path, &own_socket(&global)),
-            Endpoint::Ssh(_) | Endpoint::Tcp { .. } => true,
+            Endpoint::Ssh(_) | Endpoint::Tcp { .. } | Endpoint::Key(_) => true,
         });
         Context { global, elsewhere }
     }

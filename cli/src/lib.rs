@@ -26,6 +26,7 @@ mod forward;
 mod image;
 mod inspect;
 mod internal;
+mod key;
 mod lab;
 mod login;
 mod logout;

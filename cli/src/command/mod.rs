@@ -20,6 +20,7 @@ use crate::failure::Outcome;
 use crate::image::{self, ImageCommand};
 use crate::inspect;
 use crate::internal::{self, InternalCommand};
+use crate::key::{self, KeyCommand};
 use crate::lab::{self, LabCommand};
 use crate::login;
 use crate::logout;
@@ -93,6 +94,7 @@ Cluster:
   stack       Manage stacks
   service     Manage services
   task        Manage tasks
+  key         Manage deploy keys
   secret      Manage secrets
   config      Manage configs
   certificate Manage the HTTPS certificates of sites
@@ -233,6 +235,7 @@ pub(crate) enum Command {
     Service(Noun<ServiceCommand>),
     Task(Noun<TaskCommand>),
     Secret(Noun<SecretCommand>),
+    Key(Noun<KeyCommand>),
     Certificate(Noun<CertificateCommand>),
     Config(Noun<ConfigCommand>),
     Events(events::Args),
@@ -319,6 +322,7 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Task(Noun { verb }) => return task::perform(verb, context),
         Command::Certificate(Noun { verb }) => return certificate::perform(verb, context),
         Command::Secret(Noun { verb }) => return secret::perform(verb, context),
+        Command::Key(Noun { verb }) => return key::perform(verb, context),
         Command::Config(Noun { verb }) => return config::perform(verb, context),
         Command::Events(args) => return events::events(&args, context),
         Command::Ui(args) => return ui::ui(args, context),

@@ -26,6 +26,8 @@ pub(super) struct Event {
     id: String,
     detail: String,
     version: u64,
+    /// Who requested the change; empty for the cluster itself.
+    actor: String,
 }
 
 impl Event {
@@ -94,6 +96,7 @@ impl Event {
             id: id.clone(),
             detail,
             version: event.version,
+            actor: event.actor.clone(),
         })
     }
 
@@ -106,6 +109,7 @@ impl Event {
             "Name": self.name,
             "ID": self.id,
             "Detail": self.detail,
+            "By": self.actor,
             "Version": self.version,
             "Scope": "swarm",
             "Actor": { "ID": self.id, "Attributes": { "name": self.name } },
@@ -121,6 +125,9 @@ impl fmt::Display for Event {
             "{:.3} {} {} {}",
             self.time, self.noun, self.what, self.name
         )?;
+        if !self.actor.is_empty() {
+            write!(f, " by {}", self.actor)?;
+        }
         match self.detail.as_str() {
             "" => Ok(()),
             detail => write!(f, " ({detail})"),
@@ -223,6 +230,7 @@ mod tests {
                 version: 7,
                 what: what.into(),
                 object: Some(object),
+                ..WatchEvent::default()
             };
             let now = "2026-01-02T03:04:05Z".parse().unwrap();
             let event = Event::of(&event, &mut names, now).unwrap();

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use identity::{Credential, TrustBundle, client_config, server_name};
 use tonic::transport::Channel;
 
-use super::dial;
 use super::saved::SavedContext;
+use super::{dial, key};
 use crate::failure::Failure;
 
 /// The address of a daemon.
@@ -20,6 +20,8 @@ pub(crate) enum Endpoint {
     Ssh(String),
     /// A manager's port, with a manager's certificate.
     Tcp { address: String, tls: TlsFiles },
+    /// The ports of managers, separated by commas, with the deploy key of the environment.
+    Key(String),
 }
 
 /// Files in PEM.
@@ -50,6 +52,9 @@ impl Endpoint {
             .filter(|address| !address.is_empty())
         {
             let Some(tls) = tls else {
+                if key::is_set() {
+                    return Ok(Endpoint::Key(address.to_owned()));
+                }
                 return Err(Failure::new(format!(
                     "{text} needs a certificate: create a context for it with `minictl context create NAME --endpoint {text} --tls-ca FILE --tls-cert FILE --tls-key FILE`"
                 )));
@@ -78,6 +83,7 @@ impl Endpoint {
         match self {
             Endpoint::Unix(path) => Ok(api::connect::unix(path)),
             Endpoint::Ssh(host) => Ok(dial::channel(host)),
+            Endpoint::Key(addresses) => key::channel(addresses),
             Endpoint::Tcp { address, tls } => {
                 let read = |path: &Path| {
                     std::fs::read_to_string(path)
@@ -116,7 +122,7 @@ impl Endpoint {
             (Endpoint::Ssh(host), _) => {
                 format!("can't reach minid on {host} through ssh: {kind}")
             }
-            (Endpoint::Tcp { address, .. }, _) => {
+            (Endpoint::Tcp { address, .. } | Endpoint::Key(address), _) => {
                 format!("can't reach a manager at {address}: {kind}")
             }
         }

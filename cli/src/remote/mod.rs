@@ -2,6 +2,7 @@
 
 mod dial;
 mod endpoint;
+mod key;
 mod manager;
 pub(crate) mod saved;
 pub(crate) mod ssh;

@@ -1,6 +1,7 @@
 //! The daemon that an option, the environment or the current context names.
 
 use super::endpoint::Endpoint;
+use super::key;
 use super::saved::{Contexts, DEFAULT};
 use crate::failure::Failure;
 
@@ -28,6 +29,9 @@ impl Target {
         }
         if let Some(name) = variable("MINI_CONTEXT") {
             return Self::of_context(&name, format!("MINI_CONTEXT={name}"), "unset MINI_CONTEXT");
+        }
+        if key::is_set() {
+            return Self::of_host(&key::host()?, "MINI_KEY".to_owned(), "unset MINI_KEY");
         }
         let contexts = Contexts::load();
         let contexts = contexts.map_err(explain("current context", "add `--context default`"))?;

@@ -16,6 +16,7 @@ const COLUMNS: Columns = Columns {
     all: &[
         ("Deployment", "DEPLOYMENT"),
         ("CreatedAt", "DEPLOYED"),
+        ("By", "BY"),
         ("Reason", "REASON"),
         ("Services", "SERVICES"),
         ("Status", "STATUS"),
@@ -27,6 +28,7 @@ const COLUMNS: Columns = Columns {
     shown: &[
         "Deployment",
         "CreatedAt",
+        "By",
         "Reason",
         "Services",
         "Status",
@@ -103,6 +105,7 @@ fn row(deployment: &Deployment, view: &StackView, plain: bool) -> Value {
     json!({
         "Deployment": number,
         "CreatedAt": ago(created, Timestamp::now()),
+        "By": deployment.actor,
         "Reason": deployment.reason,
         "Services": deployment.spec.services.len(),
         "Status": status,

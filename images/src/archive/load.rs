@@ -30,6 +30,8 @@ pub struct LoadOptions {
     pub platform: Option<Platform>,
     /// Limits for the archive, and for the content of each layer.
     pub limits: Limits,
+    /// Ignore the names in the archive, so that it can't replace any image of the store.
+    pub without_names: bool,
 }
 
 /// An image that was loaded, by one of its names.
@@ -65,7 +67,10 @@ pub fn load(
             lease: store.lease("load of images")?,
             limits: &options.limits,
         };
-        let images = contents::images(&archive, store, options.platform.as_ref())?;
+        let mut images = contents::images(&archive, store, options.platform.as_ref())?;
+        if options.without_names {
+            images.iter_mut().for_each(|image| image.names.clear());
+        }
         images
             .iter()
             .try_for_each(|image| loader.load(image, report))

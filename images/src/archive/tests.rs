@@ -113,6 +113,18 @@ fn a_saved_image_is_loaded_with_its_names_and_its_digest() {
 }
 
 #[test]
+fn names_in_an_archive_can_be_ignored() {
+    let (_directory, store) = new_store();
+    let bytes = archive(&oci(&SampleImage::new(&[b"a"]), "app:1"));
+    let options = LoadOptions {
+        without_names: true,
+        ..LoadOptions::default()
+    };
+    load(&store, &bytes[..], &options, &mut drop).unwrap();
+    assert!(store.find(&"app:1".parse().unwrap()).unwrap().is_none());
+}
+
+#[test]
 fn of_an_index_the_platform_that_is_there_is_loaded() {
     let mut sample = SampleImage::of(&[b"a"], "s390x").in_index("linux/s390x");
     let mut index: Value = serde_json::from_slice(&sample.top).unwrap();

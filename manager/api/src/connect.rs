@@ -11,6 +11,7 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::service_fn;
 
@@ -35,7 +36,7 @@ pub fn unix(path: &Path) -> Channel {
 
 /// A channel to `address` (`host:port`) over TLS. It connects when it is first used, and again when
 /// the connection is lost. `config` is called for each connection, because certificates are
-/// renewed.
+/// renewed. Several addresses, separated by commas, are tried in order.
 pub fn tls(
     address: &str,
     config: impl Fn() -> Arc<ClientConfig> + Send + Sync + Clone + 'static,
@@ -52,21 +53,34 @@ pub fn tls(
             server.clone(),
         );
         async move {
-            let timed_out = |_| {
-                io::Error::new(
-                    io::ErrorKind::TimedOut,
-                    format!("{address} does not answer"),
-                )
-            };
-            let connecting = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(&address));
-            let stream = connecting.await.map_err(timed_out)??;
-            stream.set_nodelay(true)?;
-            let shaking =
-                tokio::time::timeout(HANDSHAKE_TIMEOUT, connector.connect(server, stream));
-            let stream = shaking.await.map_err(timed_out)??;
-            Ok::<_, io::Error>(TokioIo::new(stream))
+            let mut result = Err(io::ErrorKind::InvalidInput.into());
+            for address in address.split(',') {
+                result = connect_tls(address, &connector, server.clone()).await;
+                if result.is_ok() {
+                    break;
+                }
+            }
+            result.map(TokioIo::new)
         }
     }))
+}
+
+async fn connect_tls(
+    address: &str,
+    connector: &TlsConnector,
+    server: ServerName<'static>,
+) -> io::Result<TlsStream<TcpStream>> {
+    let timed_out = |_| {
+        io::Error::new(
+            io::ErrorKind::TimedOut,
+            format!("{address} does not answer"),
+        )
+    };
+    let connecting = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address));
+    let stream = connecting.await.map_err(timed_out)??;
+    stream.set_nodelay(true)?;
+    let shaking = tokio::time::timeout(HANDSHAKE_TIMEOUT, connector.connect(server, stream));
+    shaking.await.map_err(timed_out)?
 }
 
 /// A channel over whatever `open` returns; called when it is first used, and again when the

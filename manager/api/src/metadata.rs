@@ -10,8 +10,18 @@ pub const CALLER_NODE: &str = "mini-caller-node";
 pub const CALLER_ROLE: &str = "mini-caller-role";
 /// Address that the caller came from.
 pub const CALLER_ADDRESS: &str = "mini-caller-address";
+/// The name of the caller for histories and events.
+pub const CALLER_ACTOR: &str = "mini-caller-actor";
 
 /// The ID in the certificate of the node that sent a request to the image port. The listener puts
 /// it into the request's extensions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallingNode(pub String);
+
+/// The name of the user who sent a request to the daemon's socket, in the request's extensions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LocalUser(pub String);
+
+/// Checks whether the caller may push an image with a given name. It is in the extensions of a
+/// request whose caller may not use every name.
+pub type PushCheck = std::sync::Arc<dyn Fn(&str) -> Result<(), tonic::Status> + Send + Sync>;

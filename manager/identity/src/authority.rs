@@ -12,6 +12,7 @@ use x509_parser::oid_registry::{OID_EC_P256, OID_KEY_TYPE_EC_PUBLIC_KEY};
 use x509_parser::prelude::FromDer;
 
 use crate::bundle::TrustBundle;
+use crate::deploy_key::DEPLOY_KEY_ROLE;
 use crate::error::IdentityError;
 use crate::peer::Role;
 use crate::secret;
@@ -103,6 +104,45 @@ impl RootCa {
         cluster_id: &str,
         validity: Validity,
     ) -> Result<String, IdentityError> {
+        let names = vec![role.name().to_owned(), node_id.to_owned()];
+        let mut params = CertificateParams::new(names).map_err(refused)?;
+        params.distinguished_name = subject(node_id, cluster_id);
+        params
+            .distinguished_name
+            .push(DnType::OrganizationalUnitName, role.name());
+        params.extended_key_usages = vec![
+            ExtendedKeyUsagePurpose::ServerAuth,
+            ExtendedKeyUsagePurpose::ClientAuth,
+        ];
+        self.sign(request_pem, params, validity)
+    }
+
+    /// Issues the certificate (PEM) of a deploy key. It names no node, and no server can use it.
+    ///
+    /// It lasts as long as a root, because the key's record decides when the key expires. That way
+    /// its holder gets an explanation instead of a failed handshake.
+    pub fn issue_deploy_key(
+        &self,
+        request_pem: &str,
+        key_id: &str,
+        cluster_id: &str,
+        now: Timestamp,
+    ) -> Result<String, IdentityError> {
+        let mut params = CertificateParams::default();
+        params.distinguished_name = subject(key_id, cluster_id);
+        params
+            .distinguished_name
+            .push(DnType::OrganizationalUnitName, DEPLOY_KEY_ROLE);
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        self.sign(request_pem, params, Validity::from(now, ROOT_LIFE))
+    }
+
+    fn sign(
+        &self,
+        request_pem: &str,
+        mut params: CertificateParams,
+        validity: Validity,
+    ) -> Result<String, IdentityError> {
         if !is_p256(request_pem)? {
             return Err(IdentityError::Refused(
                 "its key is not of the kind ECDSA P-256".to_owned(),
@@ -110,17 +150,7 @@ impl RootCa {
         }
         // Parsing a request verifies its signature.
         let request = CertificateSigningRequestParams::from_pem(request_pem).map_err(refused)?;
-        let names = vec![role.name().to_owned(), node_id.to_owned()];
-        let mut params = CertificateParams::new(names).map_err(refused)?;
-        params.distinguished_name = subject(node_id, cluster_id);
-        params
-            .distinguished_name
-            .push(DnType::OrganizationalUnitName, role.name());
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages = vec![
-            ExtendedKeyUsagePurpose::ServerAuth,
-            ExtendedKeyUsagePurpose::ClientAuth,
-        ];
         params.use_authority_key_identifier_extension = true;
         date(&mut params, validity);
         let issuer = Issuer::from_ca_cert_pem(&self.certificate_pem, &self.key).map_err(refused)?;

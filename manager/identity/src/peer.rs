@@ -96,7 +96,10 @@ pub fn peer(certificate: &[u8]) -> Result<Peer, IdentityError> {
     })
 }
 
-fn values<'a, I>(name: &'a X509Name<'a>, of: impl Fn(&'a X509Name<'a>) -> I) -> Vec<String>
+pub(crate) fn values<'a, I>(
+    name: &'a X509Name<'a>,
+    of: impl Fn(&'a X509Name<'a>) -> I,
+) -> Vec<String>
 where
     I: Iterator<Item = &'a x509_parser::x509::AttributeTypeAndValue<'a>>,
 {

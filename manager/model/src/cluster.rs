@@ -50,6 +50,9 @@ pub struct Cluster {
     /// How the certificates of sites are obtained.
     #[prost(message, optional, boxed, tag = "14")]
     pub issuer: Option<Box<crate::site::Issuer>>,
+    /// The deploy keys that were not revoked.
+    #[prost(message, repeated, tag = "15")]
+    pub deploy_keys: Vec<crate::DeployKey>,
 }
 
 /// Settings of a cluster.

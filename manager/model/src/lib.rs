@@ -14,6 +14,7 @@ pub mod endpoint;
 pub mod gate;
 pub mod http;
 pub mod image;
+pub mod key;
 mod meta;
 pub mod network;
 pub mod node;
@@ -43,6 +44,7 @@ pub use endpoint::{
 pub use gate::{GateWait, Latch};
 pub use http::HttpRules;
 pub use image::{ClusterImage, ImageBlob};
+pub use key::DeployKey;
 pub use meta::Meta;
 pub use network::{Network, NetworkSpec, Slice};
 pub use node::{
@@ -84,4 +86,4 @@ spec::into_message!(
 ///
 /// Level 9 has added [volumes](volume::VOLUMES_LEVEL), and level 10 [HTTPS](site::HTTPS_LEVEL).
 /// Nothing depends on the lower ones.
-pub const FEATURE_LEVEL: u32 = 10;
+pub const FEATURE_LEVEL: u32 = 11;

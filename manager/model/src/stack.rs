@@ -57,6 +57,9 @@ pub struct Deployment {
     /// next deployment replaces it; empty if it succeeded.
     #[prost(string, tag = "7")]
     pub trouble: String,
+    /// Who requested it, such as `root@node1` or `key ci`; empty if that is unknown.
+    #[prost(string, tag = "8")]
+    pub actor: String,
 }
 
 impl Deployment {

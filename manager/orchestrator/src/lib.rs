@@ -101,6 +101,7 @@ mod drain;
 pub mod endpoints;
 pub mod gate;
 pub mod images;
+pub mod keys;
 pub mod plan;
 pub mod planner;
 pub mod reaper;

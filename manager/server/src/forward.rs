@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use api::metadata;
+use api::metadata::{self, LocalUser};
 use bytes::Bytes;
 use consensus::Member;
 use http::header::{DATE, InvalidHeaderValue};
@@ -19,10 +19,12 @@ use tonic::{Code, Status};
 use tower::{Service, ServiceExt};
 use tracing::Instrument;
 
+use crate::actor;
 use crate::clock::now_ms;
 use crate::complete_body::CompleteBody;
 use crate::gate::{Caller, Connection, Refusal, admit};
 use crate::manager::{Leader, Manager};
+use crate::services::for_keys;
 use crate::unauthenticated::MAX_UNAUTHENTICATED_BYTES;
 
 /// How long a request waits for a leader to be found.
@@ -140,8 +142,13 @@ impl Gateway {
                 self.check_access(&request).map_err(Refusal::into_status)?
             }
         };
+        if let Some(key) = &caller.key {
+            // Boxed, so that the requests of nodes don't need its memory.
+            return Box::pin(for_keys::answer(&self.manager, key, request)).await;
+        }
+        let actor = caller.actor.clone();
         request.extensions_mut().insert(caller);
-        let answered = self.routes.oneshot(request).await;
+        let answered = actor::scope(actor, self.routes.oneshot(request)).await;
         Ok(answered.unwrap_or_else(|never| match never {}))
     }
 
@@ -149,7 +156,10 @@ impl Gateway {
     /// outdated, the leader decides.
     fn check_access(&self, request: &Request<Body>) -> Result<Caller, Refusal> {
         if self.origin == Origin::Socket {
-            return Ok(Caller::person());
+            let user = request.extensions().get::<LocalUser>();
+            let user = user.map_or("unknown", |user| &user.0);
+            let actor = format!("{user}@{}", self.manager.hostname());
+            return Ok(Caller::person(actor.escape_default().to_string()));
         }
         let Some(connection) = request.extensions().get::<Connection>() else {
             let status = Status::internal("a connection of unknown origin");
@@ -212,6 +222,12 @@ impl Gateway {
         headers.remove(metadata::CALLER_NODE);
         headers.remove(metadata::CALLER_ROLE);
         headers.remove(metadata::CALLER_ADDRESS);
+        headers.insert(metadata::CALLER_ACTOR, header(&caller.actor)?);
+        // An older leader refuses an unknown role, whereas it would ignore an unknown header.
+        if let Some(id) = &caller.key {
+            headers.insert(metadata::CALLER_NODE, header(id)?);
+            headers.insert(metadata::CALLER_ROLE, header(identity::DEPLOY_KEY_ROLE)?);
+        }
         if let Some((id, role)) = &caller.node {
             headers.insert(metadata::CALLER_NODE, header(id)?);
             headers.insert(metadata::CALLER_ROLE, header(role.name())?);

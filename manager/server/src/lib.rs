@@ -48,7 +48,7 @@
 //! and no certificate yet. Nodes may call `Dispatcher` and `Images`; managers may call `Raft`,
 //! `Membership`, `Control` and `ImageUpload`. People use the socket, where `minid` answers `Host`
 //! and the manager on this host, if there is one, answers `Control` and `ImageUpload`; or they use
-//! TLS with a manager's certificate.
+//! TLS with a manager's certificate. Deploy keys get a part of these two: `services/for_keys.rs`.
 //!
 //! # The session of a node
 //!
@@ -103,6 +103,7 @@
 //! | Which nodes have acknowledged a change? | `dispatcher/acks.rs`, `manager/orchestrator/src/acks.rs` |
 //! | Which node gets the packets if two have the same address? | `dispatcher/topology/addresses.rs` |
 
+mod actor;
 mod background;
 pub mod backup;
 mod clock;

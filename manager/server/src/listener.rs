@@ -8,6 +8,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use identity::{Role, peer};
+use orchestrator::keys;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::mpsc;
@@ -15,6 +16,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
+use crate::clock::now_ms;
 use crate::gate::{Connection, is_revoked};
 use crate::replica::Replica;
 use crate::tls::Tls;
@@ -129,8 +131,10 @@ impl Listening {
                     if role.is_some() {
                         incoming.socket().authenticated();
                     }
-                    if let (Some(Role::Worker), Some(peer)) = (role, &incoming.connection.peer) {
-                        let Some(counted) = workers.admit(peer.node_id.clone()) else {
+                    let Connection { peer, key, .. } = &incoming.connection;
+                    let id = peer.as_ref().map(|peer| &peer.node_id).or(key.as_ref());
+                    if let (Some(Role::Worker), Some(id)) = (role, id) {
+                        let Some(counted) = workers.admit(id.clone()) else {
                             return;
                         };
                         incoming._counted = Some(counted);
@@ -183,6 +187,8 @@ async fn shake_hands(socket: Socket, address: SocketAddr, tls: &Tls) -> Option<I
         .1
         .peer_certificates()
         .and_then(|chain| chain.first());
+    let key = certificate.and_then(|certificate| identity::deploy_key_id(certificate));
+    let certificate = certificate.filter(|_| key.is_none());
     let peer = match certificate.map(|certificate| peer(certificate)).transpose() {
         Ok(peer) => peer,
         Err(error) => {
@@ -192,7 +198,7 @@ async fn shake_hands(socket: Socket, address: SocketAddr, tls: &Tls) -> Option<I
     };
     Some(Incoming {
         stream,
-        connection: Connection { peer, address },
+        connection: Connection { peer, key, address },
         _counted: None,
     })
 }
@@ -271,7 +277,13 @@ pub(crate) struct Incoming {
 
 impl Incoming {
     /// The peer; `None` without a certificate, or with one of a removed node.
+    /// A valid deploy key has the same limits on its connections as a worker.
     fn role(&self, replica: &Replica) -> Option<Role> {
+        if let Some(id) = &self.connection.key {
+            return keys::valid(&replica.view(), id, now_ms())
+                .is_ok()
+                .then_some(Role::Worker);
+        }
         let peer = self.connection.peer.as_ref()?;
         let is_known = !is_revoked(&peer.node_id, &replica.view());
         is_known.then_some(peer.role)

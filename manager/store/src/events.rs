@@ -29,6 +29,8 @@ pub struct Event {
     pub kind: EventKind,
     /// The object after the change.
     pub object: EventObject,
+    /// Who requested the change; `None` for the cluster itself.
+    pub actor: Option<Arc<str>>,
 }
 
 /// The object of an event, shared with the tables.

@@ -208,6 +208,11 @@ impl State {
         self.term = term;
     }
 
+    /// The deploy keys that were not revoked.
+    pub fn deploy_keys(&self) -> &[model::DeployKey] {
+        self.cluster().map_or(&[], |cluster| &cluster.deploy_keys)
+    }
+
     /// Applies a transaction of the current log entry (see [`State::advance`]) completely, or not
     /// at all.
     pub fn apply(&mut self, transaction: Transaction) -> Applied {
@@ -222,8 +227,10 @@ impl State {
             term,
             at_ms,
             changes,
+            actor,
             ..
         } = transaction;
+        let actor = (!actor.is_empty()).then(|| Arc::<str>::from(actor));
         let (refusal, events) = if term != 0 && term != self.term {
             (Some(Refusal::fenced(term, self.term)), Vec::new())
         } else {
@@ -231,7 +238,7 @@ impl State {
             let before = self.clone();
             match changes
                 .into_iter()
-                .map(|change| self.change(change, at_ms))
+                .map(|change| self.change(change, at_ms, actor.clone()))
                 .collect::<Result<Vec<_>, _>>()
             {
                 Ok(events) => (None, events),
@@ -271,7 +278,12 @@ impl State {
         }
     }
 
-    fn change(&mut self, change: Change, at_ms: i64) -> Result<Event, Refusal> {
+    fn change(
+        &mut self,
+        change: Change,
+        at_ms: i64,
+        actor: Option<Arc<str>>,
+    ) -> Result<Event, Refusal> {
         let unknown = || Refusal::invalid("a change of a kind that this version does not know");
         let version = self.version;
         let (kind, object) = match change.action.ok_or_else(unknown)? {
@@ -290,6 +302,7 @@ impl State {
         };
         Ok(Event {
             version,
+            actor,
             kind,
             object,
         })

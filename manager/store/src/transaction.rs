@@ -21,6 +21,9 @@ pub struct Transaction {
     /// The changes, in order.
     #[prost(message, repeated, tag = "5")]
     pub changes: Vec<Change>,
+    /// Who requested it, such as `root@node1` or `key ci`; empty for the cluster itself.
+    #[prost(string, tag = "6")]
+    pub actor: String,
 }
 
 /// A log entry: independent transactions that were proposed together.

@@ -237,6 +237,7 @@ fn watchers_see_all_events_or_have_to_list_again() {
     let mut ring = EventRing::new(3);
     let event = |version| Event {
         version,
+        actor: None,
         kind: EventKind::Created,
         object: EventObject::Config(Arc::new(config("a", "one", version))),
     };

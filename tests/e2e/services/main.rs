@@ -9,6 +9,7 @@ mod data;
 mod docker_api;
 mod files;
 mod jobs;
+mod keys;
 mod kit;
 mod life;
 mod moves;

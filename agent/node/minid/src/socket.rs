@@ -9,13 +9,16 @@ use std::os::unix::net::UnixStream;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use api::metadata::LocalUser;
 use api::v1::host_server::HostServer;
 use engine::socket::SocketFile;
 use http::{Request, Response};
+use nix::unistd::User;
 use tokio::net::UnixListener;
 use tokio_stream::wrappers::UnixListenerStream;
 use tonic::body::Body;
 use tonic::service::Routes;
+use tonic::transport::server::UdsConnectInfo;
 use tower::{Service, ServiceExt};
 
 use crate::daemon::Daemon;
@@ -92,17 +95,34 @@ impl Service<Request<Body>> for ManagerOrHost {
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let ManagerOrHost { daemon, routes } = self.clone();
         Box::pin(async move {
             let service = request.uri().path().split('/').nth(1);
             if !matches!(service, Some("mini.v1.Control" | "mini.v1.ImageUpload")) {
                 return routes.oneshot(request).await;
             }
+            let connection = request.extensions().get::<UdsConnectInfo>();
+            if let Some(peer) = connection.and_then(|it| it.peer_cred) {
+                let user = LocalUser(user_name(peer.uid()).await);
+                request.extensions_mut().insert(user);
+            }
             Ok(match daemon.manager() {
                 Ok(manager) => manager.answer(request).await,
                 Err(status) => status.into_http(),
             })
         })
+    }
+}
+
+/// The name of a user, or else the number.
+async fn user_name(uid: u32) -> String {
+    // Root must be able to work while a directory service hangs.
+    if uid == 0 {
+        return "root".to_owned();
+    }
+    match tokio::task::spawn_blocking(move || User::from_uid(uid.into())).await {
+        Ok(Ok(Some(user))) => user.name,
+        _ => uid.to_string(),
     }
 }

@@ -53,7 +53,7 @@ pub(super) fn run(
     now_ms: i64,
     ids: Ids<'_>,
 ) -> Result<DeploymentPlan, StackError> {
-    check_name(&spec.name)?;
+    check_name(view, &spec.name)?;
     let spec = labelled(spec);
     check_names(&spec)?;
     check_ports(&spec)?;
@@ -350,7 +350,9 @@ pub(super) fn newest<'a>(view: &'a View, stack_id: &str) -> Option<&'a Deploymen
         .map(|deployment| &**deployment)
 }
 
-pub(super) fn check_name(name: &str) -> Result<(), StackError> {
+/// Refuses an invalid name for a stack, and one that overlaps with the stack of a deploy key.
+pub(crate) fn check_name(view: &View, name: &str) -> Result<(), StackError> {
+    check_overlap(name, view.deploy_keys().iter().map(|key| &key.stack))?;
     let is_inner = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
     let begins = name.starts_with(|first: char| first.is_ascii_alphanumeric());
     match begins && name.chars().all(is_inner) && name.len() <= 63 {
@@ -437,5 +439,17 @@ pub(super) fn removing(noun: &'static str, name: &str) -> StackError {
     StackError::Removing {
         noun,
         name: name.to_owned(),
+    }
+}
+
+/// Refuses names such as `shop` and `shop_eu`: both stacks could have a volume `shop_eu_data`.
+pub(crate) fn check_overlap<'a>(
+    name: &str,
+    mut others: impl Iterator<Item = &'a String>,
+) -> Result<(), StackError> {
+    let extends = |long: &str, short: &str| long.starts_with(&format!("{short}_"));
+    match others.find(|other| extends(name, other) || extends(other, name)) {
+        Some(other) => Err(StackError::Overlap(name.to_owned(), other.clone())),
+        None => Ok(()),
     }
 }

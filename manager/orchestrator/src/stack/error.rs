@@ -8,6 +8,11 @@ pub enum StackError {
         "`{0}` is not a valid stack name: use letters, digits, `-` and `_`, and begin with a letter or a digit"
     )]
     Name(String),
+    /// Two stacks could have objects with the same name, and one of them has a deploy key.
+    #[error(
+        "a deploy key can't keep the stacks `{0}` and `{1}` apart, because their objects can have the same names; use `-` instead of `_` in the longer name"
+    )]
+    Overlap(String, String),
     /// A name is used twice.
     #[error("{noun} `{name}` is in the stack twice")]
     Twice {

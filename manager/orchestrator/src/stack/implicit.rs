@@ -30,7 +30,7 @@ pub fn join(
                 (**stack).clone()
             }
             None => {
-                deploy::check_name(name)?;
+                deploy::check_name(view, name)?;
                 let stack = Stack {
                     id: ids(),
                     name: name.clone(),

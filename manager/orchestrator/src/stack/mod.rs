@@ -24,6 +24,7 @@ mod removal;
 mod tests;
 mod waves;
 
+pub(crate) use deploy::{check_name, check_overlap};
 pub use error::StackError;
 pub use history::{changes, running, trouble};
 pub use implicit::join;

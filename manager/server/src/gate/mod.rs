@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use api::{metadata, refusal};
 use http::HeaderMap;
-use identity::{Peer, Role};
+use identity::{DEPLOY_KEY_ROLE, Peer, Role};
 use model::{NodeRole, Revocation};
 use store::View;
 use tonic::Status;
@@ -46,12 +46,18 @@ pub(crate) struct Caller {
     pub(crate) address: Option<String>,
     /// Whether another manager passed it on.
     pub(crate) forwarded: bool,
+    /// The ID of its deploy key, which may have expired or been revoked.
+    pub(crate) key: Option<String>,
+    /// Its name for histories and events; empty for a node that does its own work.
+    pub(crate) actor: String,
 }
 
 impl Caller {
     /// A person on this manager's own socket.
-    pub(crate) fn person() -> Self {
+    pub(crate) fn person(actor: String) -> Self {
         Caller {
+            key: None,
+            actor,
             node: None,
             address: None,
             forwarded: false,
@@ -60,7 +66,7 @@ impl Caller {
 
     /// Whether the caller is unknown: it has no certificate, and is not on a manager's socket.
     pub(crate) fn is_stranger(&self) -> bool {
-        self.node.is_none() && self.address.is_some()
+        self.node.is_none() && self.key.is_none() && self.address.is_some()
     }
 
     /// The id of the node that asks.
@@ -78,6 +84,8 @@ impl Caller {
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
     pub(crate) peer: Option<Peer>,
+    /// The ID in the certificate, if it is that of a deploy key and not of a node.
+    pub(crate) key: Option<String>,
     pub(crate) address: SocketAddr,
 }
 
@@ -113,11 +121,26 @@ pub(crate) fn admit(
     if let Some(peer) = peer {
         check_certificate(peer, cluster_id, now_ms).map_err(Refusal::Final)?;
     }
+    let is_for_people = matches!(
+        path.split('/').nth(1),
+        Some("mini.v1.Control" | "mini.v1.ImageUpload")
+    );
+    let actor = peer
+        .filter(|_| is_for_people)
+        .map(|peer| format!("node {}", peer.node_id));
     let direct = Caller {
+        key: connection.key.clone(),
+        actor: actor.unwrap_or_default(),
         node: peer.map(|peer| (peer.node_id.clone(), peer.role)),
         address: Some(connection.address.ip().to_canonical().to_string()),
         forwarded: false,
     };
+    if direct.key.is_some() {
+        return match is_for_people {
+            true => Ok(direct),
+            false => Err(Refusal::Final(not_for_keys(path))),
+        };
+    }
     if !headers.contains_key(metadata::FORWARDED_BY) {
         return check(path, direct, peer, view);
     }
@@ -131,6 +154,13 @@ pub(crate) fn admit(
         return Ok(caller);
     }
     check(path, caller, None, view)
+}
+
+/// The refusal of a request that no deploy key may send.
+pub(crate) fn not_for_keys(path: &str) -> Status {
+    Status::permission_denied(format!(
+        "a deploy key may not call {path}; it can only deploy, inspect and roll back its stack"
+    ))
 }
 
 /// The operation of forwarding, as it is named in a refusal.
@@ -164,8 +194,14 @@ fn carried(headers: &HeaderMap) -> Result<Caller, Status> {
         role.map(|role| (id.to_owned(), role))
             .map_err(|error| Status::permission_denied(format!("{error}")))
     };
+    let id = header(metadata::CALLER_NODE);
+    let is_key = header(metadata::CALLER_ROLE) == Some(DEPLOY_KEY_ROLE);
     Ok(Caller {
-        node: header(metadata::CALLER_NODE).map(role).transpose()?,
+        node: id.filter(|_| !is_key).map(role).transpose()?,
+        key: is_key.then(|| id.unwrap_or_default().to_owned()),
+        actor: header(metadata::CALLER_ACTOR)
+            .unwrap_or_default()
+            .to_owned(),
         address: header(metadata::CALLER_ADDRESS).map(str::to_owned),
         forwarded: true,
     })

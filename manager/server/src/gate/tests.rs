@@ -102,6 +102,7 @@ fn ask_with(
     path: &str,
 ) -> Result<Caller, Refusal> {
     let connection = Connection {
+        key: None,
         peer,
         address: "192.0.2.7:1".parse().expect("an address"),
     };

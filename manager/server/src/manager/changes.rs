@@ -7,7 +7,7 @@ use tonic::Status;
 
 use super::Manager;
 use crate::clock::now_ms;
-use crate::failure;
+use crate::{actor, failure};
 
 /// How often to retry a change that was overtaken by another.
 const ATTEMPTS: usize = 10;
@@ -50,6 +50,7 @@ impl Manager {
                 }
                 let transaction = Transaction {
                     request_id: request_id.to_owned(),
+                    actor: actor::current(),
                     feature_level: view.cluster().map_or(0, |cluster| cluster.feature_level),
                     term: leadership.term,
                     at_ms: now_ms(),
@@ -92,6 +93,7 @@ impl Manager {
             .map_or(0, |cluster| cluster.feature_level);
         let transaction = Transaction {
             request_id: String::new(),
+            actor: String::new(),
             feature_level: level,
             term,
             at_ms: now_ms(),

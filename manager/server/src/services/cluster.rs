@@ -133,6 +133,10 @@ pub(crate) async fn rotate_root(
             });
             cluster.root.certificate_pem = new.certificate_pem().to_owned();
             cluster.root.key_pem = new.key_pem();
+            // The old root has signed the deploy keys, and their holders trust no other.
+            for key in &mut cluster.deploy_keys {
+                key.expires_ms = key.expires_ms.min(now_ms());
+            }
             trust(&mut cluster, &bundle.map_err(failure::identity)?)?;
             Ok(vec![Change::update(cluster)])
         })
@@ -246,7 +250,7 @@ pub(crate) fn show(view: &View) -> Result<ClusterView, Status> {
     })
 }
 
-fn cluster(view: &View) -> Result<&std::sync::Arc<Cluster>, Status> {
+pub(super) fn cluster(view: &View) -> Result<&std::sync::Arc<Cluster>, Status> {
     view.cluster()
         .ok_or_else(|| Status::unavailable("this manager has not caught up yet"))
 }

@@ -10,8 +10,8 @@ use tonic::{Request, Response, Status, Streaming};
 use super::request::request_id;
 use super::while_leading::while_leading;
 use super::{
-    certificates, cluster, configs, images, networks, nodes, overview, secrets, services, stacks,
-    tasks, volumes, watch,
+    certificates, cluster, configs, images, keys, networks, nodes, overview, secrets, services,
+    stacks, tasks, volumes, watch,
 };
 use crate::errands::{exec, logs};
 use crate::leader::requests;
@@ -115,6 +115,25 @@ impl Service for Control {
     async fn cancel_operation(&self, request: Request<OperationRequest>) -> Answer<OperationView> {
         let id = request_id(&request)?;
         volumes::cancel(&self.0, &id, &request.get_ref().id)
+            .await
+            .map(Response::new)
+    }
+
+    async fn create_key(&self, request: Request<CreateKeyRequest>) -> Answer<CreateKeyReply> {
+        let id = request_id(&request)?;
+        keys::create(&self.0, &id, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
+    async fn list_keys(&self, _: Request<ListKeysRequest>) -> Answer<ListKeysReply> {
+        let keys = self.0.read().await?.deploy_keys().to_vec();
+        Ok(Response::new(ListKeysReply { keys }))
+    }
+
+    async fn remove_key(&self, request: Request<RemoveKeyRequest>) -> Answer<RemoveKeyReply> {
+        let id = request_id(&request)?;
+        keys::remove(&self.0, &id, &request.get_ref().name)
             .await
             .map(Response::new)
     }
@@ -230,7 +249,7 @@ impl Service for Control {
 
     async fn deploy_stack(&self, request: Request<DeployStackRequest>) -> Answer<DeployStackReply> {
         let id = request_id(&request)?;
-        stacks::deploy(&self.0, &id, request.into_inner())
+        stacks::deploy(&self.0, &id, None, request.into_inner())
             .await
             .map(Response::new)
     }
@@ -240,7 +259,7 @@ impl Service for Control {
         request: Request<RollbackStackRequest>,
     ) -> Answer<DeployStackReply> {
         let id = request_id(&request)?;
-        stacks::roll_back(&self.0, &id, request.into_inner())
+        stacks::roll_back(&self.0, &id, None, request.into_inner())
             .await
             .map(Response::new)
     }

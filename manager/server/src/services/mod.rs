@@ -9,10 +9,12 @@ mod control;
 mod description;
 mod dispatcher;
 pub(crate) mod find;
+pub(crate) mod for_keys;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 mod image_distribution;
 mod images;
+mod keys;
 mod membership;
 mod networks;
 pub(crate) mod nodes;

@@ -17,7 +17,8 @@ use tonic::Status;
 use super::find::find;
 use super::problems::Problems;
 use super::request::{check_name, check_size};
-use super::{networks, services, strip};
+use super::{keys, networks, services, strip};
+use crate::actor;
 use crate::clock::now_ms;
 use crate::manager::Manager;
 
@@ -28,6 +29,7 @@ const MAX_INLINE_BYTES: usize = 1 << 20;
 pub(crate) async fn deploy(
     manager: &Manager,
     request_id: &str,
+    key_id: Option<&str>,
     request: DeployStackRequest,
 ) -> Result<DeployStackReply, Status> {
     let spec = request
@@ -36,6 +38,7 @@ pub(crate) async fn deploy(
     check_name("stack", &spec.name)?;
     super::storage::refresh_for(manager, &spec.services).await?;
     carry_out(manager, request_id, request.plan, &spec.name, |view| {
+        keys::check_spec(view, key_id, &spec)?;
         let spec = with_auth(view, spec.clone());
         let mut plan = stack::deploy(view, &spec, "stack up", now_ms(), &mut identity::new_id)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
@@ -55,13 +58,19 @@ pub(crate) async fn deploy(
 pub(crate) async fn roll_back(
     manager: &Manager,
     request_id: &str,
+    key_id: Option<&str>,
     request: RollbackStackRequest,
 ) -> Result<DeployStackReply, Status> {
     let to = (request.to != 0).then_some(request.to);
     carry_out(manager, request_id, request.plan, &request.stack, |view| {
         let known = find(view.stacks(), &request.stack)?;
-        stack::roll_back(view, known, to, now_ms(), &mut identity::new_id)
-            .map_err(|error| Status::failed_precondition(error.to_string()))
+        let mut plan = stack::roll_back(view, known, to, now_ms(), &mut identity::new_id)
+            .map_err(|error| Status::failed_precondition(error.to_string()))?;
+        // Somebody with more rights may have made the earlier deployment.
+        if let Some(restored) = new_deployment(&mut plan.changes) {
+            keys::check_spec(view, key_id, &restored.spec)?;
+        }
+        Ok(plan)
     })
     .await
 }
@@ -139,6 +148,9 @@ async fn carry_out(
     let version = manager
         .change(request_id, |view| {
             let mut deploy = decide(view)?;
+            if let Some(deployment) = new_deployment(&mut deploy.changes) {
+                deployment.actor = actor::current();
+            }
             let changes = std::mem::take(&mut deploy.changes);
             admit_networks(&changes)?;
             decided = Some(deploy);
@@ -159,6 +171,18 @@ async fn carry_out(
         version,
         ..DeployStackReply::default()
     })
+}
+
+/// The deployment that these changes record; `None` if the stack stays as it is.
+fn new_deployment(changes: &mut [Change]) -> Option<&mut Deployment> {
+    for change in changes {
+        if let Some(Action::Create(object)) = &mut change.action
+            && let Some(Kind::Deployment(deployment)) = &mut object.kind
+        {
+            return Some(deployment);
+        }
+    }
+    None
 }
 
 /// Refuses networks that nodes could not have.

@@ -85,5 +85,6 @@ fn show(manager: &Manager, event: Event) -> Option<WatchEvent> {
         version: event.version,
         what: what.into(),
         object: Some(object),
+        actor: event.actor.as_deref().unwrap_or_default().to_owned(),
     })
 }

@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 
-use images::{Digest, Image, Reference};
+use images::{Digest, Image, LoadOptions, Reference};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::events::Event;
 use crate::image::parse;
 
 /// Whether this is the name under which a node keeps an image of its cluster:
@@ -56,7 +57,14 @@ impl Engine {
     /// manifest.
     pub fn receive_image(&self, input: impl Read + Send) -> Result<(Digest, Digest)> {
         let mut received = None;
-        self.load_images(input, None, &mut |loaded| {
+        // The sender may have a deploy key, which must not replace this host's images.
+        let options = LoadOptions {
+            without_names: true,
+            ..LoadOptions::default()
+        };
+        images::load(self.store()?, input, &options, &mut |loaded| {
+            let id = loaded.id.to_string();
+            self.record_event(Event::image("load", &id, &id));
             received = Some((loaded.id, loaded.manifest));
         })?;
         received.ok_or_else(|| Error::Invalid("the archive contains no image".to_owned()))

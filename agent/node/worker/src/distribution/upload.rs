@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use api::metadata::PushCheck;
 use api::v1::image_upload_server::{ImageUpload, ImageUploadServer};
 use api::v1::{Layers, UploadReply, UploadRequest};
 use engine::{Digest, Engine, Reference};
@@ -54,6 +55,7 @@ impl ImageUpload for Uploads {
         &self,
         request: Request<Streaming<UploadRequest>>,
     ) -> Result<Response<UploadReply>, Status> {
+        let check = request.extensions().get::<PushCheck>().cloned();
         let mut archive = request.into_inner();
         let name = archive.message().await?.unwrap_or_default().name;
         let parsed = name.parse::<Reference>().ok();
@@ -63,7 +65,11 @@ impl ImageUpload for Uploads {
                 "`{name}` is not a valid name for an image of the cluster: use cluster.local/NAME:TAG"
             )));
         };
+        let may_push = || check.iter().try_for_each(|check| check(&name.to_string()));
+        may_push()?;
         let (id, manifest) = self.0.load(archive).await?;
+        // A deploy key may have been revoked during the upload.
+        may_push()?;
         // If the image were reported before the leader knows it, this node would be told to remove
         // it.
         let mut uses = self.0.uses.lock().await;

@@ -1,0 +1,74 @@
+//! `minictl key create`.
+
+use api::v1::CreateKeyRequest;
+use identity::{Credential, DeployCredential, IdentityError, NodeKey, TrustBundle};
+use model::DeployKey;
+use spec::duration::Span;
+
+use crate::context::Context;
+use crate::failure::{Failure, Outcome, print, warn};
+use crate::remote::Client;
+
+/// Create a key that can deploy, inspect and roll back one stack
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  minictl key create ci --stack shop
+  minictl key create ci --stack shop --allow host=shop.example.org --expires 30d
+  minictl key create support --stack shop --read-only
+
+The key is printed only once. To use it, put it in the environment variable MINI_KEY.
+It may keep using the ports and host names that only its stack serves now.
+If a deployment needs more, the error lists the missing --allow options.")]
+pub(crate) struct Args {
+    /// Limit the key to this stack, which need not exist yet
+    #[arg(long, value_name = "STACK")]
+    stack: String,
+    /// Allow only commands that change nothing
+    #[arg(long)]
+    read_only: bool,
+    /// Allow something outside the stack, such as host=NAME, port=8080, secret=NAME or bind=PATH
+    #[arg(long, value_name = "KIND=VALUE")]
+    allow: Vec<String>,
+    /// Let the key expire after this time
+    #[arg(long, value_name = "DURATION", default_value = "90d")]
+    expires: Span,
+    /// Name of the key
+    #[arg(value_name = "NAME")]
+    name: String,
+}
+
+pub(crate) fn create(args: Args, context: &Context) -> Outcome {
+    let failed = |error: IdentityError| Failure::of(&error);
+    let private = NodeKey::generate().map_err(failed)?;
+    let request = CreateKeyRequest {
+        key: Some(DeployKey {
+            name: args.name,
+            stack: args.stack,
+            read_only: args.read_only,
+            allowances: args.allow,
+            ..DeployKey::default()
+        }),
+        life_s: args.expires.0.as_secs(),
+        request_pem: private.request_pem().map_err(failed)?,
+    };
+    let reply = Client::of(context)?.call(request, |channel, request| async move {
+        api::control(channel).create_key(request).await
+    })?;
+    if !reply.missing.is_empty() && !args.read_only {
+        warn(&format!(
+            "this key can't deploy the stack as it runs now; that needs --allow {}",
+            reply.missing.join(" --allow ")
+        ));
+    }
+    let key = DeployCredential {
+        managers: reply.manager_addresses,
+        credential: Credential {
+            key_pem: private.pem(),
+            chain_pem: reply.certificate_pem,
+            bundle: TrustBundle::from_pem(&reply.roots_pem).map_err(failed)?,
+        },
+    };
+    print(&format!("{}\n", key.encode()))?;
+    Ok(0)
+}

@@ -1,0 +1,58 @@
+//! `minictl key ls`.
+
+use api::v1::ListKeysRequest;
+use jiff::Timestamp;
+use model::DeployKey;
+use serde_json::{Value, json};
+
+use crate::context::Context;
+use crate::failure::{Outcome, print};
+use crate::output::age::moment_of;
+use crate::output::format::{Columns, listing};
+use crate::remote::Client;
+
+const COLUMNS: Columns = Columns {
+    all: &[
+        ("Name", "NAME"),
+        ("Stack", "STACK"),
+        ("Access", "ACCESS"),
+        ("Expires", "EXPIRES"),
+        ("CreatedBy", "CREATED BY"),
+        ("Allows", "ALLOWS"),
+    ],
+    shown: &["Name", "Stack", "Access", "Expires", "CreatedBy", "Allows"],
+};
+
+/// List deploy keys
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl key ls")]
+pub(crate) struct Args {
+    /// Format the output: table, json, or a template such as '{{.Name}}'
+    #[arg(long, value_name = "FORMAT")]
+    format: Option<String>,
+}
+
+pub(crate) fn list(args: &Args, context: &Context) -> Outcome {
+    let reply = Client::of(context)?.call(ListKeysRequest {}, |channel, request| async move {
+        api::control(channel).list_keys(request).await
+    })?;
+    let rows: Vec<Value> = reply.keys.iter().map(row).collect();
+    print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
+    Ok(0)
+}
+
+fn row(key: &DeployKey) -> Value {
+    let access = match key.read_only {
+        _ if key.expires_ms <= Timestamp::now().as_millisecond() => "expired",
+        true => "read-only",
+        false => "deploy",
+    };
+    json!({
+        "Name": key.name,
+        "Stack": key.stack,
+        "Access": access,
+        "Expires": moment_of(key.expires_ms / 1000 * 1000),
+        "CreatedBy": key.creator,
+        "Allows": key.allowances.join(","),
+    })
+}

@@ -1,0 +1,39 @@
+//! Connects to the managers with the deploy key in `MINI_KEY`.
+
+use identity::{DeployCredential, client_config, server_name};
+use tonic::transport::Channel;
+
+use crate::failure::Failure;
+
+const VARIABLE: &str = "MINI_KEY";
+
+/// An empty value counts too: a CI job whose secret is missing must not act on its own host.
+pub(super) fn is_set() -> bool {
+    std::env::var_os(VARIABLE).is_some()
+}
+
+/// The managers that the key names, in the notation of `-H`.
+pub(super) fn host() -> Result<String, Failure> {
+    Ok(format!("tcp://{}", read()?.managers.join(",")))
+}
+
+/// A channel to the first of these managers that answers and belongs to the key's cluster.
+pub(super) fn channel(addresses: &str) -> Result<Channel, Failure> {
+    let config = client_config(&read()?.credential).map_err(|error| Failure::of(&error))?;
+    let with_port = |address: &str| match address.contains(':') {
+        true => address.to_owned(),
+        false => format!("{address}:{}", api::CLUSTER_PORT),
+    };
+    let addresses = Vec::from_iter(addresses.split(',').map(with_port)).join(",");
+    Ok(api::connect::tls(
+        &addresses,
+        move || config.clone(),
+        server_name(),
+    ))
+}
+
+fn read() -> Result<DeployCredential, Failure> {
+    let text = std::env::var_os(VARIABLE).unwrap_or_default();
+    DeployCredential::decode(&text.to_string_lossy())
+        .map_err(|error| Failure::new(format!("{VARIABLE}: {error}")))
+}

@@ -1,0 +1,171 @@
+//! Decides what a deploy key may deploy.
+//!
+//! A stack may use its own objects, and settings that stay inside its containers. Everything else
+//! needs an *allowance*, such as `bind=/srv/shop`. [`missing`] lists those that a key lacks.
+
+mod needs;
+mod ownership;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use model::key::KEYS_LEVEL;
+use model::{DeployKey, StackSpec};
+use store::View;
+
+use crate::stack::{self, StackError};
+use ownership::{Owner, repository};
+
+/// The kinds of allowances. `docs/guides/deploy-keys.md` explains them.
+const KINDS: [&str; 17] = [
+    "backup", "bind", "bind-ro", "cap", "config", "device", "host", "image", "label", "network",
+    "option", "port", "push", "secret", "service", "subnet", "volume",
+];
+
+/// Why a deploy key can't be created, or may not do something.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum KeyError {
+    /// A manager would forget the key.
+    #[error("a manager runs a version without deploy keys; upgrade all managers first")]
+    OldManagers,
+    /// The name is in use.
+    #[error("deploy key `{0}` already exists; choose another name, or remove it first")]
+    Exists(String),
+    /// The name of the stack can't be used.
+    #[error(transparent)]
+    Stack(#[from] StackError),
+    /// An allowance can't be read.
+    #[error("`{0}` is not a valid allowance: use KIND=VALUE, where KIND is one of {kinds}", kinds = KINDS.join(", "))]
+    Allowance(String),
+    /// The cluster has no record of the key.
+    #[error("this deploy key was revoked; create another one with `minictl key create`")]
+    Revoked,
+    /// The key with this name has expired.
+    #[error("deploy key `{0}` has expired; create another one with `minictl key create`")]
+    Expired(String),
+    /// The key with this name can't change anything.
+    #[error("deploy key `{0}` is read-only")]
+    ReadOnly(String),
+    /// The request is not about this stack, which is the key's.
+    #[error("this deploy key is only for stack `{0}`")]
+    OtherStack(String),
+    /// The allowances that the key lacks, each with an object that needs it.
+    #[error("this needs a deploy key that was created with:{}", lines(.0))]
+    Missing(BTreeMap<String, String>),
+}
+
+fn lines(missing: &BTreeMap<String, String>) -> String {
+    let line = |(allowance, user)| format!("\n  --allow {allowance} (for {user})");
+    missing.iter().map(line).collect()
+}
+
+/// Checks a new key, and allows it the ports and host names that only its stack serves now.
+pub fn create(view: &View, mut key: DeployKey) -> Result<DeployKey, KeyError> {
+    if view
+        .cluster()
+        .is_none_or(|it| it.feature_level < KEYS_LEVEL)
+    {
+        return Err(KeyError::OldManagers);
+    }
+    if view.deploy_keys().iter().any(|it| it.name == key.name) {
+        return Err(KeyError::Exists(key.name));
+    }
+    stack::check_name(view, &key.stack)?;
+    stack::check_overlap(&key.stack, view.stacks().iter().map(|it| &it.name))?;
+    for allowance in &key.allowances {
+        match allowance.split_once('=') {
+            Some((kind, value)) if KINDS.contains(&kind) && !value.is_empty() => {}
+            _ => return Err(KeyError::Allowance(allowance.clone())),
+        }
+    }
+    let mut served = missing_now(view, &key);
+    served.retain(|allowance| match allowance.strip_prefix("host=") {
+        Some(host) => !Owner::new(view, &key.stack).shares_host(host),
+        None => allowance.starts_with("port="),
+    });
+    key.allowances.extend(served);
+    key.allowances.sort();
+    key.allowances.dedup();
+    Ok(key)
+}
+
+/// The key with this ID, unless it was revoked or has expired.
+pub fn valid<'a>(view: &'a View, id: &str, now_ms: i64) -> Result<&'a DeployKey, KeyError> {
+    match view.deploy_keys().iter().find(|key| key.id == id) {
+        None => Err(KeyError::Revoked),
+        Some(key) if key.expires_ms <= now_ms => Err(KeyError::Expired(key.name.clone())),
+        Some(key) => Ok(key),
+    }
+}
+
+/// Checks whether a key may read the stack with this name, or change it.
+pub fn check_stack(key: &DeployKey, stack: &str, changes: bool) -> Result<(), KeyError> {
+    if stack != key.stack {
+        Err(KeyError::OtherStack(key.stack.clone()))
+    } else if changes && key.read_only {
+        Err(KeyError::ReadOnly(key.name.clone()))
+    } else {
+        Ok(())
+    }
+}
+
+/// Checks whether a specification stays within what a key allows.
+pub fn check_spec(view: &View, key: &DeployKey, spec: &StackSpec) -> Result<(), KeyError> {
+    check_stack(key, &spec.name, false)?;
+    match missing(view, key, spec) {
+        missing if missing.is_empty() => Ok(()),
+        missing => Err(KeyError::Missing(missing)),
+    }
+}
+
+/// Checks whether a key may push an image with this name to the cluster.
+pub fn check_push(view: &View, key: &DeployKey, image: &str) -> Result<(), KeyError> {
+    check_stack(key, &key.stack, true)?;
+    let name = repository(image);
+    let allowance = format!("push={name}");
+    match Owner::new(view, &key.stack).has_image(&name) || allows(key, &allowance) {
+        true => Ok(()),
+        false => Err(KeyError::Missing(
+            [(allowance, format!("image {image}"))].into(),
+        )),
+    }
+}
+
+/// Whether a key may see and run an image of the cluster.
+pub fn may_use_image(view: &View, key: &DeployKey, image: &str) -> bool {
+    let name = repository(image);
+    Owner::new(view, &key.stack).has_image(&name) || allows(key, &format!("image={name}"))
+}
+
+/// The allowances that a key lacks to deploy the services that its stack has now.
+pub fn missing_now(view: &View, key: &DeployKey) -> Vec<String> {
+    let stack = view.stacks().named(&key.stack).into_iter();
+    let services = stack.flat_map(|stack| view.services_of(&stack.id));
+    let spec = StackSpec {
+        name: key.stack.clone(),
+        services: services.map(|service| service.spec.clone()).collect(),
+        ..StackSpec::default()
+    };
+    missing(view, key, &spec).into_keys().collect()
+}
+
+/// The allowances that a key lacks to deploy a specification, each with an object that needs it.
+pub fn missing(view: &View, key: &DeployKey, spec: &StackSpec) -> BTreeMap<String, String> {
+    let mut needed = needs::of(view, spec);
+    needed.retain(|allowance, _| !allows(key, allowance));
+    needed
+}
+
+/// Values must match exactly. A path doesn't include those below it, because a container could
+/// replace one of them with a link to `/`.
+fn allows(key: &DeployKey, allowance: &str) -> bool {
+    let wider = match allowance.split_once('=') {
+        Some(("bind-ro", path)) => Some(format!("bind={path}")),
+        Some(("image", name)) => Some(format!("push={name}")),
+        _ => None,
+    };
+    key.allowances
+        .iter()
+        .any(|it| it == allowance || Some(it) == wider.as_ref())
+}

@@ -1,0 +1,431 @@
+//! The allowances that a stack needs.
+//!
+//! No pattern here uses `..`, so a new field doesn't compile until somebody has decided whether it
+//! can reach beyond its stack. Text values are compared with lists of what is known to be harmless.
+
+use std::collections::BTreeMap;
+
+use model::http::{self, PLAIN_PORT, RouteOptions, TLS_PORT};
+use model::volume::BackupPolicy;
+use model::{
+    ConfigSpec, ContainerSpec, Dependency, EndpointSpec, FileReference, HttpRules, MountKind,
+    MountSpec, NetworkAttachment, NetworkSpec, PortProtocol, PortSpec, PublishMode, STACK_LABEL,
+    SecretSpec, ServiceSpec, StackSpec, TaskSpec, VolumePolicy,
+};
+use store::View;
+
+use super::ownership::{Labels, Owner, repository};
+use crate::allocator::INGRESS;
+
+/// Default capabilities that are commonly added again after `cap_drop: [ALL]`.
+const CAPABILITIES: &str =
+    "CHOWN DAC_OVERRIDE FOWNER FSETID KILL NET_BIND_SERVICE SETGID SETUID SYS_CHROOT";
+const SECURITY_OPTIONS: &str = "no-new-privileges no-new-privileges:true no-new-privileges=true";
+const ULIMITS: &str = "core fsize memlock nofile nproc stack";
+const TMPFS_OPTIONS: &str = "exec gid mode nodev noexec nosuid ro rw size uid";
+const NETWORK_OPTIONS: &str = "mtu com.docker.network.driver.mtu";
+
+/// Maps each allowance to the first object that needs it.
+pub(super) fn of(view: &View, spec: &StackSpec) -> BTreeMap<String, String> {
+    let StackSpec {
+        name,
+        services,
+        networks,
+        secrets,
+        configs,
+        prune: _,
+        allow_dip: _,
+    } = spec;
+    let mut needs = Needs {
+        stack: Owner::new(view, name),
+        object: String::new(),
+        found: BTreeMap::new(),
+    };
+    services.iter().for_each(|it| needs.service(it));
+    networks.iter().for_each(|it| needs.network(it));
+    for SecretSpec {
+        name,
+        labels,
+        data: _,
+    } in secrets
+    {
+        needs.object("secret", name, needs.stack.has_secret(name), labels);
+    }
+    for ConfigSpec {
+        name,
+        labels,
+        data: _,
+    } in configs
+    {
+        needs.object("config", name, needs.stack.has_config(name), labels);
+    }
+    needs.found
+}
+
+struct Needs<'a> {
+    stack: Owner<'a>,
+    /// The object that is being checked.
+    object: String,
+    found: BTreeMap<String, String>,
+}
+
+impl Needs<'_> {
+    fn add(&mut self, kind: &str, value: &str) {
+        let entry = self.found.entry(format!("{kind}={value}"));
+        entry.or_insert_with(|| self.object.clone());
+    }
+
+    fn add_unless(&mut self, is_harmless: bool, kind: &str, value: &str) {
+        if !is_harmless {
+            self.add(kind, value);
+        }
+    }
+
+    fn object(&mut self, kind: &str, name: &str, is_own: bool, labels: &Labels) {
+        self.object = format!("{kind} {name}");
+        self.add_unless(is_own, kind, name);
+        self.labels(labels, (kind == "service").then_some(http::PREFIX));
+    }
+
+    /// Labels that begin with `checked` are harmless, or are checked elsewhere.
+    fn labels(&mut self, labels: &Labels, checked: Option<&str>) {
+        for (name, value) in labels {
+            let begins = |prefix: &str| name.to_lowercase().starts_with(prefix);
+            if name == STACK_LABEL {
+                self.add_unless(value == self.stack.name, "label", name);
+            } else if begins("mini.") || begins("com.docker.") {
+                self.add_unless(checked.is_some_and(begins), "label", name);
+            } else if let Some(proxy) = ["traefik", "caddy"].into_iter().find(|it| begins(it)) {
+                // These proxies route any host name that a label asks for.
+                self.add("label", proxy);
+            }
+        }
+    }
+
+    fn network(&mut self, spec: &NetworkSpec) {
+        let NetworkSpec {
+            name,
+            labels,
+            subnets,
+            options,
+            internal: _,
+            attachable: _,
+            ipv6: _,
+            encrypted: _,
+        } = spec;
+        self.object("network", name, self.stack.has_network(name), labels);
+        // Nodes route a subnet to its containers, even if it is that of another machine.
+        subnets.iter().for_each(|it| self.add("subnet", it));
+        self.add_unless(
+            options.keys().all(|it| is_in(NETWORK_OPTIONS, it)),
+            "option",
+            "network_opts",
+        );
+    }
+
+    fn service(&mut self, spec: &ServiceSpec) {
+        let ServiceSpec {
+            name,
+            labels,
+            task,
+            endpoint,
+            depends_on,
+            volumes,
+            spelling,
+            mode: _,
+            update: _,
+            rollback: _,
+            gate: _,
+            autoscale: _,
+            schedule: _,
+            canary: _,
+        } = spec;
+        let TaskSpec {
+            container,
+            networks,
+            resources: _,
+            restart: _,
+            placement: _,
+            force: _,
+        } = task;
+        self.object("service", name, self.stack.has_service(name), labels);
+        self.container(container);
+        self.credentials(name, container);
+        // It changes what Docker's clients read, and then write back with their own rights.
+        self.add_unless(spelling.is_empty(), "option", "spelling");
+        // A task without networks joins the bridge of its node.
+        self.add_unless(!networks.is_empty(), "network", "bridge");
+        for NetworkAttachment {
+            network,
+            aliases: _,
+        } in networks
+        {
+            let is_own = self.stack.has_network(network);
+            self.add_unless(
+                is_own || network == "none" || network == INGRESS,
+                "network",
+                network,
+            );
+        }
+        for Dependency {
+            service,
+            condition: _,
+            optional: _,
+            restart: _,
+        } in depends_on
+        {
+            self.add_unless(self.stack.has_service(service), "service", service);
+        }
+        for VolumePolicy {
+            source,
+            backup,
+            replication: _,
+        } in volumes
+        {
+            self.add_unless(self.stack.has_volume(source), "volume", source);
+            if let Some(BackupPolicy {
+                to,
+                secret,
+                schedule: _,
+                keep: _,
+            }) = backup
+            {
+                self.add("backup", to);
+                self.add_unless(self.stack.has_secret(secret), "secret", secret);
+            }
+        }
+        // A service with invalid labels is refused for every caller, with a better message.
+        if let Ok(rules) = http::rules(labels) {
+            self.site(&rules);
+            self.ports(endpoint, &rules);
+        }
+    }
+
+    /// A service keeps its registry credentials if it gets no new ones. With another image, nodes
+    /// would send them to a registry that the key's holder has chosen.
+    fn credentials(&mut self, service: &str, new: &ContainerSpec) {
+        if let Some(known) = self.stack.view.services().named(service) {
+            let (old, name) = (&known.spec.task.container, repository(&new.image));
+            let inherits = old.registry_auth.is_some() && new.registry_auth.is_none();
+            self.add_unless(!inherits || repository(&old.image) == name, "image", &name);
+        }
+    }
+
+    fn site(&mut self, rules: &HttpRules) {
+        let HttpRules {
+            hosts,
+            options,
+            path_prefix: _,
+            retries: _,
+            timeout_ms: _,
+            protocol: _,
+            automatic: _,
+            error_margin: _,
+            // These are `rules.secrets()`.
+            tls: _,
+            basic_auth: _,
+        } = rules;
+        let RouteOptions {
+            redirect_from,
+            forward_auth,
+            proxy_protocol,
+            hsts: _,
+            headers: _,
+            compress: _,
+            forward_auth_headers: _,
+            allow: _,
+            protect: _,
+            rate_limit: _,
+            max_body: _,
+            strip_prefix: _,
+            sticky: _,
+            maintenance: _,
+            trusted_proxies: _,
+            wait: _,
+        } = options;
+        for host in hosts.iter().chain(redirect_from) {
+            self.add("host", host);
+        }
+        for secret in rules.secrets() {
+            self.add_unless(self.stack.has_secret(secret), "secret", secret);
+        }
+        // The first sends requests to any site, and the second changes a port for all its sites.
+        self.add_unless(forward_auth.is_none(), "option", "forward-auth");
+        self.add_unless(!proxy_protocol, "option", "proxy-protocol");
+    }
+
+    fn ports(&mut self, endpoint: &EndpointSpec, rules: &HttpRules) {
+        let EndpointSpec {
+            ports,
+            mode: _,
+            prefer_local: _,
+            drain_ms: _,
+            addresses: _,
+        } = endpoint;
+        for port in ports {
+            let PortSpec {
+                published,
+                name: _,
+                protocol: _,
+                target: _,
+                mode: _,
+                host_ip: _,
+            } = port;
+            let is_http = port.mode() == PublishMode::Http;
+            let suffix = match port.protocol() {
+                PortProtocol::Tcp if is_http => "/http",
+                PortProtocol::Tcp => "",
+                PortProtocol::Udp => "/udp",
+                PortProtocol::Sctp => "/sctp",
+            };
+            // Plain HTTP on port 443 would keep all other sites from using TLS there.
+            let is_shared = *published == u32::from(PLAIN_PORT)
+                || *published == u32::from(TLS_PORT) && rules.has_tls();
+            self.add_unless(
+                *published == 0 || is_http && is_shared,
+                "port",
+                &format!("{published}{suffix}"),
+            );
+            self.add_unless(!is_http || !rules.hosts.is_empty(), "host", "*");
+        }
+    }
+
+    fn container(&mut self, spec: &ContainerSpec) {
+        let ContainerSpec {
+            image,
+            labels,
+            mounts,
+            secrets,
+            configs,
+            cap_add,
+            privileged,
+            ulimits,
+            oom_score_adj,
+            security_opt,
+            devices,
+            pid,
+            ipc,
+            cgroup_parent,
+            dns,
+            entrypoint: _,
+            command: _,
+            env: _,
+            hostname: _,
+            domainname: _,
+            dir: _,
+            user: _,
+            groups: _,
+            stop_grace_ms: _,
+            stop_signal: _,
+            tty: _,
+            open_stdin: _,
+            healthcheck: _,
+            read_only: _,
+            init: _,
+            cap_drop: _,
+            shm_bytes: _,
+            extra_hosts: _,
+            dns_search: _,
+            dns_options: _,
+            log_options: _,
+            pull: _,
+            registry_auth: _,
+            memory_swap_bytes: _,
+            cpu_shares: _,
+            // Nodes accept only those of the container's own namespaces.
+            sysctls: _,
+        } = spec;
+        let image = repository(image);
+        self.add_unless(self.stack.may_run(&image), "image", &image);
+        self.labels(labels, Some("mini.snapshot."));
+        mounts.iter().for_each(|it| self.mount(it));
+        devices.iter().for_each(|it| self.add("device", it));
+        for name in secrets.iter().map(source) {
+            self.add_unless(self.stack.has_secret(name), "secret", name);
+        }
+        for name in configs.iter().map(source) {
+            self.add_unless(self.stack.has_config(name), "config", name);
+        }
+        for name in cap_add.iter().map(|it| it.to_uppercase()) {
+            let name = name.trim_start_matches("CAP_");
+            self.add_unless(is_in(CAPABILITIES, name), "cap", name);
+        }
+        for (option, is_harmless) in [
+            ("privileged", !privileged),
+            ("pid", pid.is_empty()),
+            (
+                "ipc",
+                matches!(&**ipc, "" | "none" | "private" | "shareable"),
+            ),
+            ("cgroup_parent", cgroup_parent.is_empty()),
+            ("oom_score_adj", oom_score_adj.is_none_or(|it| it >= 0)),
+            (
+                "security_opt",
+                security_opt.iter().all(|it| is_in(SECURITY_OPTIONS, it)),
+            ),
+            ("ulimits", sets_only(ULIMITS, ulimits)),
+            // The node's resolver asks these servers from the node's own network.
+            ("dns", dns.is_empty()),
+        ] {
+            self.add_unless(is_harmless, "option", option);
+        }
+    }
+
+    fn mount(&mut self, mount: &MountSpec) {
+        let MountSpec {
+            source,
+            read_only,
+            propagation,
+            labels,
+            driver_options,
+            tmpfs_options,
+            external,
+            kind: _,
+            target: _,
+            no_copy: _,
+            tmpfs_bytes: _,
+            tmpfs_mode: _,
+            create_source: _,
+            not_recursive: _,
+        } = mount;
+        match mount.kind() {
+            MountKind::Bind if *read_only => self.add("bind-ro", source),
+            MountKind::Bind => self.add("bind", source),
+            MountKind::Volume => {
+                let is_own =
+                    !external && driver_options.is_empty() && self.stack.has_volume(source);
+                self.add_unless(source.is_empty() || is_own, "volume", source);
+            }
+            MountKind::Tmpfs => {}
+        }
+        self.labels(labels, Some("mini.snapshot."));
+        self.add_unless(driver_options.is_empty(), "option", "driver_opts");
+        self.add_unless(
+            matches!(&**propagation, "" | "private" | "rprivate"),
+            "option",
+            "propagation",
+        );
+        self.add_unless(sets_only(TMPFS_OPTIONS, tmpfs_options), "option", "tmpfs");
+    }
+}
+
+fn source(file: &FileReference) -> &str {
+    let FileReference {
+        source,
+        target: _,
+        uid: _,
+        gid: _,
+        mode: _,
+    } = file;
+    source
+}
+
+fn is_in(words: &str, word: &str) -> bool {
+    words.split(' ').any(|it| it == word)
+}
+
+/// Whether all settings, each `NAME[=VALUE]`, have one of these names.
+fn sets_only(names: &str, settings: &[String]) -> bool {
+    let mut all = settings.iter().flat_map(|it| it.split(','));
+    all.all(|it| is_in(names, it.split_once('=').map_or(it, |(name, _)| name)))
+}

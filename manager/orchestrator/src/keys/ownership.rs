@@ -1,0 +1,129 @@
+//! Which names belong to a stack.
+//!
+//! An object that exists belongs to the stack that has created it, whatever its name is. A free
+//! name belongs to the stack that it begins with.
+
+use std::collections::BTreeMap;
+
+use model::http::Site;
+use model::image::CLUSTER_PREFIX;
+use model::{STACK_LABEL, ServiceSpec};
+use store::View;
+
+pub(super) type Labels = BTreeMap<String, String>;
+
+/// A stack, which need not exist yet.
+pub(super) struct Owner<'a> {
+    pub(super) view: &'a View,
+    pub(super) name: &'a str,
+    id: Option<&'a String>,
+}
+
+impl<'a> Owner<'a> {
+    pub(super) fn new(view: &'a View, name: &'a str) -> Self {
+        let id = view.stacks().named(name).map(|stack| &stack.id);
+        Owner { view, name, id }
+    }
+
+    pub(super) fn has_service(&self, name: &str) -> bool {
+        let known = self.view.services().named(name);
+        known.map_or(self.is_prefix(name), |it| Some(&it.stack_id) == self.id)
+    }
+
+    pub(super) fn has_network(&self, name: &str) -> bool {
+        let known = self.view.networks().named(name);
+        known.map_or(self.is_prefix(name), |it| Some(&it.stack_id) == self.id)
+    }
+
+    pub(super) fn has_secret(&self, name: &str) -> bool {
+        let known = self.view.secrets().named(name);
+        known.map_or(self.is_prefix(name), |it| self.is_in(&it.spec.labels))
+    }
+
+    pub(super) fn has_config(&self, name: &str) -> bool {
+        let known = self.view.configs().named(name);
+        known.map_or(self.is_prefix(name), |it| self.is_in(&it.spec.labels))
+    }
+
+    /// Each node can have another volume with this name, and a placeholder can stand for any text,
+    /// so all candidates must be the stack's. A volume with options can be any path of its node.
+    pub(super) fn has_volume(&self, source: &str) -> bool {
+        let may_be = |name: &str| match source.split_once("{{") {
+            Some((start, _)) => name.starts_with(start),
+            None => name == source,
+        };
+        let mut existing = self.view.volumes().iter().filter(|it| may_be(&it.name));
+        let mut mounts = self.others().flat_map(|it| &it.task.container.mounts);
+        self.is_prefix(source)
+            && existing.all(|it| self.is_in(&it.labels) && !it.has_options)
+            && !mounts.any(|it| may_be(&it.source) && !it.external)
+    }
+
+    /// `stack up` names its images `cluster.local/STACK-SERVICE`. If that fits several stacks, such
+    /// as `shop` and `shop-test`, the longest name wins. An image that others run is never its own.
+    pub(super) fn has_image(&self, name: &str) -> bool {
+        let fits =
+            |stack: &str| name.starts_with(&format!("{CLUSTER_PREFIX}{}-", stack.to_lowercase()));
+        let stacks = self.view.stacks().iter().map(|it| &it.name);
+        let mut stacks = stacks.chain(self.view.deploy_keys().iter().map(|it| &it.stack));
+        fits(self.name)
+            && !stacks.any(|it| it != self.name && it.len() >= self.name.len() && fits(it))
+            && !self
+                .others()
+                .any(|it| repository(&it.task.container.image) == name)
+    }
+
+    /// Whether the stack may run images of this repository. Nodes run an image that they already
+    /// have without asking for credentials, and also find it by the beginning of its ID.
+    pub(super) fn may_run(&self, name: &str) -> bool {
+        if name.starts_with(CLUSTER_PREFIX) {
+            return self.has_image(name);
+        }
+        let is_id = name == "sha256" || name.bytes().all(|it| it.is_ascii_hexdigit());
+        let mut others = self.others().map(|it| &it.task.container);
+        !is_id && !others.any(|it| it.registry_auth.is_some() && repository(&it.image) == name)
+    }
+
+    /// Whether a service outside the stack serves this host name too; `*` is for any name.
+    pub(super) fn shares_host(&self, host: &str) -> bool {
+        self.others()
+            .filter_map(Site::served)
+            .any(|site| host.starts_with('*') || site.rules.names().any(|name| name == host))
+    }
+
+    fn others(&self) -> impl Iterator<Item = &ServiceSpec> {
+        let all = self.view.services().iter();
+        all.filter(|it| Some(&it.stack_id) != self.id)
+            .map(|it| &it.spec)
+    }
+
+    fn is_prefix(&self, name: &str) -> bool {
+        name.starts_with(&format!("{}_", self.name)) && !name.contains('/')
+    }
+
+    fn is_in(&self, labels: &Labels) -> bool {
+        labels.get(STACK_LABEL).is_some_and(|it| it == self.name)
+    }
+}
+
+/// The name of an image without its tag and digest, in its shortest spelling.
+pub(super) fn repository(image: &str) -> String {
+    let image = image.trim().to_lowercase();
+    let name = image.split_once('@').map_or(&*image, |(name, _)| name);
+    let mut name = match name.rsplit_once(':') {
+        Some((name, tag)) if !tag.contains('/') => name,
+        _ => name,
+    };
+    for implied in ["index.docker.io/", "docker.io/", "library/"] {
+        // `docker.io/example.org/web` is not `example.org/web`.
+        let names_no_host = |rest: &&str| {
+            rest.split_once('/')
+                .is_none_or(|(first, _)| !first.contains('.') && first != "localhost")
+        };
+        name = name
+            .strip_prefix(implied)
+            .filter(names_no_host)
+            .unwrap_or(name);
+    }
+    name.to_owned()
+}

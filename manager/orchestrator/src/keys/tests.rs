@@ -1,0 +1,230 @@
+use model::volume::BackupPolicy;
+use model::*;
+use store::{Change, Transaction};
+
+use super::*;
+
+/// A default value with some fields changed.
+fn with<T: Default>(change: impl FnOnce(&mut T)) -> T {
+    let mut value = T::default();
+    change(&mut value);
+    value
+}
+
+/// A stack with one service that has these settings, each `NAME=VALUE`.
+fn spec(stack: &str, settings: &str) -> StackSpec {
+    let mut spec: StackSpec = with(|it: &mut StackSpec| it.name = stack.into());
+    let mut service = ServiceSpec::default();
+    let settings = format!("name={stack}_web image=nginx network={stack}_default {settings}");
+    for setting in settings.split_whitespace() {
+        let (name, value) = setting.split_once('=').unwrap_or((setting, ""));
+        set(&mut spec, &mut service, name, value.to_owned());
+    }
+    spec.services.push(service);
+    spec
+}
+
+#[rustfmt::skip]
+fn set(stack: &mut StackSpec, service: &mut ServiceSpec, name: &str, value: String) {
+    let (container, ports) = (&mut service.task.container, &mut service.endpoint.ports);
+    let mount = |kind: MountKind, source| MountSpec { kind: kind.into(), source, ..Default::default() };
+    let port = |mode: PublishMode| PortSpec { mode: mode.into(), published: value.parse().unwrap(), ..Default::default() };
+    match name {
+        "name" => service.name = value,
+        "spelling" => service.spelling = value,
+        "image" => container.image = value,
+        "auth" => container.registry_auth = Some(RegistryAuth::default()),
+        "network" => service.task.networks = vec![with(|it: &mut NetworkAttachment| it.network = value)],
+        "no-network" => service.task.networks.clear(),
+        "depends" => service.depends_on.push(with(|it: &mut Dependency| it.service = value)),
+        "secret" => container.secrets.push(with(|it: &mut FileReference| it.source = value)),
+        "config" => container.configs.push(with(|it: &mut FileReference| it.source = value)),
+        "bind" => container.mounts.push(mount(MountKind::Bind, value)),
+        "volume" => container.mounts.push(mount(MountKind::Volume, value)),
+        "tmpfs" => container.mounts.push(MountSpec { tmpfs_options: vec![value], ..mount(MountKind::Tmpfs, String::new()) }),
+        "ro" => container.mounts[0].read_only = true,
+        "external" => container.mounts[0].external = true,
+        "propagation" => container.mounts[0].propagation = value,
+        "o" => container.mounts[0].driver_options = [("o".into(), value)].into(),
+        "volume-stack" => container.mounts[0].labels = StackSpec::labels(&value),
+        "policy" => service.volumes.push(with(|it: &mut VolumePolicy| it.source = value)),
+        "backup" => service.volumes[0].backup = Some(BackupPolicy { to: value, secret: "s3".into(), ..Default::default() }),
+        "port" => ports.push(port(PublishMode::Ingress)),
+        "http" => ports.push(port(PublishMode::Http)),
+        "label" => container.labels = [(value, "x".into())].into(),
+        "privileged" => container.privileged = true,
+        "cap" => container.cap_add.push(value),
+        "device" => container.devices.push(value),
+        "security" => container.security_opt.push(value),
+        "ulimit" => container.ulimits.push(value),
+        "dns" => container.dns.push(value),
+        "oom" => container.oom_score_adj = value.parse().ok(),
+        "pid" => container.pid = value,
+        "ipc" => container.ipc = value,
+        "cgroup" => container.cgroup_parent = value,
+        "new-secret" => stack.secrets.push(with(|it: &mut SecretSpec| it.name = value)),
+        "new-config" => stack.configs.push(with(|it: &mut ConfigSpec| it.name = value)),
+        "new-network" => stack.networks.push(with(|it: &mut NetworkSpec| it.name = value)),
+        "subnet" => stack.networks[0].subnets.push(value),
+        "parent" => stack.networks[0].options = [("parent".into(), value)].into(),
+        rule => drop(service.labels.insert(format!("mini.http.{rule}"), value)),
+    }
+}
+
+fn key(stack: &str, allowances: &str) -> DeployKey {
+    DeployKey {
+        id: "id".into(),
+        name: "new".into(),
+        stack: stack.into(),
+        allowances: allowances.split_whitespace().map(Into::into).collect(),
+        expires_ms: 1000,
+        ..DeployKey::default()
+    }
+}
+
+/// The stack `shop` has a key. Other stacks have objects whose names look like its own.
+#[rustfmt::skip]
+fn cluster() -> View {
+    let deploy_keys = vec![DeployKey { name: "ci".into(), ..key("shop", "") }];
+    let mut changes = vec![Change::create(Cluster { id: "c".into(), feature_level: KEYS_LEVEL, deploy_keys, ..Default::default() })];
+    for (stack, settings) in [
+        ("shop", "name=shop_api image=example.org/api auth port=81 http=80 host=shop.org,both.org privileged"),
+        ("blog", "name=shop_theirs image=acme/private:1 auth volume=shop_planned http=80 host=both.org"),
+        ("shop-test", "image=cluster.local/shop-shared:1"),
+        ("a_b", ""),
+    ] {
+        let spec = spec(stack, settings).services.remove(0);
+        changes.push(Change::create(Stack { id: stack.into(), name: stack.into(), ..Default::default() }));
+        changes.push(Change::create(Service { id: stack.into(), stack_id: stack.into(), spec, ..Default::default() }));
+    }
+    for (name, stack) in [("shop_own", "shop"), ("shop_nfs", "shop"), ("shop_theirs", "blog")] {
+        let fields = || (format!("id-{name}"), name.to_owned(), StackSpec::labels(stack));
+        changes.extend([
+            Change::create(with(|it: &mut Secret| (it.id, it.spec.name, it.spec.labels) = fields())),
+            Change::create(with(|it: &mut Config| (it.id, it.spec.name, it.spec.labels) = fields())),
+            Change::create(Network { stack_id: stack.into(), ..with(|it: &mut Network| (it.id, it.spec.name, _) = fields()) }),
+            Change::create(Volume { has_options: name == "shop_nfs", ..with(|it: &mut Volume| (it.id, it.name, it.labels) = fields()) }),
+        ]);
+    }
+    let mut view = View::default();
+    assert_eq!(view.apply(Transaction { changes, ..Default::default() }).reply.refusal, None);
+    view
+}
+
+/// Settings, and the allowances that they need.
+const CASES: &str = "\
+    secret=shop_own config=shop_own volume=shop_own network=shop_own depends=shop_api ->
+    new-secret=shop_a new-config=shop_a new-network=shop_a volume=shop_a{{.Task.Slot}} volume ->
+    cap=cap_chown security=no-new-privileges ulimit=nofile=9 oom=5 ipc=private tmpfs=uid=1 ->
+    image=cluster.local/shop-web:1@sha256:00 label=org.example port=0 network=none ->
+    name=blog_db -> service=blog_db
+    name=shopping depends=shop_theirs -> service=shop_theirs service=shopping
+    secret=shop_theirs config=shop_theirs -> config=shop_theirs secret=shop_theirs
+    new-secret=a new-config=a new-network=ingress -> config=a network=ingress secret=a
+    network=shop_theirs -> network=shop_theirs
+    network=id-shop_theirs -> network=id-shop_theirs
+    network=host -> network=host
+    no-network -> network=bridge
+    new-network=shop_a subnet=8.8.8.0/24 parent=eth0 -> option=network_opts subnet=8.8.8.0/24
+    volume=blog_data volume=shop_theirs -> volume=blog_data volume=shop_theirs
+    volume=shop_nfs volume=shop_planned -> volume=shop_nfs volume=shop_planned
+    volume=shop_t{{.Node.Hostname}} -> volume=shop_t{{.Node.Hostname}}
+    volume=shop_/../a -> volume=shop_/../a
+    volume=shop_a external -> volume=shop_a
+    volume o=bind -> option=driver_opts
+    volume=shop_a volume-stack=blog -> label=com.docker.stack.namespace
+    policy=blog_data backup=/etc -> backup=/etc secret=s3 volume=blog_data
+    bind=/srv propagation=rshared -> bind=/srv option=propagation
+    bind=/srv ro tmpfs=uid=0,dev -> bind-ro=/srv option=tmpfs
+    image=cluster.local/blog-web -> image=cluster.local/blog-web
+    image=cluster.local/shop-test-web:1 -> image=cluster.local/shop-test-web
+    image=cluster.local/shop-shared:2 -> image=cluster.local/shop-shared
+    image=index.docker.io/acme/private@sha256:00 auth -> image=acme/private
+    image=3f -> image=3f
+    image=sha256:3f -> image=sha256
+    name=shop_api image=example.org/api:2 ->
+    name=shop_api image=evil.org:5000/api auth ->
+    name=shop_api image=evil.org:5000/api -> image=evil.org:5000/api
+    name=shop_api image=docker.io/example.org/api -> image=docker.io/example.org/api
+    port=22 port=80 -> port=22 port=80
+    http=80 -> host=*
+    http=80 http=443 host=A.org redirect-from=b.org tls=auto -> host=a.org host=b.org
+    http=443 host=*.org -> host=*.org port=443/http
+    basic-auth=own tls.certificate=a tls.key=b -> secret=a secret=b secret=own
+    forward-auth=http://blog.org/ -> option=forward-auth
+    proxy-protocol=true trusted-proxies=0.0.0.0/0 -> option=proxy-protocol
+    label=mini.task.id -> label=mini.task.id
+    label=mini.http.host -> label=mini.http.host
+    label=com.docker.compose.project -> label=com.docker.compose.project
+    label=Traefik.enable spelling={} -> label=traefik option=spelling
+    privileged cap=all device=/dev/sda -> cap=ALL device=/dev/sda option=privileged
+    pid=host ipc=container:a cgroup=/ -> option=cgroup_parent option=ipc option=pid
+    security=seccomp=unconfined ulimit=rtprio=99 -> option=security_opt option=ulimits
+    dns=127.0.0.1 oom=-1 -> option=dns option=oom_score_adj";
+
+#[test]
+fn every_way_out_of_a_stack_needs_an_allowance() {
+    let view = cluster();
+    for case in CASES.lines() {
+        let (settings, expected) = case.split_once("->").unwrap();
+        let spec = spec("shop", settings);
+        let needed = Vec::from_iter(missing(&view, &key("shop", ""), &spec).into_keys());
+        assert_eq!(needed.join(" "), expected.trim(), "{case}");
+        let allowed = create(&view, key("shop", expected)).unwrap();
+        assert_eq!(check_spec(&view, &allowed, &spec), Ok(()), "{case}");
+    }
+}
+
+#[test]
+fn an_allowance_covers_nothing_wider() {
+    let (view, key) = (
+        cluster(),
+        key(
+            "shop",
+            "bind=/a bind-ro=/b image=cluster.local/a push=cluster.local/b",
+        ),
+    );
+    let deploys = |settings| check_spec(&view, &key, &spec("shop", settings)).is_ok();
+    assert!(deploys("bind=/a ro image=cluster.local/b"));
+    assert!(!deploys("bind=/a/link") && !deploys("bind=/b"));
+    let pushes = |name| check_push(&view, &key, &format!("cluster.local/{name}:1")).is_ok();
+    assert!(pushes("shop-web") && pushes("b"));
+    assert!(!pushes("a") && !pushes("shop-test-web"));
+    assert!(check_spec(&view, &key, &spec("other", "")).is_err());
+}
+
+#[test]
+fn a_new_key_gets_the_ports_and_host_names_that_only_its_stack_has() {
+    let view = cluster();
+    let key = create(&view, key("shop", "")).unwrap();
+    assert_eq!(key.allowances, ["host=shop.org", "port=81"]);
+    assert_eq!(
+        missing_now(&view, &key),
+        ["host=both.org", "option=privileged"]
+    );
+}
+
+#[test]
+fn a_stack_with_a_key_shares_its_prefix_with_no_other() {
+    let view = cluster();
+    for stack in ["a", "blog_eu", "shop_eu"] {
+        let refused = create(&view, key(stack, ""));
+        assert!(matches!(
+            refused,
+            Err(KeyError::Stack(StackError::Overlap(..)))
+        ));
+    }
+    let refused = crate::stack::deploy(&view, &spec("shop_eu", ""), "", 0, &mut String::new);
+    assert!(matches!(refused, Err(StackError::Overlap(..))));
+}
+
+#[test]
+fn a_key_is_valid_until_it_expires_or_is_removed() {
+    let view = cluster();
+    assert!(valid(&view, "id", 999).is_ok());
+    assert_eq!(
+        valid(&view, "id", 1000),
+        Err(KeyError::Expired("ci".into()))
+    );
+    assert_eq!(valid(&view, "ci", 0), Err(KeyError::Revoked));
+}

@@ -1,0 +1,16 @@
+//! Who has sent the request that is being answered. Every change records it, without each handler
+//! having to pass it on.
+
+tokio::task_local! {
+    static ACTOR: String;
+}
+
+/// Attributes the changes that `work` makes to an actor, such as `root@node1` or `key ci`.
+pub(crate) async fn scope<T>(actor: String, work: impl Future<Output = T>) -> T {
+    ACTOR.scope(actor, work).await
+}
+
+/// The current actor; empty in the leader's own tasks.
+pub(crate) fn current() -> String {
+    ACTOR.try_with(String::clone).unwrap_or_default()
+}

@@ -1,0 +1,279 @@
+//! The part of the API that deploy keys may use.
+//!
+//! Their requests never reach the usual router, so a new method is refused until it is listed
+//! here. Names are resolved to IDs within the key's stack before a handler sees them, and lists are
+//! filtered.
+
+use std::sync::Arc;
+
+use api::codec::SmallCodec;
+use api::metadata::PushCheck;
+use api::v1::*;
+use futures_util::{Stream, StreamExt, TryFutureExt};
+use model::DeployKey;
+use orchestrator::keys;
+use prost::Message;
+use store::View;
+use tonic::body::Body;
+use tonic::server::Grpc;
+use tonic::{Request, Response, Status};
+use tower::{ServiceExt, service_fn};
+
+use super::find::find;
+use super::keys::{status, valid};
+use super::request::request_id;
+use super::while_leading::while_leading;
+use super::{certificates, images, services, stacks, tasks};
+use crate::actor;
+use crate::errands::logs;
+use crate::gate::not_for_keys;
+use crate::leader::requests;
+use crate::manager::Manager;
+
+/// Answers a request of the deploy key with this ID.
+pub(crate) async fn answer(
+    manager: &Manager,
+    key_id: &str,
+    request: http::Request<Body>,
+) -> Result<http::Response<Body>, Status> {
+    let view = manager.replica().view();
+    let key = valid(&view, key_id)?.clone();
+    let (actor, manager) = (format!("key {}", key.name), manager.clone());
+    actor::scope(actor, KeyApi { manager, view, key }.route(request)).await
+}
+
+#[derive(Clone)]
+struct KeyApi {
+    manager: Manager,
+    view: View,
+    key: DeployKey,
+}
+
+impl KeyApi {
+    async fn route(self, request: http::Request<Body>) -> Result<http::Response<Body>, Status> {
+        let path = request.uri().path().to_owned();
+        Ok(match path.strip_prefix("/mini.v1.").unwrap_or_default() {
+            "Control/DeployStack" => self.unary(request, Self::deploy).await,
+            "Control/RollbackStack" => self.unary(request, Self::roll_back).await,
+            "Control/GetStack" => self.unary(request, Self::stack).await,
+            "Control/ListStacks" => self.unary(request, Self::stacks).await,
+            "Control/GetService" => self.unary(request, Self::service).await,
+            "Control/ListServices" => self.unary(request, Self::services).await,
+            "Control/ListTasks" => self.unary(request, Self::tasks).await,
+            "Control/ListImages" => self.unary(request, Self::images).await,
+            "Control/CountRequests" => self.unary(request, Self::count_requests).await,
+            "Control/Certificates" => self.unary(request, Self::certificates).await,
+            "Control/Logs" => {
+                let logs = service_fn(move |it| self.clone().logs(it).map_ok(Response::new));
+                Grpc::new(SmallCodec::default())
+                    .server_streaming(logs, request)
+                    .await
+            }
+            "ImageUpload/FindLayers" | "ImageUpload/Upload" => self.upload(request).await?,
+            _ => return Err(not_for_keys(&path)),
+        })
+    }
+
+    async fn unary<Q, A, F>(
+        self,
+        request: http::Request<Body>,
+        handler: fn(Self, Request<Q>) -> F,
+    ) -> http::Response<Body>
+    where
+        Q: Message + Default + 'static,
+        A: Message + 'static,
+        F: Future<Output = Result<A, Status>>,
+    {
+        let service = service_fn(move |message| {
+            let api = self.clone();
+            async move {
+                // The caller may have held the message back until after a revocation.
+                valid(&api.manager.replica().view(), &api.key.id)?;
+                handler(api, message).await.map(Response::new)
+            }
+        });
+        let mut grpc =
+            Grpc::new(SmallCodec::default()).max_decoding_message_size(api::MAX_MESSAGE_BYTES);
+        grpc.unary(service, request).await
+    }
+
+    async fn deploy(
+        self,
+        request: Request<DeployStackRequest>,
+    ) -> Result<DeployStackReply, Status> {
+        let (id, request) = (request_id(&request)?, request.into_inner());
+        let DeployStackRequest { spec, plan } = &request;
+        let name = spec.as_ref().map_or("", |spec| &spec.name);
+        keys::check_stack(&self.key, name, !plan).map_err(status)?;
+        stacks::deploy(&self.manager, &id, Some(&self.key.id), request).await
+    }
+
+    async fn roll_back(
+        self,
+        request: Request<RollbackStackRequest>,
+    ) -> Result<DeployStackReply, Status> {
+        let id = request_id(&request)?;
+        let RollbackStackRequest { stack, to, plan } = request.into_inner();
+        keys::check_stack(&self.key, &stack, !plan).map_err(status)?;
+        let stack = self.stack_id(&stack)?;
+        let request = RollbackStackRequest { stack, to, plan };
+        stacks::roll_back(&self.manager, &id, Some(&self.key.id), request).await
+    }
+
+    async fn stack(self, request: Request<GetStackRequest>) -> Result<StackView, Status> {
+        stacks::get(&self.manager, &self.stack_id(&request.get_ref().stack)?).await
+    }
+
+    async fn stacks(self, _: Request<ListStacksRequest>) -> Result<ListStacksReply, Status> {
+        let ListStacksReply { mut stacks } = stacks::list(&self.manager).await?;
+        stacks.retain(|it| it.stack.iter().any(|it| it.name == self.key.stack));
+        Ok(ListStacksReply { stacks })
+    }
+
+    async fn service(self, request: Request<GetServiceRequest>) -> Result<ServiceReply, Status> {
+        let id = self.service_id(&request.get_ref().service)?;
+        let mut reply = services::get(&self.manager, &id).await?;
+        // They include the private keys of the service's certificates.
+        reply.endpoints = None;
+        Ok(reply)
+    }
+
+    async fn services(
+        self,
+        request: Request<ListServicesRequest>,
+    ) -> Result<ListServicesReply, Status> {
+        services::list(&self.manager, &self.stack_id(&request.get_ref().stack)?).await
+    }
+
+    async fn tasks(self, request: Request<ListTasksRequest>) -> Result<ListTasksReply, Status> {
+        let ListTasksRequest {
+            node,
+            service,
+            stack,
+        } = request.into_inner();
+        let request = ListTasksRequest {
+            node,
+            service: self.service_id(&service)?,
+            stack: self.stack_id(&stack)?,
+        };
+        tasks::list(&self.manager, &request).await
+    }
+
+    async fn images(self, request: Request<ImageRequest>) -> Result<ListImagesReply, Status> {
+        let ListImagesReply { mut images } =
+            images::list(&self.manager, &request.get_ref().name).await?;
+        images.retain_mut(|shown| {
+            shown.services.retain(|name| self.service_id(name).is_ok());
+            shown
+                .image
+                .iter()
+                .any(|it| keys::may_use_image(&self.view, &self.key, &it.id))
+        });
+        Ok(ListImagesReply { images })
+    }
+
+    async fn count_requests(
+        self,
+        request: Request<CountRequestsRequest>,
+    ) -> Result<CountRequestsReply, Status> {
+        keys::check_stack(&self.key, &request.get_ref().stack, false).map_err(status)?;
+        requests::count(&self.manager, &self.key.stack).await
+    }
+
+    async fn certificates(
+        self,
+        request: Request<CertificatesRequest>,
+    ) -> Result<CertificatesReply, Status> {
+        if *request.get_ref() != CertificatesRequest::default() {
+            return Err(Status::permission_denied(
+                "a deploy key can't renew certificates or change their settings",
+            ));
+        }
+        let mut all = certificates::manage(&self.manager, "", request.into_inner()).await?;
+        all.certificates.retain_mut(|it| {
+            it.services.retain(|name| self.service_id(name).is_ok());
+            !it.services.is_empty()
+        });
+        Ok(CertificatesReply {
+            certificates: all.certificates,
+            root_pem: all.root_pem,
+            settings: None,
+        })
+    }
+
+    async fn logs(
+        self,
+        request: Request<LogsRequest>,
+    ) -> Result<impl Stream<Item = Result<LogsReply, Status>>, Status> {
+        let mut request = request.into_inner();
+        let LogsRequest {
+            service,
+            task,
+            stack,
+            follow: _,
+            tail: _,
+            since_ms: _,
+            until_ms: _,
+        } = &mut request;
+        *service = self.service_id(service)?;
+        if !stack.is_empty() {
+            *stack = self.stack_id(stack)?;
+        }
+        if !task.is_empty() {
+            *task = match find(self.view.tasks(), task) {
+                Ok(found) if self.service_id(&found.service_id).is_ok() => found.id.clone(),
+                _ => return Err(self.not_found("task", task)),
+            };
+        }
+        let (manager, id) = (self.manager, self.key.id);
+        let replies = while_leading(&manager, logs::logs(&manager, request).await?);
+        Ok(replies.map(move |reply| valid(&manager.replica().view(), &id).and(reply)))
+    }
+
+    async fn upload(
+        self,
+        mut request: http::Request<Body>,
+    ) -> Result<http::Response<Body>, Status> {
+        keys::check_stack(&self.key, &self.key.stack, true).map_err(status)?;
+        let routes = self.manager.host_services();
+        let check: PushCheck = Arc::new(move |image| {
+            let view = self.manager.replica().view();
+            keys::check_push(&view, valid(&view, &self.key.id)?, image).map_err(status)
+        });
+        request.extensions_mut().insert(check);
+        let Ok(response) = routes.oneshot(request).await;
+        Ok(response)
+    }
+
+    /// The ID of the key's stack, if `name` is its name or is empty.
+    fn stack_id(&self, name: &str) -> Result<String, Status> {
+        if !name.is_empty() {
+            keys::check_stack(&self.key, name, false).map_err(status)?;
+        }
+        match self.view.stacks().named(&self.key.stack) {
+            Some(stack) => Ok(stack.id.clone()),
+            None => Err(Status::not_found(format!(
+                "no such stack: {}",
+                self.key.stack
+            ))),
+        }
+    }
+
+    /// The ID of a service of the key's stack; empty if none is named.
+    fn service_id(&self, name: &str) -> Result<String, Status> {
+        let stack_id = self.stack_id("")?;
+        match find(self.view.services(), name) {
+            Ok(service) if service.stack_id == stack_id => Ok(service.id.clone()),
+            _ if name.is_empty() => Ok(String::new()),
+            _ => Err(self.not_found("service", name)),
+        }
+    }
+
+    /// The answer is the same whether or not another stack has the object.
+    fn not_found(&self, noun: &str, name: &str) -> Status {
+        Status::not_found(format!(
+            "no such {noun} in stack {}: {name}",
+            self.key.stack
+        ))
+    }
+}

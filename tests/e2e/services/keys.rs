@@ -1,0 +1,158 @@
+//! Deploy keys, used without a daemon or a node's certificate.
+
+use std::fs;
+
+use tests::cluster::program;
+use tests::cluster_registry::BUSYBOX;
+
+use crate::kit::{SLEEP, address, cluster, create};
+
+const SHOP: &str = "
+services:
+  web:
+    build: .
+    command: [sh, -c, 'while echo version $V; do sleep 0.2; done']
+    init: true
+    privileged: ${PRIVILEGED:-false}
+    volumes: [data:/data]
+    secrets: [password]
+    ports: [{target: 80, published: 443, mode: http}]
+    deploy:
+      labels: {mini.http.host: shop.test, mini.http.tls: internal}
+      update_config: {monitor: 100ms}
+volumes: {data: {}}
+secrets: {password: {environment: V}}
+";
+
+#[test]
+fn a_deploy_key_manages_its_stack_and_nothing_else() {
+    let Some(cluster) = cluster(2, 1) else {
+        return;
+    };
+    let host = cluster.host();
+    host.write_file("shop/compose.yaml", SHOP);
+    host.write_file(
+        "shop/Dockerfile",
+        format!("FROM {BUSYBOX}\nCOPY Dockerfile /\n"),
+    );
+    let folder = host.path("shop").display().to_string();
+    cluster.on("node3", "cluster leave").ok();
+    let new_key = |words: &str| {
+        cluster
+            .on("node1", format!("key create --stack shop {words}"))
+            .ok()
+            .text()
+    };
+    // The first address refuses connections, and the second manager forwards to the leader.
+    let managers = format!("tcp://127.0.0.1:1,{}", address("node2"));
+    let with = |key: &str, line: &str| {
+        cluster.sh(
+            "node3",
+            &format!("cd {folder}; export V=1 MINI_KEY={key} MINI_HOST={managers}; {line}"),
+        )
+    };
+    let key = new_key("ci --allow host=shop.test");
+    let (reader, brief) = (new_key("reader --read-only"), new_key("brief --expires 1s"));
+    let ci = |line: &str| with(&key, line);
+    let events = cluster.spawn("node1", "events");
+    create(&cluster, "other", "", &SLEEP).ok();
+
+    let deployed = ci("minictl stack up").ok();
+    assert!(
+        deployed.stderr.contains("shop.test has a certificate"),
+        "{deployed}"
+    );
+    cluster
+        .sh(
+            "node2",
+            &format!("cd {folder}; V=2 PRIVILEGED=true minictl stack up -d"),
+        )
+        .ok();
+    ci("minictl stack rollback --to 1 shop").ok();
+    ci("minictl stack history --format {{.By}} shop").prints("key ci\nroot@node2\nkey ci");
+    cluster.eventually("an event names the key", || {
+        events.stdout().find("stack update shop by key ci")
+    });
+    events.kill9();
+    ci("minictl stack plan").ok();
+    ci("minictl service logs shop_web").ok().has("version 1");
+    ci("minictl service ls --format {{.Name}}").prints("shop_web");
+    let task = cluster.on("node1", "service ps -q other").ok().text();
+    for (line, reason) in [
+        ("PRIVILEGED=true minictl stack up", "option=privileged"),
+        ("minictl stack rollback --to 2 shop", "option=privileged"),
+        ("minictl stack up blog", "push=cluster.local/blog-web"),
+        ("minictl stack ps blog", "only for stack `shop`"),
+        ("minictl service ps other", "no such service"),
+        ("minictl service logs other", "no such service"),
+        (&format!("minictl service logs {task}"), "no such service"),
+        ("minictl certificate renew shop.test", "can't renew"),
+        ("MINI_KEY= minictl stack ls", "can't be read"),
+    ] {
+        let refused = ci(line).code(1);
+        assert!(refused.stderr.contains(reason), "{refused}");
+    }
+    assert_eq!(ci(&call_every_method()).ok().lines().join(" "), ANSWERED);
+
+    let nobody = "MINI_HOST= setpriv --reuid 65534 /proc/self/fd/3";
+    with(
+        &reader,
+        &format!("{nobody} stack ps shop 3<{}", program("minictl")),
+    )
+    .ok()
+    .has("shop_web.1");
+    with(&reader, "minictl stack rollback shop").refused(1, &["read-only"]);
+    with(&reader, "minictl push cluster.local/shop-web").refused(1, &["read-only"]);
+    cluster.eventually("a key expires", || {
+        with(&brief, "minictl stack ls").stderr.find("has expired")
+    });
+
+    let mut logs = cluster.command("node3", "env");
+    logs.args([
+        &format!("MINI_KEY={key}"),
+        &program("minictl"),
+        "stack",
+        "logs",
+        "-f",
+        "shop",
+    ]);
+    let logs = tests::Running::start(logs);
+    cluster.eventually("logs arrive", || logs.stdout().find("version"));
+    cluster.on("node1", "key rm ci").ok();
+    assert!(logs.wait().code(1).stderr.contains("revoked"));
+    new_key("ci");
+    ci("minictl stack ls").refused(1, &["revoked"]);
+    cluster.on("node1", "cluster ca --rotate -d").ok();
+    cluster
+        .on("node1", "key ls --format {{.Access}}")
+        .prints("expired\nexpired\nexpired");
+}
+
+/// The methods that a key may call at all.
+const ANSWERED: &str = "Certificates CountRequests DeployStack FindLayers GetService GetStack \
+    ListImages ListServices ListStacks ListTasks Logs RollbackStack Upload";
+
+/// A script that calls each method of the proto files, claiming to forward it for an administrator,
+/// and prints those that are not refused.
+fn call_every_method() -> String {
+    let (mut paths, mut service) = (String::new(), String::new());
+    for file in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../manager/api/proto")).unwrap()
+    {
+        for line in fs::read_to_string(file.unwrap().path()).unwrap().lines() {
+            match Vec::from_iter(line.trim().split([' ', '(']))[..] {
+                ["service", name, ..] => name.clone_into(&mut service),
+                ["rpc", name, ..] => paths += &format!(" {service}/{name}"),
+                _ => {}
+            }
+        }
+    }
+    let manager = address("node2");
+    format!(
+        r#"echo ${{MINI_KEY#*-1-}}== | basenc -d --base64url | sed 's/\\n/\n/g; s/"/\n/g' >key.pem
+        for path in {paths}; do
+            curl -ski --noproxy '*' -E key.pem -X POST -H 'content-type: application/grpc' \
+                -H 'mini-forwarded-by: x' https://{manager}:2377/mini.v1.$path |
+                grep -q '^grpc-status: 7' || echo ${{path#*/}}
+        done | LC_ALL=C sort"#
+    )
+}
