@@ -21,6 +21,7 @@ pub mod node;
 pub mod notation;
 mod port;
 pub mod reason;
+pub mod restart;
 pub mod rollout;
 pub mod secret;
 pub mod service;

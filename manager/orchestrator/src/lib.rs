@@ -105,7 +105,6 @@ pub mod keys;
 pub mod plan;
 pub mod planner;
 pub mod reaper;
-pub mod restart;
 pub mod rollout;
 pub mod scheduler;
 pub mod service;
@@ -115,4 +114,5 @@ pub mod status;
 pub mod volumes;
 
 pub use acks::Acks;
+pub use model::restart;
 pub use plan::{Ids, Plan};

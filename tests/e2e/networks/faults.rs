@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tests::cluster_registry::BUSYBOX;
-use tests::cluster_with_client::PORT;
+use tests::cluster_with_client::{ClusterWithClient, PORT};
 
 #[test]
 fn connections_go_to_other_tasks_when_one_is_killed() {
@@ -185,4 +185,66 @@ fn nodes_repair_their_network_and_updates_wait_for_them() {
             .text();
         (state == "completed").then_some(())
     });
+}
+
+#[test]
+fn without_managers_tasks_are_restarted_in_place_or_avoided() {
+    let Some(cluster) = ClusterWithClient::start_with_default_timers(1, 2) else {
+        return;
+    };
+    cluster
+        .on("node1", "node update --availability drain node1")
+        .ok();
+    cluster.serve("single", "abrupt", "-p 3001:80 -p published=3002,target=80,mode=http --restart-delay 100ms --constraint node.hostname==node2");
+    cluster.serve(
+        "once",
+        "abrupt",
+        "--mode global -p 3003:80 --restart-condition none",
+    );
+    cluster.serve("both", "abrupt", "--mode global -p 3004:80");
+    let before = cluster.tasks("single");
+    let kill = |service: &str| {
+        cluster
+            .sh(
+                "node2",
+                &format!("minictl kill $(minictl ps -q -f name={service})"),
+            )
+            .ok()
+    };
+    let answers = |node: &str, port: u16| {
+        let url = format!("http://{}:{port}/", cluster.address(node));
+        // A connection that is sent to a dead task first takes at least a second.
+        let script = format!(
+            "for i in $(seq 20); do curl -sf --connect-timeout 0.9 -m 5 {url} || exit; done"
+        );
+        cluster.sh("node4", &script).code == 0
+    };
+    let wait_for = |node, port| {
+        cluster.eventually(&format!("{node}:{port} always answers"), || {
+            answers(node, port).then_some(())
+        })
+    };
+
+    cluster.lab("kill", ["node1"]).ok();
+    for _ in 0..2 {
+        kill("single");
+        for (node, port) in [("node2", 3001), ("node2", 3002), ("node3", 3001)] {
+            wait_for(node, port);
+        }
+    }
+    kill("once");
+    wait_for("node3", 3003);
+    cluster.lab("kill", ["node3"]).ok();
+    wait_for("node2", 3004);
+    // With managers, a silent node is avoided for only three seconds.
+    std::thread::sleep(Duration::from_secs(4));
+    wait_for("node2", 3004);
+    cluster.on("node2", "ps -q -f name=once").ok().prints("");
+
+    cluster.lab("start", ["node1"]).ok();
+    cluster.eventually("node2 has reported", || {
+        cluster.on("node1", "service ps once").stdout.find("137")
+    });
+    assert_eq!(cluster.tasks("single"), before);
+    wait_for("node1", 3001);
 }

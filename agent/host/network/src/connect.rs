@@ -86,6 +86,8 @@ impl Networks {
         let lease = |address| self.state.lease(&network, spec.id, address);
         let is_offered = |ip: &Ipv4Addr| network.subnets().iter().any(|it| it.offers((*ip).into()));
         let ip = match (spec.ip, network.driver) {
+            // Other nodes know a task by its address, so it can only run again with that one.
+            (None, Driver::Overlay) if spec.of_cluster => lease(spec.former_ip)?,
             (Some(_), _) | (_, Driver::Overlay) => lease(spec.ip)?,
             (None, _) => lease(spec.former_ip.filter(is_offered)).or_else(|_| lease(None))?,
         };

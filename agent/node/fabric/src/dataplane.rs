@@ -181,6 +181,16 @@ impl Dataplane {
             let surplus = self.withdrawn.len().saturating_sub(WITHDRAWN);
             self.withdrawn.drain(..surplus);
         }
+        self.apply_withdrawn()
+    }
+
+    /// Adds a withdrawn backend again, because it was restarted with the same addresses.
+    pub fn reinstate(&mut self, backend: &str) -> Result<()> {
+        self.withdrawn.retain(|known| known != backend);
+        self.apply_withdrawn()
+    }
+
+    fn apply_withdrawn(&mut self) -> Result<()> {
         let Some(fabric) = &self.fabric else {
             return Ok(());
         };

@@ -8,6 +8,7 @@
 //!
 //! - `core`: the protocol without clock and sockets;
 //! - `links`: the nodes that only others can reach;
+//! - `outages`: tasks that don't serve, announced by nodes that have no manager;
 //! - `keys`: encryption, and the rotation of keys;
 //! - `serve`: a UDP socket, a TCP listener (to exchange the complete state, also if datagrams are
 //!   blocked), and timers;
@@ -19,6 +20,7 @@ pub mod fuzz;
 mod keys;
 mod links;
 mod member;
+mod outages;
 mod pending_connections;
 mod serve;
 mod wire;

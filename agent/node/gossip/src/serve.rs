@@ -1,6 +1,6 @@
 //! The sockets and timers of the gossip.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use crate::core::Core;
 use crate::keys::{Keyring, Keys};
 use crate::member::{Liveness, Node};
+use crate::outages::{self, Outages};
 use crate::pending_connections::PendingConnections;
 use crate::wire::{MAX_DATAGRAM, MAX_STATE, pack, unpack};
 
@@ -63,6 +64,7 @@ struct Shared {
     core: Mutex<Core>,
     begun: Instant,
     ring: Mutex<Keyring>,
+    outages: Mutex<Outages>,
     own: SocketAddr,
     udp: UdpSocket,
     /// Notified if there may be messages to send, or an earlier timer.
@@ -107,6 +109,7 @@ impl Gossip {
         let shared = Arc::new(Shared {
             core: Mutex::new(Core::new(node, options.interval, random)),
             begun: Instant::now(),
+            outages: Mutex::default(),
             ring: Mutex::new(Keyring::new(options.keys)),
             own,
             udp,
@@ -144,6 +147,22 @@ impl Gossip {
         some.map(SocketAddr::ip).collect()
     }
 
+    /// Tells all other nodes that the tasks with these IDs don't serve. Repeat it every second.
+    pub async fn announce_outages(&self, tasks: &[String]) {
+        for message in outages::messages(tasks) {
+            let sealed = self.shared.ring().seal(&message);
+            for address in self.shared.known_addresses() {
+                // An error is the same as a lost datagram.
+                let _ = self.shared.udp.send_to(&sealed, address).await;
+            }
+        }
+    }
+
+    /// The IDs of the tasks that other nodes have announced in the last few seconds.
+    pub fn outages(&self) -> BTreeSet<String> {
+        self.shared.outages().current(self.shared.now())
+    }
+
     /// The liveness of the other nodes by ID, and all changes.
     pub fn liveness(&self) -> watch::Receiver<BTreeMap<String, Liveness>> {
         self.liveness.clone()
@@ -157,6 +176,10 @@ impl Shared {
 
     fn ring(&self) -> MutexGuard<'_, Keyring> {
         self.ring.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn outages(&self) -> MutexGuard<'_, Outages> {
+        self.outages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn now(&self) -> Duration {
@@ -217,7 +240,9 @@ async fn receive(shared: Arc<Shared>) {
         let sealed = datagram.get(..length).unwrap_or_default();
         let now = shared.now();
         let opened = shared.ring().open(sealed, now);
-        if let Some(message) = opened {
+        if let Some(message) = opened
+            && !shared.outages().receive(&message, now)
+        {
             let latest = since_1970(MAX_CLOCK_SKEW);
             shared.core().receive(now, latest, &message);
             shared.publish();

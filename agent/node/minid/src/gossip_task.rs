@@ -81,9 +81,16 @@ async fn take_part(
             .filter(|(_, state)| **state == Liveness::Unreachable)
             .map(|(node, _)| node.clone())
             .collect();
+        let is_lost = !member.session_error().is_empty();
         member.worker().avoid(AvoidedNodes {
             suspected: suspicions.recent(&suspected, Instant::now()),
             unreachable,
+            down: if is_lost {
+                suspected.clone()
+            } else {
+                BTreeSet::new()
+            },
+            tasks: gossip.outages(),
         });
         if let Some(manager) = member.manager() {
             manager.suspect_nodes(suspected, port);
@@ -95,7 +102,6 @@ async fn take_part(
             gossip.shutdown().await;
             return true;
         }
-        let is_lost = !member.session_error().is_empty();
         member.set_gossip_peers(if is_lost {
             gossip.sample(SEEDS)
         } else {
@@ -104,7 +110,9 @@ async fn take_part(
         tokio::select! {
             changed = liveness.changed() => if changed.is_err() { return false },
             changed = keys.changed() => if changed.is_err() { return false },
-            _ = report_again.tick() => {}
+            _ = report_again.tick() => if is_lost {
+                gossip.announce_outages(&member.worker().unreported_outages()).await;
+            },
         }
     }
 }

@@ -8,7 +8,7 @@ use api::v1::AssignmentsMessage;
 use model::{Task, TaskState, TaskStatus};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::assigned_task::AssignedTask;
 use crate::assignments::Assignments;
@@ -17,6 +17,7 @@ use crate::entry::Entry;
 use crate::event::Event;
 use crate::executor::{Container, Executor};
 use crate::failure::Failure;
+use crate::in_place;
 use crate::network_updater::NetworkUpdater;
 use crate::state::WorkerState;
 use crate::step::{Action, Desired, Observed, Step, step};
@@ -26,6 +27,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// How long others may take to learn that a task is not routable, before it is told to end.
 const DEROUTE: Duration = Duration::from_millis(500);
+/// How often to check whether a task that has ended is to be restarted in place.
+const RESTART_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Reacts to events, one after the other.
 pub(crate) struct Actor {
@@ -70,10 +73,17 @@ impl Actor {
     pub(crate) async fn run(mut self, mut events: mpsc::UnboundedReceiver<Event>) {
         let executor = self.executor.clone();
         self.found = persist("find the containers of tasks", || executor.find()).await;
+        let mut restart_at = Instant::now();
         loop {
+            let has_crashes = self.unreported_crashes().next().is_some();
             let event = tokio::select! {
                 event = events.recv() => event,
                 Some(done) = self.jobs.join_next() => done.ok(),
+                () = sleep_until(restart_at), if has_crashes => {
+                    restart_at = Instant::now() + RESTART_INTERVAL;
+                    self.restart_in_place();
+                    None
+                }
             };
             if let Some(event) = event {
                 self.take(event);
@@ -236,6 +246,55 @@ impl Actor {
         });
     }
 
+    /// The tasks that have ended by themselves, while the managers think that they run.
+    fn unreported_crashes(&self) -> impl Iterator<Item = (&String, &Entry)> {
+        let entries = self.entries.iter();
+        entries.filter(|(task, entry)| entry.has_crashed() && !self.state.is_acknowledged(task))
+    }
+
+    fn restart_in_place(&mut self) {
+        if self.state.time_without_managers() < in_place::GRACE {
+            return;
+        }
+        let now_ms = jiff::Timestamp::now().as_millisecond();
+        let due = self.unreported_crashes().filter_map(|(id, entry)| {
+            let task = self
+                .assignments
+                .tasks()
+                .get(id)
+                .filter(|task| !task.status.state().is_final())?;
+            let revision = self.assignments.assigned_task(task).ok()?.revision;
+            let task = entry.restarted.as_deref().unwrap_or(task);
+            in_place::restart(task, &revision.task, &entry.status, now_ms)
+        });
+        for counted in Vec::from_iter(due) {
+            let task = counted.id.clone();
+            if let Some(entry) = self.entries.get_mut(&task) {
+                tracing::warn!(
+                    task,
+                    error = entry.status.error,
+                    "no manager answers, so this node restarts a task itself"
+                );
+                entry.restart(counted);
+                self.state.report(&task, &entry.status);
+                self.drive(&task);
+            }
+        }
+    }
+
+    /// Routes to a task again that serves after a restart in place.
+    fn reinstate(&mut self, task: &str) {
+        if !self.entries.get_mut(task).is_some_and(Entry::serves_again) {
+            return;
+        }
+        let (executor, task) = (self.executor.clone(), task.to_owned());
+        tokio::spawn(async move {
+            if let Err(failure) = executor.reinstate(&task).await {
+                tracing::warn!(task, %failure, "a restarted task may get no traffic yet");
+            }
+        });
+    }
+
     /// Records the number of open connections of a draining task.
     fn draining(&mut self, task: &str, flows: usize) {
         let Some(entry) = self.entries.get_mut(task) else {
@@ -291,6 +350,7 @@ impl Actor {
                 Step::Rest => break,
             }
         }
+        self.reinstate(task);
         self.watch(task);
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use model::{Health, TaskState, TaskStatus};
+use model::{Health, Task, TaskState, TaskStatus};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::drain::Drain;
@@ -38,6 +38,8 @@ pub(crate) struct Entry {
     written: Vec<String>,
     /// Whether it is ready to start, but another task still writes to its data.
     pub(crate) is_held_back: bool,
+    /// The task with the restarts in place counted; `None` if it has had none.
+    pub(crate) restarted: Option<Box<Task>>,
 }
 
 impl Entry {
@@ -57,6 +59,7 @@ impl Entry {
             watched: false,
             written: Vec::new(),
             is_held_back: false,
+            restarted: None,
         };
         if let Some(container) = found {
             entry.observe(container);
@@ -109,6 +112,39 @@ impl Entry {
         self.withdrawn = true;
         self.skip_drain();
         true
+    }
+
+    /// Returns true once, when it serves again after a restart in place.
+    pub(crate) fn serves_again(&mut self) -> bool {
+        let serves = self.withdrawn && self.restarted.is_some() && self.status.routable;
+        if serves {
+            self.withdrawn = false;
+            self.skips_drain.store(false, Ordering::Relaxed);
+        }
+        serves
+    }
+
+    /// Whether it has served and should still run, but its container has ended.
+    pub(crate) fn has_crashed(&self) -> bool {
+        let Desired {
+            desired,
+            assigned,
+            draining,
+        } = self.wanted;
+        let is_wanted = assigned && desired == TaskState::Running && !draining;
+        let has_ended = matches!(
+            self.observed,
+            Observed::Exited { .. } | Observed::Failed(..)
+        );
+        is_wanted && has_ended && self.withdrawn && self.busy.is_none() && !self.watched
+    }
+
+    /// Takes it back to the state before its container was started.
+    pub(crate) fn restart(&mut self, counted: Task) {
+        self.restarted = Some(Box::new(counted));
+        self.observed = Observed::Created;
+        self.status = TaskStatus::default();
+        self.status.set_state(TaskState::Ready);
     }
 
     /// Whether it gets no new connections and is about to stop. Its last bytes may still be in

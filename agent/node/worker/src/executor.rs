@@ -139,8 +139,11 @@ pub trait Executor: Send + Sync + 'static {
         std::future::pending().await
     }
 
-    /// Permanently stops routing to a task that has ended or doesn't work.
+    /// Stops routing to a task that has ended or doesn't work.
     async fn withdraw(&self, task: &str) -> Result<(), Failure>;
+
+    /// Routes to a withdrawn task again, after it was restarted in place.
+    async fn reinstate(&self, task: &str) -> Result<(), Failure>;
 
     /// How many connections there are to addresses.
     async fn open_flows(&self, addresses: &[IpAddr]) -> Result<usize, Failure>;

@@ -313,6 +313,11 @@ impl Executor for FakeExecutor {
         Ok(NetworkReport::default())
     }
 
+    async fn reinstate(&self, task: &str) -> Result<(), Failure> {
+        self.state().withdrawn.remove(task);
+        Ok(())
+    }
+
     async fn withdraw(&self, task: &str) -> Result<(), Failure> {
         self.note("withdraw", task);
         self.state().withdrawn.insert(task.to_owned());

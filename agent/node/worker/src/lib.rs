@@ -16,6 +16,7 @@
 //! After a restart it finds its containers by their label, and waits for the managers before it
 //! changes anything.
 //!
+//! - **Without managers**, a task that ends is started again in its container: see `in_place`.
 //! - **Health** is checked by the container's monitor. It replaces a file with the status and the
 //!   last results, and the worker watches the directory. Nothing polls.
 //! - **Secrets** are in the managers' encrypted log and snapshots, and in memory. A node gets only
@@ -36,6 +37,7 @@ mod event;
 mod executor;
 mod fabric;
 mod failure;
+mod in_place;
 mod local;
 mod network_updater;
 mod outbox;

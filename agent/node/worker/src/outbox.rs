@@ -57,6 +57,12 @@ impl Outbox {
         self.waiting.keys().filter(|task| !self.is_under_way(task))
     }
 
+    /// The tasks whose waiting report says that they must get no traffic.
+    pub(crate) fn unroutable(&self) -> Vec<String> {
+        let unroutable = self.waiting.iter().filter(|(_, status)| !status.routable);
+        unroutable.map(|(task, _)| task.clone()).collect()
+    }
+
     /// A call was answered.
     pub(crate) fn acknowledge(&mut self, call: u64) {
         if let Some(reported) = self.under_way.remove(&call) {

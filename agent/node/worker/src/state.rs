@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use api::v1::TaskUsage;
 use api::v1::{NodeProblems, Problem};
@@ -22,6 +22,8 @@ pub(crate) struct WorkerState {
     /// Changes when a report was acknowledged, or a session ends.
     acknowledged: watch::Sender<()>,
     sessions: AtomicUsize,
+    /// When the last session ended.
+    disconnected: watch::Sender<Instant>,
     /// Container of each task, and whether it lives.
     containers: Mutex<BTreeMap<String, (String, bool)>>,
     /// Task usage that was not reported yet.
@@ -55,6 +57,7 @@ impl Default for WorkerState {
             changed: Notify::new(),
             acknowledged: watch::Sender::new(()),
             sessions: AtomicUsize::new(0),
+            disconnected: watch::Sender::new(Instant::now()),
             containers: Mutex::default(),
             measured: Mutex::default(),
             network: NetworkStatus::default(),
@@ -191,6 +194,14 @@ impl WorkerState {
         (outbox.acknowledged, outbox.unacknowledged())
     }
 
+    /// How long there has been no session.
+    pub(crate) fn time_without_managers(&self) -> Duration {
+        match self.sessions.load(Ordering::Relaxed) {
+            0 => self.disconnected.borrow().elapsed(),
+            _ => Duration::ZERO,
+        }
+    }
+
     /// Marks a session as open until the guard is dropped.
     pub(crate) fn connect(self: &Arc<Self>) -> Connected {
         self.sessions.fetch_add(1, Ordering::Relaxed);
@@ -217,6 +228,7 @@ pub(crate) struct Connected(Arc<WorkerState>);
 
 impl Drop for Connected {
     fn drop(&mut self) {
+        self.0.disconnected.send_replace(Instant::now());
         self.0.sessions.fetch_sub(1, Ordering::Relaxed);
         self.0.outbox().rewind();
         self.0.acknowledged.send_replace(());

@@ -86,6 +86,10 @@ impl Executor for UnavailableExecutor {
         Ok(NetworkReport::default())
     }
 
+    async fn reinstate(&self, _: &str) -> Result<(), Failure> {
+        Ok(())
+    }
+
     async fn withdraw(&self, _: &str) -> Result<(), Failure> {
         Ok(())
     }

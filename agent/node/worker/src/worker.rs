@@ -163,6 +163,11 @@ impl Worker {
         self.send(Event::Suspected(silent));
     }
 
+    /// The IDs of the tasks that don't serve, as long as the managers have not been told.
+    pub fn unreported_outages(&self) -> Vec<String> {
+        self.0.state.outbox().unroutable()
+    }
+
     /// Exchanges this node's images with other nodes; `None` if it has no image store.
     pub fn distribution(&self) -> Option<Arc<Distribution>> {
         self.0.executor.distribution()

@@ -169,7 +169,7 @@ pub(crate) fn join(
     });
     let attachment = attachment.map_err(|error| conflicts::of_network(engine, error))?;
     engine.record_event(Event::endpoint("connect", &attachment.endpoint));
-    if attachment.network.driver != network::Driver::Overlay {
+    if attachment.network.driver != network::Driver::Overlay || record.spec.of_cluster {
         addresses::remember(
             &engine.layout,
             record,

@@ -13,7 +13,8 @@ use std::sync::Arc;
 use api::v1::Problem;
 use fabric::{Backend, Fabric, Host, Overlay, PublicKey, PublishedPort, Service};
 use model::{
-    EndpointState, Network, Peer, PortProtocol, PublishMode, Secret, ServiceEndpoints, Slice,
+    Endpoint, EndpointState, Network, Peer, PortProtocol, PublishMode, Secret, ServiceEndpoints,
+    Slice,
 };
 use network::resolver::SharedNames;
 use network::{Ipv4Net, Protocol, overlay_bridge};
@@ -54,6 +55,10 @@ pub struct AvoidedNodes {
     pub suspected: BTreeSet<String>,
     /// Nodes that answer others, but not this one. They are reported to the managers.
     pub unreachable: BTreeSet<String>,
+    /// Nodes that don't answer, while this one has no manager that could remove their tasks.
+    pub down: BTreeSet<String>,
+    /// Single tasks that don't serve, according to nodes that can't tell the managers.
+    pub tasks: BTreeSet<String>,
 }
 
 /// Why there is nothing to program yet.
@@ -67,6 +72,19 @@ impl AssignedState {
         &self,
         own_id: &str,
     ) -> Result<DesiredNetworkState, MissingNodeNumber> {
+        if self.silent.tasks.is_empty() && self.silent.down.is_empty() {
+            return self.desired(own_id);
+        }
+        let mut corrected = self.clone();
+        for service in corrected.endpoints.values_mut() {
+            // Tasks come first, because a silent node may only have lost its daemon.
+            avoid(service, |task| self.silent.tasks.contains(&task.task_id));
+            avoid(service, |task| self.silent.down.contains(&task.node_id));
+        }
+        corrected.desired(own_id)
+    }
+
+    fn desired(&self, own_id: &str) -> Result<DesiredNetworkState, MissingNodeNumber> {
         if self.networks.is_empty() && self.endpoints.is_empty() {
             return Ok(DesiredNetworkState::default());
         }
@@ -223,6 +241,17 @@ impl AssignedState {
         }
         self.settle_ranges(&mut overlays, problems);
         overlays
+    }
+}
+
+/// Gives some tasks no new connections, unless the service has no others.
+fn avoid(service: &mut Arc<ServiceEndpoints>, is_avoided: impl Fn(&Endpoint) -> bool) {
+    let is_left = |task: &Endpoint| task.state() == EndpointState::Ready && !is_avoided(task);
+    if service.endpoints.iter().any(&is_avoided) && service.endpoints.iter().any(is_left) {
+        let tasks = Arc::make_mut(service).endpoints.iter_mut();
+        tasks
+            .filter(|task| is_avoided(task))
+            .for_each(|task| task.set_state(EndpointState::Draining));
     }
 }
 

@@ -372,6 +372,7 @@ impl Executor for EngineExecutor {
         }
         let (assigned, id) = (assigned.clone(), container.to_owned());
         let start = move |inner: &Inner| {
+            inner.stopping().remove(&id);
             // They are gone after a reboot.
             inner.files.write(&assigned)?;
             let started = inner.engine.start(&id, Stdio::Detached)?;
@@ -564,6 +565,13 @@ impl Executor for EngineExecutor {
         let done = self.with_programmer("withdrawing a task", withdraw).await;
         self.0.proxy.withdraw(task).await?;
         done
+    }
+
+    async fn reinstate(&self, task: &str) -> Result<(), Failure> {
+        let own = task.to_owned();
+        let reinstate = move |programmer: &NetworkProgrammer| programmer.reinstate(&own);
+        let done = self.with_programmer("reinstating a task", reinstate).await;
+        self.0.proxy.reinstate(task).await.and(done)
     }
 
     async fn open_flows(&self, addresses: &[IpAddr]) -> Result<usize, Failure> {

@@ -120,6 +120,14 @@ impl NetworkProgrammer {
         }
     }
 
+    /// See [`Executor::reinstate`](crate::Executor::reinstate).
+    pub(super) fn reinstate(&self, task: &str) -> Result<(), Failure> {
+        match &mut self.state().dataplane {
+            Some(dataplane) => Ok(dataplane.reinstate(task)?),
+            None => Ok(()),
+        }
+    }
+
     /// See [`Executor::open_flows`](crate::Executor::open_flows). Programming does not wait for
     /// this: a busy host has a hundred thousand flows.
     pub(super) fn open_flows(&self, addresses: &[IpAddr]) -> Result<usize, Failure> {

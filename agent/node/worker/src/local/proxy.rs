@@ -107,6 +107,16 @@ impl Proxy {
         state.client.as_mut()?.stats().await.ok()
     }
 
+    /// Gives requests to a withdrawn task again.
+    pub(super) async fn reinstate(&self, task: &str) -> Result<(), Failure> {
+        let mut state = self.0.state.lock().await;
+        if state.withdrawn.remove(task) {
+            state.served = false;
+            self.apply(&mut state).await?;
+        }
+        Ok(())
+    }
+
     /// No request is given to a task any more.
     pub(super) async fn withdraw(&self, task: &str) -> Result<(), Failure> {
         let mut state = self.0.state.lock().await;

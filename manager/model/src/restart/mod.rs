@@ -9,7 +9,7 @@
 #[cfg(test)]
 mod tests;
 
-use model::{RestartCondition, RestartPolicy, Task, TaskState};
+use crate::{RestartCondition, RestartPolicy, Task, TaskState};
 
 /// The default delay before a restart, in milliseconds.
 pub const DEFAULT_DELAY_MS: u64 = 5_000;
@@ -63,8 +63,8 @@ pub fn history(policy: &RestartPolicy, task: &Task, now_ms: i64) -> (u32, i64) {
 }
 
 /// Whether a task has failed or waits after a failure, and a person has repeated the command since.
-/// It is then replaced at once, whatever its policy says. See [`model::Service::retry_version`].
-pub(crate) fn is_retried(task: &Task, retry_version: u64, now_ms: i64) -> bool {
+/// It is then replaced at once, whatever its policy says. See [`crate::Service::retry_version`].
+pub fn is_retried(task: &Task, retry_version: u64, now_ms: i64) -> bool {
     let has_failed = matches!(task.status.state(), TaskState::Failed | TaskState::Rejected);
     (1..=retry_version).contains(&task.meta.version) && (has_failed || task.not_before_ms > now_ms)
 }
@@ -93,7 +93,7 @@ fn counted(policy: &RestartPolicy, task: &Task) -> u32 {
 }
 
 /// The delay between the end of a task and its restart.
-pub(crate) fn pause_ms(policy: &RestartPolicy, task: &Task) -> i64 {
+pub fn pause_ms(policy: &RestartPolicy, task: &Task) -> i64 {
     let delay_ms = match policy.delay_ms {
         0 => DEFAULT_DELAY_MS,
         delay_ms => delay_ms,

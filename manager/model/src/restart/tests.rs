@@ -1,7 +1,7 @@
 //! SwarmKit's cases of the restart supervisor: any, on failure, none, delay, attempts, window; and
 //! the pauses that grow.
 
-use model::{RestartCondition, RestartPolicy, Task, TaskState};
+use crate::{RestartCondition, RestartPolicy, Task, TaskState};
 
 use super::{RestartDecision, history, next, of_job};
 
