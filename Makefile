@@ -21,7 +21,7 @@ endef
 
 BUILD_PACKAGES := gcc libc6-dev
 TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl iptables \
-                  acl attr btrfs-progs e2fsprogs libcap2-bin openssh-client procps restic strace xfsprogs
+                  acl attr btrfs-progs e2fsprogs libcap2-bin openssh-client procps restic rsyslog rsyslog-gnutls strace xfsprogs
 DEMO_PACKAGES  := mmdebstrap docker-registry iproute2 nftables curl openssl
 BENCH_PACKAGES := $(TEST_PACKAGES) python3
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::device::DeviceSpec;
 use crate::health::HealthCheck;
 use crate::limit::Ulimit;
+use crate::log::{LogConfig, LogDriver};
 use crate::mode::{IpcMode, PidMode};
 use crate::mount::{MountSpec, without_placeholders};
 use crate::network::{ExtraHost, NameServer};
@@ -122,6 +123,11 @@ pub struct ContainerConfig {
     pub stop_timeout: Option<i64>,
     /// `None` is the image's; a test of `NONE` is none.
     pub health: Option<HealthCheck>,
+    /// The log driver and its options. [`ContainerConfig::set_log`] derives the next three fields
+    /// from it; records of earlier versions have only those.
+    pub log: LogConfig,
+    /// Keep no log of the container's output.
+    pub discard_logs: bool,
     /// When the log is rotated; `None` is 10 MiB.
     pub log_max_size: Option<ByteSize>,
     /// How many files of it are kept; `None` is 3.
@@ -129,20 +135,14 @@ pub struct ContainerConfig {
 }
 
 impl ContainerConfig {
-    /// Sets the log option `max-size` or `max-file`. Returns false for any other option, which has
-    /// no effect here.
-    pub fn set_log_option(&mut self, name: &str, value: &str) -> Result<bool, ParseError> {
-        match name {
-            "max-size" => self.log_max_size = Some(value.parse()?),
-            "max-file" => {
-                let files = value.parse::<u32>().ok().filter(|files| *files > 0);
-                let why = "it is not a number of files";
-                let error = || ParseError::new("log option max-file", value, why, "3");
-                self.log_max_files = Some(files.ok_or_else(error)?);
-            }
-            _ => return Ok(false),
-        }
-        Ok(true)
+    /// Sets the log driver and its options. Returns the names of the options that have no effect.
+    pub fn set_log(&mut self, log: LogConfig) -> Result<Vec<String>, ParseError> {
+        let settings = log.settings()?;
+        self.discard_logs = log.driver == LogDriver::None;
+        self.log_max_size = settings.max_size;
+        self.log_max_files = settings.max_files;
+        self.log = log;
+        Ok(settings.unsupported)
     }
 
     /// Refuses what can't work on any host. Values may contain placeholders, such as
@@ -246,16 +246,5 @@ mod tests {
             },
             Some("two mounts have the target `/t`"),
         );
-    }
-
-    #[test]
-    fn log_options_are_limits_or_nothing() {
-        let mut config = ContainerConfig::default();
-        assert_eq!(config.set_log_option("max-size", "1m"), Ok(true));
-        assert_eq!(config.set_log_option("max-file", "5"), Ok(true));
-        assert_eq!(config.set_log_option("compress", "true"), Ok(false));
-        assert!(config.set_log_option("max-file", "0").is_err());
-        assert_eq!(config.log_max_size, Some(ByteSize(1 << 20)));
-        assert_eq!(config.log_max_files, Some(5));
     }
 }

@@ -20,6 +20,7 @@ pub mod fields;
 pub mod filter;
 pub mod health;
 pub mod limit;
+pub mod log;
 pub mod mode;
 pub mod mount;
 pub mod network;

@@ -46,7 +46,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "worker",
         &[
-            "api", "engine", "fabric", "ingress", "model", "network", "spec",
+            "api", "builder", "engine", "fabric", "ingress", "model", "network", "spec",
         ],
     ),
     (

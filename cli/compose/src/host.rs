@@ -143,8 +143,6 @@ pub struct HostOptions {
     pub external_links: Vec<ContainerLink>,
     /// Links on the default network: services with their aliases. Other networks have aliases.
     pub links: Vec<(String, String)>,
-    /// Whether no log is kept (`logging.driver: none`).
-    pub discard_logs: bool,
     /// Rules of the device cgroup, such as `c 42:* rmw`.
     pub device_cgroup_rules: Vec<String>,
     /// Annotations for the runtime, `KEY=VALUE`.

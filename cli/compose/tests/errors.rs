@@ -304,7 +304,7 @@ fn values_of_a_service() {
     service(
         "logging: {options: {max-size: x}}",
         "logging",
-        "`max-size`: invalid size",
+        "invalid log option max-size",
     );
     service("mem_limit: 1x", "mem_limit", "invalid size \"1x\"");
     service("tmpfs: run", "tmpfs[0]", "not an absolute path");

@@ -359,11 +359,6 @@ const FLAGS: &[(&[&str], &[&str], &str)] = &[
         "the image comes after the options: `minictl service create --name NAME IMAGE`",
     ),
     (
-        &["service create", "service update"],
-        &["--log-driver"],
-        "logs are kept in files on the node; use --log-opt for their size",
-    ),
-    (
         &["run"],
         &["--replicas"],
         "use `minictl service create --replicas NUMBER IMAGE`",

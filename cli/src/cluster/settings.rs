@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use model::ClusterSpec;
+use model::{ClusterSpec, Retention};
+use spec::size::ByteSize;
 
 use crate::output::age::parse_age;
 
@@ -32,6 +33,18 @@ pub(crate) struct Settings {
     /// Keep this many old tasks for each replica
     #[arg(long, value_name = "COUNT")]
     task_history_limit: Option<u32>,
+    /// Keep the logs of removed tasks for this long (default: 7d)
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    log_retention: Option<Duration>,
+    /// Keep at most this much of these logs on each node (default: 512m)
+    #[arg(long, value_name = "SIZE")]
+    log_retention_size: Option<ByteSize>,
+    /// Keep unused images of tasks and the build cache for this long (default: 7d)
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    image_retention: Option<Duration>,
+    /// Remove them earlier on a node with less free space than this (default: 2g)
+    #[arg(long, value_name = "SIZE")]
+    min_free_space: Option<ByteSize>,
     /// Set the address pool for new networks, such as 10.20.0.0/16; existing networks keep their
     /// addresses
     #[arg(long, value_name = "CIDR", value_delimiter = ',')]
@@ -56,6 +69,8 @@ impl Settings {
             || self.heartbeat.is_some()
             || self.election.is_some()
             || self.task_history_limit.is_some()
+            || self.log_retention.or(self.image_retention).is_some()
+            || self.log_retention_size.or(self.min_free_space).is_some()
             || !self.default_addr_pool.is_empty()
             || self.default_addr_pool_mask_length.is_some()
     }
@@ -82,6 +97,18 @@ impl Settings {
         }
         if let Some(limit) = self.task_history_limit {
             spec.task_history = limit;
+        }
+        let old = spec.effective_retention();
+        let new = Retention {
+            log_age_s: self.log_retention.map_or(old.log_age_s, |it| it.as_secs()),
+            log_bytes: self.log_retention_size.map_or(old.log_bytes, |it| it.0),
+            image_age_s: self
+                .image_retention
+                .map_or(old.image_age_s, |it| it.as_secs()),
+            min_free_bytes: self.min_free_space.map_or(old.min_free_bytes, |it| it.0),
+        };
+        if new != old {
+            spec.retention = Some(Box::new(new));
         }
         if !self.default_addr_pool.is_empty() {
             spec.address_pools.clone_from(&self.default_addr_pool);

@@ -13,6 +13,7 @@ use crate::remote::Client;
 #[command(after_help = "\
 Examples:
   minictl cluster update --autolock=true
+  minictl cluster update --log-retention 30d --min-free-space 10g
   minictl cluster update --default-addr-pool 172.20.0.0/14")]
 pub(crate) struct Args {
     #[command(flatten)]

@@ -253,7 +253,7 @@ fn what_docker_refuses_is_refused() {
     );
     check(
         "minictl service create --log-driver x a",
-        ErrorKind::UnknownArgument,
+        ErrorKind::ValueValidation,
     );
     check("minictl service exec web", ErrorKind::TooFewValues);
     check("minictl service scale web", ErrorKind::ValueValidation);

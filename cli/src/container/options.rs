@@ -36,10 +36,10 @@ pub(crate) struct Options {
     /// Read labels from a file
     #[arg(long = "label-file", value_name = "FILE")]
     pub(crate) label_files: Vec<std::path::PathBuf>,
-    /// Keep the output in files (local, json-file), or discard it (none)
+    /// Set the log driver: local, json-file, journald, syslog, none
     #[arg(long, value_name = "DRIVER")]
     pub(crate) log_driver: Option<String>,
-    /// Limit the log files: max-size=10m, max-file=3
+    /// Set an option of the log driver: max-size=10m, max-file=3, tag=web
     #[arg(long = "log-opt", value_name = "OPTION")]
     pub(crate) log_options: Vec<String>,
     /// Run the container with another OCI runtime: a name such as runc, or a path (default:

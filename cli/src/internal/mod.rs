@@ -5,6 +5,7 @@ mod cleanup;
 mod dial_stdio;
 mod firewall;
 mod forwarded;
+mod forward_log;
 mod guard_pause;
 mod heal;
 mod health;
@@ -29,6 +30,7 @@ pub(crate) enum InternalCommand {
     Resolver(resolver::Args),
     Sites(sites::Args),
     Firewall(firewall::Args),
+    ForwardLog(forward_log::Args),
     Health(health::Args),
     TidyNetworks(tidy_networks::Args),
     Uplink(uplink::Args),
@@ -49,6 +51,7 @@ pub(crate) fn perform(command: InternalCommand, context: &Context) -> Outcome {
         InternalCommand::Resolver(args) => resolver::resolver(args, context),
         InternalCommand::Sites(_) => sites::serve(context),
         InternalCommand::Firewall(args) => firewall::mend(args, context),
+        InternalCommand::ForwardLog(args) => forward_log::forward(&args, context),
         InternalCommand::Health(args) => health::record(&args, context),
         InternalCommand::TidyNetworks(args) => tidy_networks::tidy(args, context),
         InternalCommand::Uplink(args) => uplink::uplink(args, context),

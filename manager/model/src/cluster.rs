@@ -89,6 +89,9 @@ pub struct ClusterSpec {
     /// the request, which doesn't know this field.
     #[prost(bool, optional, tag = "10")]
     pub approve_workers: Option<bool>,
+    /// The limits for old logs and images. `None` means the defaults, and in a request no change.
+    #[prost(message, optional, boxed, tag = "40")]
+    pub retention: Option<Box<crate::Retention>>,
 }
 
 /// The certificate authority of a cluster.
@@ -161,6 +164,7 @@ impl Cluster {
         let approve_workers = spec.approve_workers.or(self.spec.approve_workers);
         self.spec = ClusterSpec {
             approve_workers,
+            retention: spec.retention.or(self.spec.retention.take()),
             ..spec
         };
     }
@@ -189,6 +193,7 @@ impl ClusterSpec {
             node_heartbeat_ms: 5000,
             labels: BTreeMap::new(),
             approve_workers: None,
+            retention: None,
         }
     }
 }

@@ -22,6 +22,7 @@ pub mod notation;
 mod port;
 pub mod reason;
 pub mod restart;
+pub mod retention;
 pub mod rollout;
 pub mod secret;
 pub mod service;
@@ -54,6 +55,7 @@ pub use node::{
 };
 pub use port::HostIpError;
 pub use reason::{Reason, ReasonKind};
+pub use retention::Retention;
 pub use rollout::{Rollout, RolloutState};
 pub use secret::{Secret, SecretSpec};
 pub use service::{

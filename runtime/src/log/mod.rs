@@ -8,6 +8,6 @@ mod time;
 mod writer;
 
 pub use entry::{LogEntry, Stream};
-pub use reader::LogReader;
+pub use reader::{LogPosition, LogReader};
 pub(crate) use time::rfc3339;
 pub(crate) use writer::{LogWriter, Rotation};

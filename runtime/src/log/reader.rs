@@ -29,6 +29,17 @@ pub struct LogReader {
     parts: BTreeMap<Stream, (SystemTime, Vec<u8>)>,
     /// Entries that were read ahead.
     read_ahead: VecDeque<LogEntry>,
+    /// Whether a file may have been rotated away before it was read.
+    has_gap: bool,
+}
+
+/// A place in a log. It stays valid when the files are rotated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct LogPosition {
+    inode: u64,
+    /// Tells files with the same inode apart, if the file system records it.
+    created: Option<SystemTime>,
+    offset: u64,
 }
 
 impl LogReader {
@@ -68,6 +79,40 @@ impl LogReader {
         Ok(reader)
     }
 
+    /// Continues at a position. If its file is gone, starts with the oldest line after a gap.
+    pub fn resume(path: &Path, position: LogPosition) -> io::Result<LogReader> {
+        let mut reader = LogReader::new(path.to_owned());
+        for file in files(path) {
+            reader.open_file(&file, position.offset)?;
+            if reader.position()? == Some(position) {
+                return Ok(reader);
+            }
+        }
+        Ok(LogReader {
+            has_gap: true,
+            ..LogReader::open(path)?
+        })
+    }
+
+    /// The position after the last line that was returned. `None` while a line is incomplete, or
+    /// the log does not exist.
+    pub fn position(&mut self) -> io::Result<Option<LogPosition>> {
+        let is_between_lines = self.parts.is_empty() && self.read_ahead.is_empty();
+        let Some((file, inode)) = self.file.as_mut().filter(|_| is_between_lines) else {
+            return Ok(None);
+        };
+        Ok(Some(LogPosition {
+            inode: *inode,
+            created: file.get_ref().metadata()?.created().ok(),
+            offset: file.stream_position()? - self.raw.len() as u64,
+        }))
+    }
+
+    /// Whether lines may have been skipped since the last call, because the reader was too slow.
+    pub fn take_gap(&mut self) -> bool {
+        std::mem::take(&mut self.has_gap)
+    }
+
     fn new(path: PathBuf) -> LogReader {
         LogReader {
             path,
@@ -76,6 +121,7 @@ impl LogReader {
             raw: Vec::new(),
             parts: BTreeMap::new(),
             read_ahead: VecDeque::new(),
+            has_gap: false,
         }
     }
 
@@ -165,6 +211,7 @@ impl LogReader {
         // An incomplete line at the end of a rotated file stays incomplete.
         self.raw.clear();
         self.open_file(following, 0)?;
+        self.has_gap |= self.older.first() != Some(&inode);
         Ok(true)
     }
 
@@ -443,5 +490,33 @@ mod tests {
             drain(&mut LogReader::tail(dir.path().join("none"), 3).unwrap()),
             [""; 0]
         );
+    }
+
+    #[test]
+    fn a_reader_resumes_across_rotations_and_notices_gaps() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log");
+        // Each line gets a file of its own.
+        let mut log = writer(&path, 1);
+        let mut write = |lines: &str| {
+            for line in lines.bytes() {
+                log.write(UNIX_EPOCH, Stream::Stdout, &[line, b'\n']);
+            }
+        };
+        write("a");
+        let mut follower = LogReader::open(&path).unwrap();
+        drain(&mut follower);
+        for (written, read, has_gap) in [("bcd", "bcd", false), ("efghi", "fghi", true)] {
+            let position = follower.position().unwrap().unwrap();
+            write(written);
+            for reader in [
+                &mut LogReader::resume(&path, position).unwrap(),
+                &mut follower,
+            ] {
+                let seen = drain(reader).concat();
+                assert!(seen == read || (has_gap && read.ends_with(&seen)), "{seen}");
+                assert_eq!(reader.take_gap(), has_gap);
+            }
+        }
     }
 }

@@ -24,6 +24,7 @@ mod kit;
 mod lifecycle;
 mod limits;
 mod linger;
+mod log_drivers;
 mod logs;
 mod names;
 mod network_options;

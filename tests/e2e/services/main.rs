@@ -18,6 +18,7 @@ mod placement;
 mod registries;
 mod reports;
 mod restarts;
+mod retention;
 mod talk;
 mod updates;
 mod volumes;

@@ -213,7 +213,7 @@ fn network(resources: &HostResources<'_>) -> Vec<String> {
 /// stay.
 pub(crate) fn files(resources: &HostResources<'_>) -> Vec<String> {
     let mut found = temporary_files(resources);
-    for directory in ["containers", "names", "images/active"] {
+    for directory in ["containers", "forwarded-logs", "names", "images/active"] {
         entries(&resources.data, directory, &mut found);
     }
     let run = [

@@ -52,6 +52,9 @@
 //!   workspaces/<id>/                  temporary files of a running build; its secrets are below /run/mini/workspaces
 //!   containers/<id>/                  container.json (record), config.json (OCI bundle), health-check.json, log, exit.json, restart.json, addresses.json, hosts, resolv.conf
 //!   events/                           the journal of events: current, previous
+//!   forwarded-logs/<id>/              the log of a container with the driver journald or syslog, and how far it was sent
+//!   task-logs/<service>/<task>/       the logs of removed tasks
+//!   task-images/<image>               records of the images that were pulled for tasks, and may be removed again
 //!   names/<name>                      -> id
 //!   networks/<name>.json              networks that people created
 //!   volumes/<name>/_data              empty for a volume with options: it is mounted in containers only
@@ -109,6 +112,7 @@ mod host;
 mod image;
 mod isolation;
 mod lifecycle;
+mod log_forwarding;
 mod networking;
 mod oci;
 mod operations;
@@ -144,6 +148,7 @@ pub use image::build::{BuildWorkspace, user_in};
 pub use image::commit::NewImage;
 pub use image::history::HistoryEntry;
 pub use image::matches_reference;
+pub use image::task_images::TaskImage;
 pub use image::upkeep::{ImagePrune, ImagePruneReport};
 pub use images::layer::expand_xz_or_bzip2;
 pub use images::store::{BlobStatus, Ingest, StoreError};

@@ -27,6 +27,7 @@ pub(crate) fn start(member: &Member, bandwidth: Option<NonZeroU64>) {
         .zip(member.worker().volumes())
     {
         member.spawn(distribution.clone().keep_in_sync());
+        member.spawn(distribution.clone().keep_disk_clean());
         member.spawn(volumes.clone().run());
         let routes = volumes.add_service(distribution.blob_service(bandwidth));
         member.spawn(serve(member.tls().clone(), routes));

@@ -157,9 +157,10 @@ async fn logs(
         since_ms: request.since_ms,
         until_ms: request.until_ms,
     };
-    let opened = match container {
-        Ok(container) => executor.logs(&container, options).await,
-        Err(failure) => Err(failure),
+    let opened = match (&request.archived, container) {
+        (Some(which), _) => executor.archived_logs(which.clone(), options),
+        (None, Ok(container)) => executor.logs(&container, options).await,
+        (None, Err(failure)) => Err(failure),
     };
     let (tx, rx) = mpsc::channel(AHEAD);
     let first = NodeLogs {
@@ -229,6 +230,7 @@ fn wire(line: LogLine) -> NodeLogLine {
         at_ns: line.at_ns,
         stderr: line.stderr,
         data: line.data,
+        task: line.task,
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::v1::{ExecInput, ExecOutput, ExecSpec, Problem};
+use api::v1::{ArchivedLogs, ExecInput, ExecOutput, ExecSpec, Problem};
 use bytes::Bytes;
 use model::TaskAddress;
 use tokio::sync::mpsc;
@@ -113,6 +113,14 @@ pub trait Executor: Send + Sync + 'static {
 
     /// Reads a container's log.
     async fn logs(&self, container: &str, options: LogOptions) -> Result<Logs, Failure>;
+
+    /// Reads the logs of removed tasks, merged by time. By default there are none.
+    fn archived_logs(&self, _which: ArchivedLogs, _options: LogOptions) -> Result<Logs, Failure> {
+        Ok(Logs {
+            lines: mpsc::channel(1).1,
+            _end: oneshot::channel().0,
+        })
+    }
 
     /// Runs a process in a container until it exits. Dropping the future tries to stop the process.
     async fn exec(
@@ -229,4 +237,6 @@ pub struct LogLine {
     pub stderr: bool,
     /// The bytes, with the newline that ends a whole line.
     pub data: Bytes,
+    /// In an archived log, the name of the task, a dot, and its ID. Otherwise empty.
+    pub task: String,
 }

@@ -237,6 +237,7 @@ impl Executor for FakeExecutor {
         let (lines, read) = mpsc::channel(4);
         let (end, ended) = oneshot::channel();
         let line = LogLine {
+            task: String::new(),
             at_ns: 1,
             stderr: false,
             data: "hello\n".into(),

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use model::{CommandLine, ContainerSpec, MountSpec};
-use spec::container::{ContainerConfig, check_oom_score};
+use spec::container::check_oom_score;
 use spec::device::DeviceSpec;
 use spec::limit::Ulimit;
+use spec::log::{LogConfig, LogDriver};
 use spec::mount;
 use spec::network::{ExtraHost, NameServer};
 use spec::security::{CapabilityName, SecurityOption, Sysctl};
@@ -22,6 +23,7 @@ use crate::view::{Fields, View};
 pub(super) fn container(fields: &Fields<'_>, tables: &mut Tables<'_>) -> Result<ContainerSpec> {
     let mut mounts = fields.or_default("volumes", |view| tables.volumes.mounts(view))?;
     mounts.extend(fields.or_default("tmpfs", tmpfs)?);
+    let log = fields.or_default("logging", logging)?;
     Ok(ContainerSpec {
         entrypoint: fields.maybe("entrypoint", words)?,
         command: fields.maybe("command", words)?,
@@ -65,7 +67,8 @@ pub(super) fn container(fields: &Fields<'_>, tables: &mut Tables<'_>) -> Result<
         dns: fields.or_default("dns", View::checked::<NameServer>)?,
         dns_search: fields.or_default("dns_search", View::strings)?,
         dns_options: fields.or_default("dns_opt", View::strings)?,
-        log_options: fields.or_default("logging", logging)?,
+        log_driver: log.driver.stored_name(),
+        log_options: log.options,
         pull: fields.or_default("pull_policy", pull)?,
         // The caller sets these.
         image: String::new(),
@@ -182,35 +185,41 @@ fn namespace(view: &View<'_>, words: &[&'static str]) -> Result<String> {
     view.choice(&choices).map(str::to_owned)
 }
 
-fn logging(view: &View<'_>) -> Result<BTreeMap<String, String>> {
+fn logging(view: &View<'_>) -> Result<LogConfig> {
     let fields = view.fields()?;
-    let driver = fields.maybe("driver", |view| Ok((view.string()?, view.clone())))?;
+    let driver = fields.maybe("driver", log_driver)?;
     let options = fields.or_default("options", View::pairs)?;
     fields.finish()?;
-    if let Some((driver, view)) = driver
-        && !matches!(driver.as_str(), "" | "json-file" | "local")
-        && !(driver == "none" && view.on_host())
-    {
+    let Some(driver) = driver.unwrap_or(Some(LogDriver::default())) else {
+        return Ok(LogConfig::default());
+    };
+    let log = LogConfig { driver, options };
+    let settings = log
+        .settings()
+        .map_err(|error| view.fault(error.to_string()))?;
+    for name in settings.unsupported {
+        view.warn(format!(
+            "log option `{name}` is ignored: it is not supported with the driver `{}`",
+            driver.name()
+        ));
+    }
+    Ok(log)
+}
+
+/// `None`, with a warning, if the driver is not supported.
+fn log_driver(view: &View<'_>) -> Result<Option<LogDriver>> {
+    let name = view.string()?;
+    let driver = name.parse().ok();
+    if driver.is_none() {
         let instead = match view.on_host() {
             true => "logs stay on this host, and `compose logs` shows them",
             false => "logs stay on the task's node, and `service logs` shows them",
         };
         view.warn(format!(
-            "logging driver `{driver}` is not supported: {instead}"
+            "logging driver `{name}` is not supported: {instead}"
         ));
-        return Ok(BTreeMap::new());
     }
-    for (name, value) in &options {
-        let is_supported = ContainerConfig::default()
-            .set_log_option(name, value)
-            .map_err(|error| view.fault(format!("`{name}`: {error}")))?;
-        if !is_supported {
-            view.warn(format!(
-                "log option `{name}` is ignored: only `max-size` and `max-file` are supported"
-            ));
-        }
-    }
-    Ok(options)
+    Ok(driver)
 }
 
 fn pull(view: &View<'_>) -> Result<String> {

@@ -82,9 +82,6 @@ pub(super) fn options(
         external_links: fields.or_default("external_links", View::parsed)?,
         // Set when all services are known.
         links: Vec::new(),
-        discard_logs: fields
-            .or_default("logging", |view| view.fields()?.maybe("driver", View::text))?
-            == Some("none"),
         device_cgroup_rules: fields.or_default("device_cgroup_rules", View::strings)?,
         annotations: annotations
             .map(|(key, value)| format!("{key}={value}"))

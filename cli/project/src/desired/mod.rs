@@ -244,7 +244,6 @@ impl Template<'_> {
             userns,
             runtime,
             mac_address,
-            discard_logs,
             device_cgroup_rules,
             annotations,
             platform,
@@ -323,7 +322,6 @@ impl Template<'_> {
             userns: *userns,
             runtime: runtime.clone(),
             mac_address: *mac_address,
-            discard_logs: *discard_logs,
             device_cgroup_rules: device_cgroup_rules.clone(),
             annotations: annotations.clone(),
             ..RunSpec::default()
@@ -386,6 +384,10 @@ fn hash(spec: &RunSpec) -> String {
         {
             *made = VolumeSpec::default();
         }
+    }
+    // For the other drivers, the derived fields say everything, as they did in earlier versions.
+    if !spec.container.log.driver.forwards() {
+        spec.container.log = spec::log::LogConfig::default();
     }
     let value = |spec: &RunSpec| serde_json::to_value(spec).unwrap_or_default();
     let given = without_defaults(value(&spec), &value(&RunSpec::default()));

@@ -48,7 +48,7 @@ const VALUES: &str = "\
 /// Options of which some of Docker's values are refused, each with such a value.
 const REFUSED_VALUES: [(&str, &str); 3] = [
     ("disable-content-trust", "false"),
-    ("log-driver", "syslog"),
+    ("log-driver", "gelf"),
     ("volume-driver", "rexray"),
 ];
 

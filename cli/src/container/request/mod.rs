@@ -9,6 +9,7 @@ use engine::RunSpec;
 use spec::device::{DeviceSpec, Gpus};
 use spec::duration::Span;
 use spec::health::HealthCheck;
+use spec::log::LogConfig;
 use spec::mount::MountSpec;
 use spec::resources::Resources;
 use spec::{ContainerConfig, ParseError, environment};
@@ -94,6 +95,8 @@ fn spec(mut options: Options) -> Result<RunSpec, Failure> {
         stop_signal: process.stop_signal,
         stop_timeout: process.stop_timeout,
         health,
+        log: LogConfig::default(),
+        discard_logs: false,
         log_max_size: None,
         log_max_files: None,
     };
@@ -102,7 +105,7 @@ fn spec(mut options: Options) -> Result<RunSpec, Failure> {
             .devices
             .extend(gpus.into_iter().map(DeviceSpec::Cdi));
     }
-    log_options(&mut container, &options.log_options)?;
+    set_log(&mut container, options.log_driver, &options.log_options)?;
     Ok(RunSpec {
         lease_file: None,
         container,
@@ -140,7 +143,6 @@ fn spec(mut options: Options) -> Result<RunSpec, Failure> {
         cgroupns: optional(security.cgroupns)?.unwrap_or_default(),
         userns: optional(security.userns)?.unwrap_or_default(),
         runtime: options.runtime,
-        discard_logs: discards_logs(options.log_driver.as_deref())?,
         linger: duration("--linger", &network.linger)?,
         annotations: options.annotations,
         docker: None,
@@ -250,16 +252,6 @@ fn refuse_unsupported(options: &Options) -> Result<(), Failure> {
     }
 }
 
-fn discards_logs(driver: Option<&str>) -> Result<bool, Failure> {
-    match driver {
-        None | Some("" | "local" | "json-file") => Ok(false),
-        Some("none") => Ok(true),
-        Some(driver) => Err(Failure::new(format!(
-            "--log-driver {driver} is not supported: logs are kept in files; let a log collector read the LogPath that `minictl inspect` shows, which is in CRI format"
-        ))),
-    }
-}
-
 /// `--entrypoint ""` clears the image's.
 fn entrypoint(text: String) -> Vec<String> {
     if text.is_empty() {
@@ -269,16 +261,28 @@ fn entrypoint(text: String) -> Vec<String> {
     }
 }
 
-fn log_options(container: &mut ContainerConfig, texts: &[String]) -> Result<(), Failure> {
-    for text in texts {
-        let (name, value) = text.split_once('=').unwrap_or((text, ""));
-        if !container.set_log_option(name, value).map_err(refusal)? {
-            return Err(Failure::new(format!(
-                "unknown --log-opt {text:?}: use max-size=10m or max-file=3"
-            )));
-        }
+fn set_log(
+    container: &mut ContainerConfig,
+    driver: Option<String>,
+    options: &[String],
+) -> Result<(), Failure> {
+    let pairs = options
+        .iter()
+        .map(|text| text.split_once('=').unwrap_or((text, "")));
+    let log = LogConfig {
+        driver: optional(driver)?.unwrap_or_default(),
+        options: pairs
+            .map(|(name, value)| (name.into(), value.into()))
+            .collect(),
+    };
+    match container.set_log(log).map_err(refusal)?.first() {
+        None => Ok(()),
+        Some(name) => Err(Failure::new(format!(
+            "--log-opt {name}={} is not supported with the log driver {}: leave it out",
+            container.log.options[name],
+            container.log.driver.name()
+        ))),
     }
-    Ok(())
 }
 
 pub(crate) fn address<T: FromStr<Err = AddrParseError>>(text: &str) -> Result<T, Failure> {

@@ -80,6 +80,7 @@ fn container(of: &ContainerSpec) -> Value {
         "PidMode": of.pid,
         "IpcMode": of.ipc,
         "CgroupParent": of.cgroup_parent,
+        "LogDriver": of.log_driver,
         "LogOptions": of.log_options,
         "Pull": of.pull,
         "RegistryAuth": of.registry_auth.is_some(),

@@ -45,10 +45,10 @@ pub(crate) struct LogOptions {
         allow_hyphen_values = true
     )]
     tail: String,
-    /// Show logs since a time (2026-01-02T15:04:05Z) or an age (10m)
+    /// Show logs since a time (2026-01-02T15:04:05Z) or an age (10m), also of removed tasks
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
-    /// Show logs before a time (2026-01-02T15:04:05Z) or an age (10m)
+    /// Show logs before a time (2026-01-02T15:04:05Z) or an age (10m), also of removed tasks
     #[arg(long, value_name = "TIME")]
     until: Option<String>,
     /// Show timestamps
@@ -117,6 +117,7 @@ impl LogOptions {
             tail: tail(&self.tail)?,
             since_ms: moment(self.since.as_ref())?,
             until_ms: moment(self.until.as_ref())?,
+            archived: self.since.is_some() || self.until.is_some(),
             ..LogsRequest::default()
         })
     }

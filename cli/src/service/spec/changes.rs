@@ -8,6 +8,7 @@ use model::{
 };
 use spec::device::DeviceSpec;
 use spec::limit::Ulimit;
+use spec::log::LogDriver;
 use spec::network::NameServer;
 use spec::port::ExposedPort;
 use spec::security::Sysctl;
@@ -145,7 +146,10 @@ pub(crate) struct Changes {
     /// Remove a device
     #[arg(long, value_name = "DEVICE")]
     device_rm: Vec<String>,
-    /// Limit the log files: max-size=10m, max-file=3
+    /// Set the log driver: local, json-file, journald, syslog, none; a change drops its options
+    #[arg(long, value_name = "DRIVER")]
+    log_driver: Option<LogDriver>,
+    /// Set an option of the log driver: max-size=10m, max-file=3, tag=web
     #[arg(long = "log-opt", value_name = "OPTION")]
     log_options: Vec<String>,
     /// Add or change a dependency on another service
@@ -201,6 +205,12 @@ impl Changes {
         put_pairs(labels, &self.container_label_add)?;
         take_keys(&mut container.sysctls, "sysctl", &self.sysctl_rm)?;
         put_pairs(&mut container.sysctls, &self.sysctl_add)?;
+        if let Some(driver) = self.log_driver.map(LogDriver::stored_name)
+            && driver != container.log_driver
+        {
+            container.log_driver = driver;
+            container.log_options.clear();
+        }
         put_pairs(&mut container.log_options, &self.log_options)?;
         names(
             &mut container.groups,

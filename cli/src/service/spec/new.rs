@@ -8,6 +8,7 @@ use model::{
 };
 use spec::device::DeviceSpec;
 use spec::limit::Ulimit;
+use spec::log::LogDriver;
 use spec::network::NameServer;
 use spec::security::Sysctl;
 
@@ -78,7 +79,10 @@ pub(crate) struct Lists {
     /// Add a device of the node: /dev/X[:/dev/Y[:rwm]], or a CDI device: nvidia.com/gpu=0
     #[arg(long = "device", value_name = "DEVICE", value_parser = checked::<DeviceSpec>)]
     devices: Vec<String>,
-    /// Limit the log files: max-size=10m, max-file=3
+    /// Set the log driver: local, json-file, journald, syslog, none
+    #[arg(long, value_name = "DRIVER")]
+    log_driver: Option<LogDriver>,
+    /// Set an option of the log driver: max-size=10m, max-file=3, tag=web
     #[arg(long = "log-opt", value_name = "OPTION")]
     log_options: Vec<String>,
     /// Start after another service: NAME[:service_healthy][:optional][:restart]
@@ -117,6 +121,7 @@ pub(crate) fn new(
     put_environment(&mut container.env, &lists.env, ours)?;
     put_pairs(&mut container.labels, &lists.container_labels)?;
     put_pairs(&mut container.sysctls, &lists.sysctls)?;
+    container.log_driver = lists.log_driver.unwrap_or_default().stored_name();
     put_pairs(&mut container.log_options, &lists.log_options)?;
     container.groups.clone_from(&lists.groups);
     for mount in &lists.mounts {

@@ -4,6 +4,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use spec::limit::{CpuShares, Cpus, PidsLimit};
+use spec::log::LogConfig;
 use spec::mode::PullPolicy;
 use spec::mount::{self, MountKeys, MountSource};
 use spec::security::Sysctl;
@@ -66,7 +67,9 @@ impl ContainerSpec {
             dns,
             dns_search,
             dns_options,
-            log_options,
+            // `log` converts these.
+            log_driver: _,
+            log_options: _,
             // The caller mounts the files and pulls the image.
             secrets: _,
             configs: _,
@@ -120,14 +123,22 @@ impl ContainerSpec {
             stop_timeout: stop_grace_ms
                 .map(|grace| i64::try_from(grace.div_ceil(1000)).unwrap_or(i64::MAX)),
             health: healthcheck.as_ref().map(HealthCheck::config),
+            log: LogConfig::default(),
+            discard_logs: false,
             log_max_size: None,
             log_max_files: None,
         };
-        for (name, value) in log_options {
-            config.set_log_option(name, value)?;
-        }
+        config.set_log(self.log()?)?;
         config.check()?;
         Ok(config)
+    }
+
+    /// The log driver with its options.
+    pub fn log(&self) -> Result<LogConfig, ParseError> {
+        Ok(LogConfig {
+            driver: self.log_driver.parse()?,
+            options: self.log_options.clone(),
+        })
     }
 
     /// When the image is pulled.

@@ -127,7 +127,7 @@ pub struct ContainerSpec {
     /// Options of the resolver.
     #[prost(string, repeated, tag = "36")]
     pub dns_options: Vec<String>,
-    /// Options of the log: `max-size`, `max-file`.
+    /// The options of the log driver.
     #[prost(btree_map = "string, string", tag = "37")]
     pub log_options: BTreeMap<String, String>,
     /// When the image is pulled: `missing` (also when empty), `always`, `never`.
@@ -142,6 +142,9 @@ pub struct ContainerSpec {
     /// Its weight for CPU time, where 1024 is normal; 0 for the default.
     #[prost(uint64, tag = "41")]
     pub cpu_shares: u64,
+    /// The log driver: `journald`, `syslog` or `none`; empty for files only.
+    #[prost(string, tag = "60")]
+    pub log_driver: String,
 }
 
 impl ContainerSpec {

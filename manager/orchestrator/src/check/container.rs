@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use model::retention::LOGS_LEVEL;
 use model::{ContainerSpec, FileKind, FileReference, ResourceSpec, ServiceSpec};
 use spec::resources::MIN_MEMORY;
 use store::View;
@@ -107,5 +108,25 @@ pub(super) fn resources(resources: &ResourceSpec) -> Result<(), String> {
     if resources.pids < 0 {
         return Err("its limit of processes is below 0; use 0 for unlimited".to_owned());
     }
+    Ok(())
+}
+
+/// Refuses a log driver that a node would ignore, and warns about options without an effect.
+pub(super) fn log(
+    view: &View,
+    container: &ContainerSpec,
+    warnings: &mut Vec<String>,
+) -> Result<(), String> {
+    let mut nodes = view.nodes().iter();
+    if !container.log_driver.is_empty()
+        && let Some(old) = nodes.find(|it| it.description.feature_level < LOGS_LEVEL)
+    {
+        return Err(format!(
+            "node {} runs a version without log drivers; upgrade or remove it",
+            old.description.hostname
+        ));
+    }
+    let unsupported = container.log()?.settings()?.unsupported.into_iter();
+    warnings.extend(unsupported.map(|name| format!("the log option {name} has no effect")));
     Ok(())
 }

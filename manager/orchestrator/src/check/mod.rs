@@ -65,6 +65,7 @@ fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Res
     container::resources(&spec.task.resources)?;
     spec.task.container.config(&spec.task.resources)?;
     container::files_of(view, &spec.task.container)?;
+    container::log(view, &spec.task.container, warnings)?;
     placement(view, spec, warnings)?;
     data::check(view, spec, warnings)?;
     volumes::check(view, spec, warnings)?;

@@ -203,14 +203,38 @@ fn with_copies(
 
 /// Whether a service runs an image, or a rollback of a service or stack may lead to it.
 fn is_referenced(view: &View, image: &ClusterImage) -> bool {
+    references(view).any(|(name, _)| image.is_meant_by(name))
+}
+
+/// Why the cluster may run an image.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ImageUse {
+    /// A task or a service names it, or a rollback by one step leads to it.
+    Needed,
+    /// An older deployment of a stack names it.
+    InHistory,
+}
+
+/// The names of all images that the cluster may run. A name can occur several times.
+pub fn references(view: &View) -> impl Iterator<Item = (&str, ImageUse)> {
     let services = view.services().iter();
     let services = services.flat_map(|service| [Some(&service.spec), service.previous.as_deref()]);
-    let deployed = view.deployments().iter();
-    let deployed = deployed.flat_map(|deployment| &deployment.spec.services);
     let revisions = view.revisions().iter().map(|revision| &revision.task);
-    let specs = services.flatten().chain(deployed).map(|spec| &spec.task);
-    let mut tasks = specs.chain(revisions);
-    tasks.any(|task| image.is_meant_by(&task.container.image))
+    let current = services.flatten().map(|spec| &spec.task).chain(revisions);
+    let deployed = view.deployments().iter().flat_map(|deployment| {
+        let mut others = view.deployments_of(&deployment.stack_id);
+        let why = match others.any(|other| other.number > deployment.number + 1) {
+            true => ImageUse::InHistory,
+            false => ImageUse::Needed,
+        };
+        deployment
+            .spec
+            .services
+            .iter()
+            .map(move |spec| (&spec.task, why))
+    });
+    let tasks = current.map(|task| (task, ImageUse::Needed)).chain(deployed);
+    tasks.map(|(task, why)| (task.container.image.as_str(), why))
 }
 
 /// Decides what a node fetches and removes next. Images of rollouts come first, because those wait

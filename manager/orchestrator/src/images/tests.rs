@@ -212,3 +212,27 @@ fn an_image_is_not_removed_from_under_a_service() {
             .contains("service on-w2")
     );
 }
+
+#[test]
+fn the_images_of_the_last_two_deployments_are_needed() {
+    let mut state = State::default();
+    let deployments = (1..=3).map(|number| {
+        let mut service = model::ServiceSpec::default();
+        service.task.container.image = format!("web:{number}");
+        let mut deployment = model::Deployment {
+            id: model::Deployment::id_of("shop", number),
+            stack_id: "shop".to_owned(),
+            number,
+            ..Default::default()
+        };
+        deployment.spec.services.push(service);
+        Change::create(deployment)
+    });
+    commit(&mut state, deployments.collect());
+    let expected = [
+        ("web:1", ImageUse::InHistory),
+        ("web:2", ImageUse::Needed),
+        ("web:3", ImageUse::Needed),
+    ];
+    assert_eq!(Vec::from_iter(references(&state)), expected);
+}

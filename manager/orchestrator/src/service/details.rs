@@ -166,6 +166,7 @@ impl Lines {
             dns,
             dns_search,
             dns_options,
+            log_driver,
             log_options,
             pull,
             memory_swap_bytes,
@@ -215,6 +216,7 @@ impl Lines {
         self.list("dns", &old.dns, dns);
         self.list("dns_search", &old.dns_search, dns_search);
         self.list("dns_opt", &old.dns_options, dns_options);
+        self.value("logging.driver", &old.log_driver, log_driver);
         self.map("logging", &old.log_options, log_options);
         self.described("cpu_shares", &old.cpu_shares, cpu_shares, u64::to_string);
         self.value("pull_policy", &old.pull, pull);

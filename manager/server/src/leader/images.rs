@@ -34,10 +34,14 @@ async fn record_copies(manager: &Manager) {
 
 async fn wake_nodes(manager: &Manager) {
     let mut version = manager.replica().version();
-    let mut known = Vec::new();
+    let mut known = (Vec::new(), None);
     loop {
         version.borrow_and_update();
-        let current = causes_of_work(&manager.replica().view());
+        let current = {
+            let view = manager.replica().view();
+            let retention = view.cluster().map(|it| it.spec.effective_retention());
+            (causes_of_work(&view), retention)
+        };
         if current != known {
             known = current;
             manager.images().work().send_replace(());

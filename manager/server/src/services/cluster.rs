@@ -48,6 +48,11 @@ pub(crate) async fn update(
                 if pools(spec) != pools(&cluster.spec) {
                     check_pools(spec, view.nodes().iter().map(AsRef::as_ref))?;
                 }
+                if spec.retention.is_some() && cluster.feature_level < model::retention::LOGS_LEVEL {
+                    return Err(Status::failed_precondition(
+                        "a manager runs a version without limits for logs and images; upgrade all managers first",
+                    ));
+                }
                 cluster.replace_spec(spec.clone());
             }
             if !cluster.spec.autolock {

@@ -1,18 +1,21 @@
 //! The service that tells nodes which images to fetch, and from whom. No content of an image passes
 //! through it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use api::refusal;
 use api::v1::images_server::Images as Service;
 use api::v1::{
     AddImageReply, CheckDownloadReply, CheckDownloadRequest, DownloadRequest, DownloadSource,
-    ImageRequest, SyncImagesReply, SyncImagesRequest,
+    ImageNames, ImageRequest, ImageUses, SyncImagesReply, SyncImagesRequest,
+    WaitForRetentionRequest,
 };
 use model::image::CLUSTER_PREFIX;
-use model::{ClusterImage, Node};
+use model::{ClusterImage, Node, Retention};
 use orchestrator::images::downloads::{Source, patience};
-use orchestrator::images::{self, Inventory, NodeWork};
+use orchestrator::images::{self, ImageUse, Inventory, NodeWork};
 use store::View;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -29,6 +32,8 @@ use crate::manager::Manager;
 pub(super) const MAX_REQUEST_BYTES: usize = 2 << 20;
 /// The length of a SHA-512 digest with its prefix.
 const MAX_DIGEST_LENGTH: usize = 135;
+/// How often nodes clean up their disks.
+const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(crate) struct Images(pub(crate) Manager);
 
@@ -110,6 +115,42 @@ impl Service for Images {
                 () = session.ended() => return Err(no_session()),
             }
         }
+    }
+
+    async fn wait_for_retention(
+        &self,
+        request: Request<WaitForRetentionRequest>,
+    ) -> Answer<Retention> {
+        let session = self.session(caller(&request)?.node_id()?)?;
+        let known = request.into_inner().known;
+        let retention = |view: View| view.cluster().map(|it| it.spec.effective_retention());
+        let mut changes = self.0.images().work().subscribe();
+        let changed = changes.wait_for(|()| retention(self.0.replica().view()) != known);
+        tokio::select! {
+        _ = timeout(CLEAN_UP_INTERVAL, changed) => {}
+        () = session.ended() => return Err(no_session()),
+        }
+        let current = retention(self.0.read().await?).map(Response::new);
+        current.ok_or_else(|| Status::unavailable("the cluster is still being created"))
+    }
+
+    async fn find_image_uses(&self, request: Request<ImageNames>) -> Answer<ImageUses> {
+        let view = self.0.read().await?;
+        calling_node(&view, &request)?;
+        let (needed, older): (Vec<_>, Vec<_>) =
+            images::references(&view).partition(|(_, why)| *why == ImageUse::Needed);
+        let asked_for = |references: Vec<(&str, ImageUse)>| {
+            let used = BTreeSet::from_iter(references.into_iter().map(|(name, _)| name));
+            let names = request.get_ref().names.iter();
+            names
+                .filter(|name| used.contains(name.as_str()))
+                .cloned()
+                .collect()
+        };
+        Ok(Response::new(ImageUses {
+            needed: asked_for(needed),
+            in_history: asked_for(older),
+        }))
     }
 
     async fn download(

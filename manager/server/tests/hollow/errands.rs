@@ -21,6 +21,7 @@ fn line(at_ns: i64, text: &str) -> NodeLogLine {
         at_ns,
         stderr: false,
         data: text.to_owned().into(),
+        task: String::new(),
     }
 }
 

@@ -56,8 +56,8 @@ pub(super) fn are_updated_and_rolled_back(swarm: &Swarm) {
         .has("unhealthy");
     api.docker("service rollback web")
         .refused(1, &["does not have a previous spec"]);
-    api.docker("service update -d --log-driver syslog web")
-        .refused(1, &["LogDriver syslog"]);
+    api.docker("service update -d --log-driver gelf web")
+        .refused(1, &["invalid log driver"]);
     swarm.docker("service rm web");
     api.get("/services/web").refused(404, "web");
 }

@@ -55,7 +55,7 @@ async fn accept(call: Call) -> Result<Response> {
             pending_attach::connect(engine, container.id(), clients);
         }
         let record = container.record;
-        let has_log = with_logs && !record.spec.discard_logs;
+        let has_log = with_logs && !record.spec.container.discard_logs;
         let cursor = has_log.then(|| engine.open_log(&record, &LogOptions::default()));
         Ok((record, streams, cursor.transpose()?))
     });

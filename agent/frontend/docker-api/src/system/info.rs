@@ -55,7 +55,7 @@ fn of_host(engine: &Engine) -> Result<Value> {
         "DriverStatus": [],
         "DockerRootDir": config.data_root,
         "LoggingDriver": "json-file",
-        "Plugins": { "Volume": ["local"], "Network": ["bridge", "host", "null", "overlay"], "Log": ["json-file"] },
+        "Plugins": { "Volume": ["local"], "Network": ["bridge", "host", "null", "overlay"], "Log": spec::log::LogDriver::ALL },
         "CgroupDriver": if has_cgroups { "cgroupfs" } else { "none" },
         "CgroupVersion": system::cgroup_version()[..1],
         "KernelVersion": system::kernel(),

@@ -40,7 +40,7 @@ pub(super) fn unchanged(requested: &mut ServiceSpec, seen: &ServiceSpec, current
         security_options: security_opt;
         as_sent: image, env, hostname, labels, dir, user, groups, stop_grace_ms, stop_signal, tty,
             open_stdin, healthcheck, read_only, init, sysctls, cap_add, cap_drop, dns, dns_search,
-            dns_options, log_options, registry_auth, memory_swap_bytes;
+            dns_options, log_driver, log_options, registry_auth, memory_swap_bytes;
     }
     keep! { GateSpec.gate;
         as_sent: always, timeout_ms, min_healthy;

@@ -1,13 +1,12 @@
 //! The template of tasks: resources, restarts, placement, networks and logs.
 
-use std::collections::BTreeMap;
-
 use bollard_stubs::models as docker;
 use docker::TaskSpecRestartPolicyConditionEnum as Condition;
 use model::{
     NetworkAttachment, Placement, Platform, ResourceSpec, Resources, RestartCondition,
     RestartPolicy, SpreadPreference, TaskSpec,
 };
+use spec::log::{LogConfig, LogDriver};
 
 use super::container;
 use crate::error::{Invalid, Result};
@@ -33,7 +32,8 @@ pub(super) fn read(task: docker::TaskSpec, names: &Names) -> Result<TaskSpec> {
         ),
     ])?;
     let mut container = container::read(task.container_spec.unwrap_or_default(), names)?;
-    container.log_options = read_log_options(task.log_driver.unwrap_or_default())?;
+    let log = read_log(task.log_driver.unwrap_or_default())?;
+    (container.log_driver, container.log_options) = (log.driver.stored_name(), log.options);
     let limits = read_resources(resources.limits, resources.reservations)?;
     container.memory_swap_bytes = match resources.swap_bytes {
         None => 0,
@@ -57,10 +57,12 @@ pub(super) fn show(task: &TaskSpec, names: &Names) -> docker::TaskSpec {
     // The managers attach this network when it is needed.
     let networks = task.networks.iter();
     let networks = networks.filter(|attachment| attachment.network != model::network::INGRESS);
-    let log_driver = |options| docker::TaskSpecLogDriver {
-        name: Some("json-file".to_owned()),
-        options: Some(options),
-    };
+    let name = some(task.container.log_driver.clone());
+    let options = show_map(&task.container.log_options);
+    let log_driver = (name.is_some() || options.is_some()).then(|| docker::TaskSpecLogDriver {
+        name: name.or(Some(LogDriver::default().name().to_owned())),
+        options,
+    });
     docker::TaskSpec {
         container_spec: Some(container::show(&task.container, names)),
         resources: Some(show_resources(task)),
@@ -73,26 +75,21 @@ pub(super) fn show(task: &TaskSpec, names: &Names) -> docker::TaskSpec {
                 .map(|network| show_network(network, names))
                 .collect(),
         ),
-        log_driver: show_map(&task.container.log_options).map(log_driver),
+        log_driver,
         ..docker::TaskSpec::default()
     }
 }
 
-fn read_log_options(driver: docker::TaskSpecLogDriver) -> Result<BTreeMap<String, String>> {
+fn read_log(driver: docker::TaskSpecLogDriver) -> Result<LogConfig> {
     let name = driver.name.unwrap_or_default();
-    if !matches!(name.as_str(), "" | "json-file" | "local") {
-        return Err(Invalid::new(format!(
-            "LogDriver {name} is not supported: use json-file or local"
-        )));
+    let log = LogConfig {
+        driver: name.parse().map_err(Invalid::new)?,
+        options: read_map(driver.options),
+    };
+    for option in log.settings().map_err(Invalid::new)?.unsupported {
+        refuse(&[(&format!("the LogDriver option {option}"), true)])?;
     }
-    let options = read_map(driver.options);
-    for (option, value) in &options {
-        let is_known = spec::ContainerConfig::default()
-            .set_log_option(option, value)
-            .map_err(Invalid::new)?;
-        refuse(&[(&format!("the LogDriver option {option}"), !is_known)])?;
-    }
-    Ok(options)
+    Ok(log)
 }
 
 fn read_resources(

@@ -158,8 +158,8 @@ fn errors_name_the_field() {
         (json!({ "Labels": { "mini.http-ports": "80" } }), "port 80"),
         (task(json!({ "Runtime": "plugin" })), "Runtime"),
         (
-            task(json!({ "LogDriver": { "Name": "syslog" } })),
-            "LogDriver syslog",
+            task(json!({ "LogDriver": { "Name": "gelf" } })),
+            "log driver \"gelf\"",
         ),
         (
             task(json!({ "LogDriver": { "Options": { "tag": "x" } } })),

@@ -149,11 +149,11 @@ fn container(request: &Request, run: &Run, mounts: &Mounts) -> RunSpec {
             extra_hosts: request.extra_hosts.clone(),
             shm_size: request.shm_size,
             ulimits: request.ulimits.clone(),
+            discard_logs: true,
             ..ContainerConfig::default()
         },
         networks: network.into_iter().collect(),
         linger: Some(Duration::ZERO),
-        discard_logs: true,
         ..RunSpec::default()
     }
 }

@@ -102,7 +102,7 @@ impl LogCursor {
         record: &Record,
         options: &LogOptions,
     ) -> Result<LogCursor> {
-        if record.spec.discard_logs {
+        if record.spec.container.discard_logs {
             return Err(Error::State {
                 operation: "show the log of",
                 object: format!("container {}", record.name),
@@ -111,14 +111,19 @@ impl LogCursor {
                         .to_owned(),
             });
         }
-        let path = engine.layout.log(&record.id);
+        let driver = record.spec.container.log.driver;
+        LogCursor::at(&engine.layout.log(&record.id, driver), options)
+    }
+
+    /// Opens the log whose newest file is `path`.
+    pub(crate) fn at(path: &Path, options: &LogOptions) -> Result<LogCursor> {
         let opened = match options.tail {
-            Some(lines) => LogReader::tail(&path, usize::try_from(lines).unwrap_or(usize::MAX)),
-            None => LogReader::open(&path),
+            Some(lines) => LogReader::tail(path, usize::try_from(lines).unwrap_or(usize::MAX)),
+            None => LogReader::open(path),
         };
         Ok(LogCursor {
-            reader: opened.map_err(Error::io("read", &path))?,
-            directory: engine.layout.container(&record.id),
+            reader: opened.map_err(Error::io("read", path))?,
+            directory: path.parent().unwrap_or(path).to_owned(),
             options: options.clone(),
         })
     }
@@ -213,7 +218,10 @@ impl Watch {
         let Some(process) = stop::process(engine, record)? else {
             return Ok(None);
         };
-        let directory = engine.layout.container(&record.id);
+        let mut directory = engine
+            .layout
+            .log(&record.id, record.spec.container.log.driver);
+        directory.pop();
         let changes = Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK)
             .map_err(Error::errno("watch", &directory))?;
         let interesting = AddWatchFlags::IN_MODIFY | AddWatchFlags::IN_CREATE;

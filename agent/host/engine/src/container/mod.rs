@@ -5,6 +5,7 @@ pub(crate) mod env_file;
 pub(crate) mod exec;
 pub(crate) mod health;
 pub(crate) mod id;
+pub(crate) mod log_archive;
 pub(crate) mod logs;
 pub(crate) mod records;
 pub(crate) mod request;

@@ -91,8 +91,6 @@ pub struct RunSpec {
     /// Name or path of another OCI runtime, such as `runc`; `None` is `minirun`. A record has the
     /// absolute path.
     pub runtime: Option<String>,
-    /// Keep no log of the container's output.
-    pub discard_logs: bool,
     /// How long the network stays after the end for what connections have still to deliver; `None`
     /// is 30 s, zero not at all.
     pub linger: Option<Duration>,

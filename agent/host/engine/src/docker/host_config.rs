@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use spec::ContainerConfig;
 use spec::device::DeviceSpec;
 use spec::limit::DeviceRate;
+use spec::log::LogConfig;
 use spec::mode::Sharing;
 use spec::mount::{MountSource, MountSpec};
 use spec::network::ContainerLink;
@@ -68,12 +69,17 @@ fn each<T>(list: &[T], show: impl Fn(&T) -> Value) -> Value {
 }
 
 fn log_config(spec: &RunSpec) -> Value {
+    let log = &spec.container.log;
+    if *log != LogConfig::default() {
+        return json!({ "Type": log.driver, "Config": log.options });
+    }
+    // Records of earlier versions have only the parsed values.
     let (size, files) = (spec.container.log_max_size, spec.container.log_max_files);
     let mut options = BTreeMap::new();
     options.extend(size.map(|size| ("max-size", size.to_string())));
     options.extend(files.map(|files| ("max-file", files.to_string())));
     // docker-py only reads the logs of drivers that it knows.
-    json!({ "Type": if spec.discard_logs { "none" } else { "json-file" }, "Config": options })
+    json!({ "Type": if spec.container.discard_logs { "none" } else { "json-file" }, "Config": options })
 }
 
 fn mount(mount: &MountSpec) -> Value {

@@ -45,7 +45,7 @@ pub fn object(container: &Container, engine: &Config) -> Value {
         "Platform": "linux",
         "Driver": "overlayfs",
         "GraphDriver": { "Name": "overlayfs", "Data": null },
-        "LogPath": layout.log(&record.id),
+        "LogPath": layout.log(&record.id, record.spec.container.log.driver),
         "HostnamePath": layout.file(&record.id, "hostname"),
         "HostsPath": layout.file(&record.id, "hosts"),
         "ResolvConfPath": layout.file(&record.id, "resolv.conf"),

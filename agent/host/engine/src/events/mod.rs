@@ -106,7 +106,7 @@ impl Event {
         self
     }
 
-    fn new(kind: EventKind, action: &str, id: &str) -> Event {
+    pub(crate) fn new(kind: EventKind, action: &str, id: &str) -> Event {
         Event {
             time: Timestamp::now(),
             kind,

@@ -18,12 +18,13 @@ const LISTEN_SECONDS: i64 = 60;
 
 impl Engine {
     /// The alerts of the host itself, each with what to do: its disk, its networks, its backups,
-    /// its sites, damaged records.
+    /// its log receivers, its sites, damaged records.
     pub fn alerts(&self) -> Result<Vec<String>> {
         let mut alerts = Vec::from_iter(self.disk_problem());
         alerts.extend(self.network_problems());
         alerts.extend(crate::apparmor_problem());
         alerts.extend(self.backup_problems()?);
+        alerts.extend(self.log_problems()?);
         match self.site_problems() {
             Ok(found) => alerts.extend(
                 found

@@ -5,6 +5,7 @@ pub(crate) mod commit;
 pub(crate) mod copy;
 pub(crate) mod defaults;
 pub(crate) mod history;
+pub(crate) mod task_images;
 pub(crate) mod transfer;
 pub(crate) mod upkeep;
 

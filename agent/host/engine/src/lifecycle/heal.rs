@@ -61,6 +61,9 @@ pub(crate) fn heal(engine: &Engine) -> Result<HealReport> {
     restarts(engine, &mut report)?;
     report
         .problems
+        .extend(engine.revive_log_forwarders().err().map(|it| chain(&it)));
+    report
+        .problems
         .extend(engine.revive_sites().err().map(|it| chain(&it)));
     Ok(report)
 }

@@ -13,6 +13,7 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, socketpair};
 use nix::sys::wait::waitpid;
 use nix::unistd::{Pid, pipe2};
 use serde::Deserialize;
+use spec::ContainerConfig;
 use spec::restart::RestartPolicy;
 use sys::process::spawn_detached;
 
@@ -51,7 +52,7 @@ const MAX_REPORT_SIZE: u64 = 64 << 10;
 pub(crate) fn launch(launch: Launch<'_>) -> Result<Option<AttachClient>> {
     let (reader, writer) = pipe2(OFlag::O_CLOEXEC).map_err(Error::errno("make", "a pipe"))?;
     let mut command = Command::new(&launch.engine.config.minirun);
-    arguments(&mut command, &launch);
+    arguments(&mut command, &launch)?;
     command
         .arg("--report-fd")
         .arg(writer.as_raw_fd().to_string());
@@ -110,20 +111,17 @@ pub(crate) fn launch(launch: Launch<'_>) -> Result<Option<AttachClient>> {
     }
 }
 
-fn arguments(command: &mut Command, launch: &Launch<'_>) {
+fn arguments(command: &mut Command, launch: &Launch<'_>) -> Result<()> {
     let engine = launch.engine;
     let layout = &engine.layout;
     let record = launch.record;
     let id = &record.id;
     let spec = &record.spec;
-    let (log, log_size) = match spec.discard_logs {
-        // Size 0: it is never rotated.
-        true => (PathBuf::from("/dev/null"), 0),
-        false => (
-            layout.log(id),
-            spec.container.log_max_size.map_or(LOG_SIZE, |size| size.0),
-        ),
+    let log = match spec.container.discard_logs {
+        true => PathBuf::from("/dev/null"),
+        false => layout.log(id, spec.container.log.driver),
     };
+    let (log_size, log_files) = rotation(&spec.container)?;
     command
         .arg("--root")
         .arg(layout.runtime())
@@ -137,12 +135,7 @@ fn arguments(command: &mut Command, launch: &Launch<'_>) {
         .arg("--log-max-size")
         .arg(log_size.to_string())
         .arg("--log-max-files")
-        .arg(
-            spec.container
-                .log_max_files
-                .unwrap_or(LOG_FILES)
-                .to_string(),
-        )
+        .arg(log_files.to_string())
         .arg("--exit-file")
         .arg(layout.exit(id))
         .arg("--attach-socket")
@@ -190,6 +183,23 @@ fn arguments(command: &mut Command, launch: &Launch<'_>) {
     }
     // The monitor outlives us: nothing of our environment, terminal or directory stays with it.
     command.env_clear().env("PATH", runtime::detach::PATH);
+    Ok(())
+}
+
+/// The size of a log file in bytes (0: it is never rotated), and the number of files.
+fn rotation(container: &ContainerConfig) -> Result<(u64, u32)> {
+    let size = container.log_max_size.map_or(LOG_SIZE, |size| size.0);
+    let files = container.log_max_files.unwrap_or(LOG_FILES);
+    if container.discard_logs || size == 0 {
+        return Ok((0, files));
+    }
+    if !container.log.driver.forwards() {
+        return Ok((size, files));
+    }
+    // Right after a rotation, the lines that wait for the receiver are all in the older files.
+    let older = files.saturating_sub(1).max(1);
+    let buffer = container.log.settings()?.buffer.map_or(0, |size| size.0);
+    Ok((size.max(buffer.div_ceil(older.into())), older + 1))
 }
 
 /// A command as options of one word each, so that a word that begins with a dash is not taken for
@@ -250,5 +260,31 @@ fn not_started(minirun: &std::path::Path, source: io::Error) -> Error {
             minirun.display()
         )),
         _ => Error::io("execute", minirun)(source),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_forwarded_log_has_room_for_waiting_lines() {
+        for (driver, name, value, expected) in [
+            ("local", "max-file", "1", (10 << 20, 1)),
+            ("syslog", "max-file", "1", (10 << 20, 2)),
+            ("syslog", "max-buffer-size", "4m", (10 << 20, 3)),
+            ("syslog", "max-buffer-size", "100m", (50 << 20, 3)),
+            ("none", "max-size", "1m", (0, 3)),
+        ] {
+            let mut container = ContainerConfig::default();
+            let (driver, options) = (
+                driver.parse().unwrap(),
+                [(name.into(), value.into())].into(),
+            );
+            container
+                .set_log(spec::log::LogConfig { driver, options })
+                .unwrap();
+            assert_eq!(rotation(&container).unwrap(), expected, "{name}={value}");
+        }
     }
 }

@@ -17,6 +17,7 @@ use crate::events::Event;
 use crate::lifecycle::orphan;
 use crate::lifecycle::restart::{self, StoppedBy};
 use crate::lifecycle::stop;
+use crate::log_forwarding;
 use crate::oci::run;
 use crate::state::json;
 use crate::state::lock::{self, Lock};
@@ -95,6 +96,7 @@ pub(crate) fn locked(engine: &Engine, record: &Record, volumes: bool) -> Result<
         remove_anonymous_volumes(engine, record)?;
     }
     records::drop_name(layout, &record.name, &record.id)?;
+    log_forwarding::remove_if_sent(layout, &record.id)?;
     json::remove_tree(&layout.container(&record.id))?;
     engine.record_event(Event::container("destroy", record));
     // This frees its ports at once. Otherwise the controller does that when it sees the event.

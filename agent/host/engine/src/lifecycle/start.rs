@@ -31,6 +31,7 @@ use crate::lifecycle::orphan;
 use crate::lifecycle::remove;
 use crate::lifecycle::restart;
 use crate::lifecycle::stop;
+use crate::log_forwarding;
 use crate::networking::attachment::ContainerNetwork;
 use crate::networking::etc_files::{self, Resolver};
 use crate::networking::links;
@@ -263,6 +264,7 @@ fn run_once(
         &volumes,
     )?;
     let probed = write_health_check(engine, record, &mut network.warnings)?;
+    log_forwarding::start(engine, record)?;
     let attach = launch::launch(Launch {
         engine,
         record,

@@ -60,3 +60,8 @@ pub(crate) fn remove_tree(path: &Path) -> Result<()> {
 pub(crate) fn names(path: &Path) -> Result<Vec<String>> {
     files::names(path).map_err(Error::io("read", path))
 }
+
+/// Whether a file exists. Unlike [`Path::exists`], this does not take an error for a no.
+pub(crate) fn exists(path: &Path) -> Result<bool> {
+    path.try_exists().map_err(Error::io("look for", path))
+}

@@ -2,7 +2,25 @@
 
 use std::path::{Path, PathBuf};
 
+use spec::log::LogDriver;
+
 use crate::config::Config;
+
+/// The name of the newest file of a log. Older ones have a dot and a number after it.
+pub(crate) const LOG: &str = "log";
+
+/// The files of a log that is sent to a receiver.
+#[derive(Debug)]
+pub(crate) struct ForwardedLog {
+    pub(crate) directory: PathBuf,
+    pub(crate) log: PathBuf,
+    /// Exists from the start of the container until its last line was sent.
+    pub(crate) job: PathBuf,
+    /// How far the log was sent. The forwarder holds its lock.
+    pub(crate) position: PathBuf,
+    /// The alert for as long as the receiver takes no lines.
+    pub(crate) problem: PathBuf,
+}
 
 /// The two roots.
 #[derive(Debug, Clone)]
@@ -111,8 +129,35 @@ impl Layout {
         self.container(id).join("exit.json")
     }
 
-    pub(crate) fn log(&self, id: &str) -> PathBuf {
-        self.container(id).join("log")
+    /// A forwarded log is kept apart, because it may have to outlive its container.
+    pub(crate) fn log(&self, id: &str, driver: LogDriver) -> PathBuf {
+        match driver.forwards() {
+            true => self.forwarded_log(id).log,
+            false => self.container(id).join(LOG),
+        }
+    }
+
+    pub(crate) fn forwarded_logs(&self) -> PathBuf {
+        self.data.join("forwarded-logs")
+    }
+
+    pub(crate) fn forwarded_log(&self, id: &str) -> ForwardedLog {
+        let directory = self.forwarded_logs().join(id);
+        ForwardedLog {
+            log: directory.join(LOG),
+            job: directory.join("job.json"),
+            position: directory.join("position"),
+            problem: directory.join("problem"),
+            directory,
+        }
+    }
+
+    pub(crate) fn task_logs(&self) -> PathBuf {
+        self.data.join("task-logs")
+    }
+
+    pub(crate) fn task_images(&self) -> PathBuf {
+        self.data.join("task-images")
     }
 
     pub(crate) fn health_check(&self, id: &str) -> PathBuf {

@@ -4,7 +4,7 @@
 //! (`download`); the source asks the leader before it sends (`send`). This is the same for the
 //! layers of a pull from a registry (`peers`) and for images that were pushed to the cluster
 //! (`fetch`). Those enter at a manager's host (`upload`), and the leader says which of them a node
-//! keeps (`sync`).
+//! keeps (`sync`). Images of registries are removed by age and free space (`clean_up`).
 //!
 //! Other nodes are not trusted: digests come from the registry or from the leader, and every blob
 //! is checked against its digest.
@@ -24,6 +24,7 @@
 //!   fetch or remove. That is how a push spreads, a manager catches up, and a rollout prepares its
 //!   nodes.
 
+mod clean_up;
 mod download;
 mod fetch;
 mod peers;

@@ -31,7 +31,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use api::v1::{ExecInput, ExecOutput, ExecSpec};
+use api::v1::{ArchivedLogs, ExecInput, ExecOutput, ExecSpec};
 use engine::{Config, Engine, Status, Stdio, TASK_LABEL};
 use spec::network::NetworkAttach;
 use tokio::sync::{Semaphore, mpsc};
@@ -451,6 +451,7 @@ impl Executor for EngineExecutor {
         let (task, container) = (task.to_owned(), container.map(str::to_owned));
         let remove = move |inner: &Inner| {
             if let Some(container) = container {
+                logs::archive(&inner.engine, &container);
                 absent(inner.engine.remove(&container, true, true))?;
                 inner.tasks().remove(&container);
                 inner.stopping().remove(&container);
@@ -486,6 +487,10 @@ impl Executor for EngineExecutor {
 
     async fn logs(&self, container: &str, options: LogOptions) -> Result<Logs, Failure> {
         logs::read(self.0.engine.clone(), container.to_owned(), options)
+    }
+
+    fn archived_logs(&self, which: ArchivedLogs, options: LogOptions) -> Result<Logs, Failure> {
+        logs::read_archived(self.0.engine.clone(), which, options)
     }
 
     async fn exec(
@@ -585,6 +590,8 @@ impl Executor for EngineExecutor {
         let inner = self.0.clone();
         let forget = move |programmer: &NetworkProgrammer| {
             programmer.unprogram()?;
+            // Nobody can read or trim them any more.
+            inner.engine.trim_archived_logs(Duration::ZERO, 0)?;
             inner.networks.offer(&inner.engine, &[], &inner.node.0().id);
             inner.networks.sweep(&inner.engine)
         };

@@ -91,7 +91,7 @@ impl Pulls {
         }
         if policy != PullPolicy::Always {
             let (engine, image) = (engine.clone(), container.image.clone());
-            let found = tokio::task::spawn_blocking(move || engine.image(&image).map(drop))
+            let found = tokio::task::spawn_blocking(move || engine.find_for_task(&image))
                 .await
                 .map_err(|_| interrupted())?;
             match found {
@@ -115,7 +115,7 @@ impl Pulls {
             if let Some(credentials) = credentials {
                 options.credentials = CredentialSource::Given(credentials);
             }
-            engine.pull(&image, &options, &Wanted(wanted)).map(drop)
+            engine.pull_for_task(&image, &options, &Wanted(wanted))
         };
         let begun = Instant::now();
         let pulled = tokio::task::spawn_blocking(pull)

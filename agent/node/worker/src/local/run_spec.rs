@@ -18,6 +18,10 @@ use super::memory_files::MemoryFile;
 use crate::assigned_task::AssignedTask;
 use crate::failure::Failure;
 
+pub(super) const SERVICE_ID_LABEL: &str = "mini.service.id";
+/// Its value is `<service>.<slot>.<task id>`.
+pub(super) const TASK_NAME_LABEL: &str = "com.docker.swarm.task.name";
+
 /// What the engine needs to create the container of a task.
 pub(super) fn run_spec(
     assigned: &AssignedTask,
@@ -91,12 +95,12 @@ fn labels(assigned: &AssignedTask, node: &NodeInfo, name: &str) -> BTreeMap<Stri
     let (task, service) = (&assigned.task, &assigned.revision.service_name);
     let labels: [(&str, &str); 10] = [
         (TASK_LABEL, &task.id),
-        ("mini.service.id", &task.service_id),
+        (SERVICE_ID_LABEL, &task.service_id),
         ("mini.service.name", service),
         ("mini.node.id", &node.id),
         ("com.docker.swarm.task", ""),
         ("com.docker.swarm.task.id", &task.id),
-        ("com.docker.swarm.task.name", name),
+        (TASK_NAME_LABEL, name),
         ("com.docker.swarm.service.id", &task.service_id),
         ("com.docker.swarm.service.name", service),
         ("com.docker.swarm.node.id", &node.id),

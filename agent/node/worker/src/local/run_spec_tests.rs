@@ -166,6 +166,10 @@ fn everything_that_was_asked_for_is_handed_on() {
             usual.dns = vec!["1.1.1.1".parse().unwrap()];
             usual.log_max_size = Some("10m".parse().unwrap());
             usual.log_max_files = Some(5);
+            let options = [("max-size", "10m"), ("max-file", "5")];
+            usual.log.options = options
+                .map(|(name, value)| (name.into(), value.into()))
+                .into();
             usual.resources.memory = Some("64m".parse().unwrap());
             usual.resources.memory_swap = Some("-1".parse().unwrap());
             usual.resources.cpus = Some("0.5".parse().unwrap());

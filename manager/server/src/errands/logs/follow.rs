@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use api::v1::ArchivedLogs;
+use model::retention::LOGS_LEVEL;
 use model::{Node, NodeState, Task, TaskState};
 use store::{Event, EventObject, View};
 
@@ -30,6 +32,29 @@ impl LogTarget {
             key(one).cmp(&key(other))
         });
         tasks
+    }
+
+    /// The nodes that may have logs of removed tasks, each with what to ask it for.
+    pub(super) fn archives(&self, view: &View) -> Vec<(Arc<Node>, ArchivedLogs)> {
+        let service_ids: Vec<String> = match self {
+            LogTarget::Task(_) => return Vec::new(),
+            LogTarget::Service(id) => vec![id.clone()],
+            LogTarget::Stack(id) => view.services_of(id).map(|it| it.id.clone()).collect(),
+        };
+        let nodes = view.nodes().iter().filter(|node| {
+            node.description.feature_level >= LOGS_LEVEL
+                && !node.pending
+                && node.status.state() != NodeState::Disconnected
+        });
+        let request = |node: &Arc<Node>| {
+            let known = view.tasks_on(&node.id).filter(|task| has_log(task));
+            let archived = ArchivedLogs {
+                service_ids: service_ids.clone(),
+                except_task_ids: known.map(|task| task.id.clone()).collect(),
+            };
+            (node.clone(), archived)
+        };
+        nodes.map(request).collect()
     }
 
     /// Whether one of these events concerns such a task. Without events, this is assumed.

@@ -137,6 +137,11 @@ impl Collector {
                 return;
             }
             look = false;
+            if std::mem::take(&mut self.request.archived)
+                && self.start_archived(&view).await.is_err()
+            {
+                return;
+            }
             if self.hand_on().await.is_err() {
                 return;
             }
@@ -177,13 +182,9 @@ impl Collector {
                 progress.last_ns,
                 self.begun_ms,
             ) {
-                Ok(mut source) => {
-                    self.drawn += 1;
-                    source.number = self.drawn;
-                    self.merge.open(source.number);
-                    self.labels.insert(source.number, label);
+                Ok(source) => {
                     self.settle(&task.id, true);
-                    self.reading.push(source.read());
+                    self.open(source, label);
                 }
                 Err(reason) => {
                     // While following, this is retried, because the node may come back.
@@ -194,6 +195,33 @@ impl Collector {
             }
         }
         Ok(())
+    }
+
+    /// Requests the logs of removed tasks. Each node is one source, whose lines name their tasks.
+    async fn start_archived(&mut self, view: &View) -> Result<(), ()> {
+        for (node, archived) in self.target.archives(view) {
+            let label = Label {
+                task_id: node.id.clone(),
+                task_name: "removed tasks".to_owned(),
+                node_name: node.description.hostname.clone(),
+            };
+            match source::start_archived(&self.manager, &node, archived, &self.request) {
+                Ok(source) => self.open(source, label),
+                Err(reason) => {
+                    self.warn(&node.id, format!("{}: {reason}", label.task_name))
+                        .await?
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn open(&mut self, mut source: Source, label: Label) {
+        self.drawn += 1;
+        source.number = self.drawn;
+        self.merge.open(source.number);
+        self.labels.insert(source.number, label);
+        self.reading.push(source.read());
     }
 
     fn settle(&mut self, task_id: &str, settled: bool) {
@@ -228,9 +256,11 @@ impl Collector {
                         continue;
                     }
                     progress.last_ns = progress.last_ns.max(line.at_ns);
+                    let archived = line.task.rsplit_once('.');
+                    let (name, id) = archived.unwrap_or((&label.task_name, &label.task_id));
                     let line = LogLine {
-                        task_id: label.task_id.clone(),
-                        task_name: label.task_name.clone(),
+                        task_id: id.to_owned(),
+                        task_name: name.to_owned(),
                         node_name: label.node_name.clone(),
                         at_ns: line.at_ns,
                         stderr: line.stderr,

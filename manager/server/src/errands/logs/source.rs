@@ -3,8 +3,8 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use api::v1::{LogsErrand, LogsRequest, errand};
-use model::{NodeState, Task};
+use api::v1::{ArchivedLogs, LogsErrand, LogsRequest, errand};
+use model::{Node, NodeState, Task};
 use store::View;
 use tokio::sync::mpsc;
 
@@ -52,10 +52,46 @@ pub(super) fn start(
             task.node_id
         ));
     };
+    // For tasks that are newer than the request, everything is read.
+    let is_whole = after_ns != 0 || task.meta.created_ms > begun_ms;
+    let errand = LogsErrand {
+        task_id: task.id.clone(),
+        follow: request.follow,
+        tail: if is_whole { None } else { request.tail },
+        since_ms: request.since_ms.max(after_ns / 1_000_000),
+        until_ms: request.until_ms,
+        archived: None,
+    };
+    ask(manager, node, errand, after_ns)
+}
+
+/// Requests the logs of removed tasks from a node, or says why that is not possible.
+pub(super) fn start_archived(
+    manager: &Manager,
+    node: &Node,
+    archived: ArchivedLogs,
+    request: &LogsRequest,
+) -> Result<Source, String> {
+    let errand = LogsErrand {
+        tail: request.tail,
+        since_ms: request.since_ms,
+        until_ms: request.until_ms,
+        archived: Some(archived),
+        ..LogsErrand::default()
+    };
+    ask(manager, node, errand, 0)
+}
+
+fn ask(
+    manager: &Manager,
+    node: &Node,
+    errand: LogsErrand,
+    after_ns: i64,
+) -> Result<Source, String> {
     let node_name = node.description.hostname.clone();
     let streams = manager
         .sessions()
-        .streams(&task.node_id)
+        .streams(&node.id)
         .filter(|_| node.status.state() == NodeState::Ready);
     let Some(streams) = streams else {
         return Err(format!(
@@ -63,19 +99,10 @@ pub(super) fn start(
         ));
     };
     let (tx, arrivals) = mpsc::channel(CHANNEL_SIZE);
-    // For tasks that are newer than the request, everything is read.
-    let is_whole = after_ns != 0 || task.meta.created_ms > begun_ms;
-    let what = errand::What::Logs(LogsErrand {
-        task_id: task.id.clone(),
-        follow: request.follow,
-        tail: if is_whole { None } else { request.tail },
-        since_ms: request.since_ms.max(after_ns / 1_000_000),
-        until_ms: request.until_ms,
-    });
-    let errand_handle =
-        manager
-            .errands()
-            .give(&task.node_id, streams, what, CallerChannels::Logs(tx));
+    let what = errand::What::Logs(errand);
+    let errand_handle = manager
+        .errands()
+        .give(&node.id, streams, what, CallerChannels::Logs(tx));
     Ok(Source {
         number: 0,
         after_ns,

@@ -15,6 +15,7 @@ use serde_json::json;
 use spec::ContainerConfig;
 use spec::device::{DeviceSpec, Gpus};
 use spec::health::HealthCheck;
+use spec::log::LogConfig;
 use spec::mode::PullPolicy;
 use spec::resources::Resources;
 use spec::restart::RestartPolicy;
@@ -251,16 +252,12 @@ fn devices(host: &mut Fields, spec: &mut RunSpec) -> Result<()> {
 
 fn logging(host: &mut Fields, spec: &mut RunSpec, warnings: &mut Vec<String>) -> Result<()> {
     let mut fields = host.object("LogConfig")?;
-    spec.discard_logs = fields.peek("Type") == Some(&json!("none"));
-    fields.only(
-        "Type",
-        &["local", "json-file", "none"],
-        "logs are kept in files; let a collector follow them through this API",
-    )?;
-    for (name, value) in fields.get::<BTreeMap<String, String>>("Config")? {
-        if !spec.container.set_log_option(&name, &value)? {
-            warnings.push(format!("the log option {name} has no effect here"));
-        }
+    let log = LogConfig {
+        driver: fields.parsed("Type")?.unwrap_or_default(),
+        options: fields.get("Config")?,
+    };
+    for name in spec.container.set_log(log)? {
+        warnings.push(format!("the log option {name} has no effect here"));
     }
     Ok(())
 }

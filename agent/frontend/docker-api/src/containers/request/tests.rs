@@ -87,7 +87,7 @@ fn nothing_is_dropped_silently() {
     refused(json!({ "Links": ["db:"] }), "HostConfig.Links: invalid");
     refused(
         json!({ "LogConfig": { "Type": "gelf" } }),
-        "LogConfig.Type: \"gelf\"",
+        "LogConfig.Type: invalid log driver \"gelf\"",
     );
     refused(json!({ "Mounts": [{ "Type": "npipe" }] }), "Mounts[0].Type");
     refused(json!({ "MaskedPaths": ["/a"] }), "MaskedPaths");

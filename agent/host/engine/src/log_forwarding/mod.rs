@@ -1,0 +1,103 @@
+//! The log drivers `journald` and `syslog`.
+//!
+//! The monitor writes files, as for any container, so no receiver can block it. A separate process,
+//! the forwarder, follows these files and sends their lines. It ends when the container has exited
+//! and everything is sent, which may be after the container was removed.
+//!
+//! The lock on the directory of all forwarded logs is held to start a forwarder, to decide that it
+//! ends, and to remove a log. It is never held while a receiver is waited for.
+
+mod connection;
+mod forwarder;
+mod message;
+
+use std::process::{Command, Stdio};
+
+use sys::background::Starting;
+use sys::files::Durable;
+
+use crate::container::Record;
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::state::json;
+use crate::state::layout::Layout;
+use crate::state::lock::{self, Lock};
+use crate::state::private::private_directory;
+use message::Job;
+
+/// Ensures that a container has a forwarder, if its driver needs one. The caller holds the lock of
+/// the monitor that it is about to start.
+pub(crate) fn start(engine: &Engine, record: &Record) -> Result<()> {
+    if !record.spec.container.log.driver.forwards() {
+        return Ok(());
+    }
+    // A receiver may come later, but a missing certificate is a mistake.
+    let syslog = record.spec.container.log.settings()?.syslog;
+    connection::tls_client(&syslog)
+        .map_err(Error::io("set up TLS for the log of", &record.name))?;
+    let files = engine.layout.forwarded_log(&record.id);
+    for directory in [&engine.layout.forwarded_logs(), &files.directory] {
+        private_directory(directory).map_err(Error::io("make", directory))?;
+    }
+    let _lock = Lock::wait(&engine.layout.forwarded_logs())?;
+    // The forwarder opens the first file before the container can rotate it away.
+    sys::lock::open(&files.log).map_err(Error::io("create", &files.log))?;
+    json::write(&files.job, &Job::of(record)?, Durable::Yes)?;
+    revive(engine, &record.id)
+}
+
+/// Removes the log of a removed container, unless lines still have to be sent.
+pub(crate) fn remove_if_sent(layout: &Layout, id: &str) -> Result<()> {
+    let Some(_lock) = Lock::wait(&layout.forwarded_logs())? else {
+        return Ok(());
+    };
+    let files = layout.forwarded_log(id);
+    if !json::exists(&files.job)? && !json::exists(&layout.record(id))? {
+        json::remove_tree(&files.directory)?;
+    }
+    Ok(())
+}
+
+/// Starts a forwarder if lines may be waiting and none runs. The caller holds the lock.
+fn revive(engine: &Engine, id: &str) -> Result<()> {
+    let files = engine.layout.forwarded_log(id);
+    if !json::exists(&files.job)? || lock::is_held(&files.position)? {
+        return Ok(());
+    }
+    let words = [engine.launcher(), engine.internal_command("forward-log")].concat();
+    let mut command = Command::new(&words[0]);
+    command
+        .args(&words[1..])
+        .arg(id)
+        .stdin(Stdio::null())
+        .current_dir("/");
+    Starting::spawn(&mut command)
+        .and_then(Starting::ready)
+        .map_err(Error::io("forward the log in", &files.directory))
+}
+
+impl Engine {
+    /// Starts the forwarders again that were killed, or ended by a reboot.
+    ///
+    /// # Errors
+    /// The first forwarder that can't be started. The others are still tried.
+    pub fn revive_log_forwarders(&self) -> Result<()> {
+        let all = self.layout.forwarded_logs();
+        let attend = |id: &str| {
+            remove_if_sent(&self.layout, id)?;
+            let _lock = Lock::wait(&all)?;
+            revive(self, id)
+        };
+        let results = Vec::from_iter(json::names(&all)?.iter().map(|id| attend(id)));
+        results.into_iter().collect()
+    }
+
+    /// An alert for each log that its receiver does not take.
+    pub fn log_problems(&self) -> Result<Vec<String>> {
+        let mut problems = Vec::new();
+        for id in json::names(&self.layout.forwarded_logs())? {
+            problems.extend(json::read_text(&self.layout.forwarded_log(&id).problem)?);
+        }
+        Ok(problems)
+    }
+}

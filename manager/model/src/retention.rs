@@ -1,0 +1,35 @@
+//! How long nodes keep what no task needs any more.
+
+/// The feature level that has added [`Retention`], the logs of removed tasks, and log drivers.
+pub const LOGS_LEVEL: u32 = 11;
+
+const WEEK_S: u64 = 7 * 24 * 3600;
+
+/// The limits for old logs, unused images and the build cache. They apply to each node.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
+pub struct Retention {
+    /// How long the log of a removed task is kept after its last line, in seconds.
+    #[prost(uint64, tag = "1")]
+    pub log_age_s: u64,
+    /// The size of all these logs together, in bytes.
+    #[prost(uint64, tag = "2")]
+    pub log_bytes: u64,
+    /// How long images and the build cache are kept after their last use, in seconds.
+    #[prost(uint64, tag = "3")]
+    pub image_age_s: u64,
+    /// With fewer free bytes than this, they are removed earlier.
+    #[prost(uint64, tag = "4")]
+    pub min_free_bytes: u64,
+}
+
+impl crate::ClusterSpec {
+    /// The limits that were set, or the default ones.
+    pub fn effective_retention(&self) -> Retention {
+        self.retention.as_deref().copied().unwrap_or(Retention {
+            log_age_s: WEEK_S,
+            log_bytes: 512 << 20,
+            image_age_s: WEEK_S,
+            min_free_bytes: 2 << 30,
+        })
+    }
+}
