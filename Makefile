@@ -21,7 +21,7 @@ endef
 
 BUILD_PACKAGES := gcc libc6-dev
 TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl iptables \
-                  acl attr btrfs-progs e2fsprogs libcap2-bin openssh-client procps restic rsyslog rsyslog-gnutls strace xfsprogs
+                  acl attr btrfs-progs e2fsprogs libcap2-bin openssh-client procps prometheus restic rsyslog rsyslog-gnutls strace xfsprogs
 DEMO_PACKAGES  := mmdebstrap docker-registry iproute2 nftables curl openssl
 BENCH_PACKAGES := $(TEST_PACKAGES) python3
 
@@ -251,9 +251,9 @@ fuzz: build-packages tests/fuzz/Cargo.lock
 tests/fuzz/Cargo.lock: Cargo.lock
 	@cp Cargo.lock $@
 
-SYSTEM_UNITS := minid.service mini-containers.service mini-backup.service mini-backup.timer mini-docker.socket mini-docker.service
+SYSTEM_UNITS := minid.service mini-containers.service mini-alert.service mini-alert.timer mini-backup.service mini-backup.timer mini-docker.socket mini-docker.service
 # In packaging/, these are NAME.user.KIND.
-USER_UNITS   := mini-containers.service mini-backup.service mini-backup.timer mini-docker.socket mini-docker.service
+USER_UNITS   := mini-containers.service mini-alert.service mini-alert.timer mini-backup.service mini-backup.timer mini-docker.socket mini-docker.service
 
 install: dist
 	install -D -m 755 -t $(DESTDIR)$(PREFIX)/bin $(addprefix $(DIST_BIN)/,minictl minid minirun)

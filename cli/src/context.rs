@@ -203,6 +203,12 @@ impl Context {
         })
     }
 
+    /// Whether this host was made a node, and its daemon should run.
+    pub(crate) fn is_member(&self) -> bool {
+        self.config()
+            .is_ok_and(|config| config.data_root.join("cluster/node.json").exists())
+    }
+
     /// The engine's settings as the command line has them.
     pub(crate) fn config(&self) -> Result<Config, Failure> {
         let global = self.global.clone();

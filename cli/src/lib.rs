@@ -4,6 +4,7 @@
 //! process; a cluster is `minid`'s, which is asked over its socket. It decides nothing itself and
 //! keeps no state but names for daemons.
 
+mod alert;
 mod archive_file;
 mod arguments;
 mod build_cache;

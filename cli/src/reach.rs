@@ -83,7 +83,7 @@ fn reach(verb: &str) -> Reach {
         ("internal" | "lab", _) | ("system", "install") => Reach::ThisMachine,
         ("cluster" | "node" | "stack" | "service" | "task" | "secret" | "config", _)
         | ("doctor" | "events" | "inspect" | "ui" | "why" | "images" | "push" | "rmi", _)
-        | ("certificate" | "key", _)
+        | ("alert" | "certificate" | "key", _)
         | ("image", "ls" | "push" | "rm")
         | ("network", "create" | "inspect" | "ls" | "rm")
         | ("volume", "backup" | "backups" | "cancel" | "ls" | "move" | "promote" | "restore")

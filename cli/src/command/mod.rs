@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 
 use clap::{ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use crate::alert::{self, AlertCommand};
 use crate::build_cache::{self, BuilderCommand};
 use crate::certificate::{self, CertificateCommand};
 use crate::cluster::{self, ClusterCommand};
@@ -99,6 +100,7 @@ Cluster:
   config      Manage configs
   certificate Manage the HTTPS certificates of sites
   context     Manage contexts, which are names for daemons on other hosts
+  alert       Send problems to a webhook
   lab         Manage a cluster of several hosts on this machine, for tests
 
 Management commands (see minictl network --help):
@@ -233,6 +235,7 @@ pub(crate) enum Command {
     Node(Noun<NodeCommand>),
     Stack(Noun<StackCommand>),
     Service(Noun<ServiceCommand>),
+    Alert(Noun<AlertCommand>),
     Task(Noun<TaskCommand>),
     Secret(Noun<SecretCommand>),
     Key(Noun<KeyCommand>),
@@ -320,6 +323,7 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Stack(Noun { verb }) => return stack::perform(verb, context),
         Command::Service(Noun { verb }) => return service::perform(verb, context),
         Command::Task(Noun { verb }) => return task::perform(verb, context),
+        Command::Alert(Noun { verb }) => return alert::perform(verb, context),
         Command::Certificate(Noun { verb }) => return certificate::perform(verb, context),
         Command::Secret(Noun { verb }) => return secret::perform(verb, context),
         Command::Key(Noun { verb }) => return key::perform(verb, context),

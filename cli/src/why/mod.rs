@@ -15,7 +15,7 @@ use project::labels;
 use crate::compose_files;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
-use crate::remote::{manager, not_in_cluster};
+use crate::remote::{Client, manager, not_in_cluster};
 use report::{Finding, Report};
 
 /// Explain why a container, service or project is not running or not answering
@@ -42,6 +42,33 @@ pub(crate) fn why(args: &Args, context: &Context) -> Outcome {
     let texts: Vec<String> = reports.iter().map(Report::to_string).collect();
     print(&texts.join("\n"))?;
     Ok(i32::from(reports.iter().any(Report::has_problems)))
+}
+
+/// What `why` prints about a service, but without its log, which may contain secrets.
+pub(crate) fn explain_service(client: &Client, name: &str) -> Result<String, Failure> {
+    let found = gather::services(client, None, name)?;
+    Ok(found
+        .iter()
+        .map(|facts| without_log(service::diagnose(facts, Timestamp::now())))
+        .collect())
+}
+
+/// The same for a container of this host.
+pub(crate) fn explain_container(context: &Context, name: &str) -> Result<String, Failure> {
+    let found = gather::containers(&context.engine_without_heal()?, name)?;
+    Ok(found
+        .iter()
+        .map(|facts| without_log(container::diagnose(facts, Timestamp::now())))
+        .collect())
+}
+
+/// Empty if the problem has just gone.
+fn without_log(mut report: Report) -> String {
+    report.log.clear();
+    match report.has_problems() {
+        true => report.to_string(),
+        false => String::new(),
+    }
 }
 
 /// One report for each container of the project in the working directory, and one for each of its

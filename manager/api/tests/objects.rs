@@ -73,6 +73,7 @@ fn proto_files_and_model_say_the_same() {
         protox::compile(["proto/objects.proto"], ["proto"]).expect("the proto files compile");
     let pool = DescriptorPool::from_file_descriptor_set(files).expect("descriptors");
     check::<model::Reason>(&pool, "Reason");
+    check::<model::Alerting>(&pool, "Alerting");
     check::<model::Cluster>(&pool, "Cluster");
     check::<model::Node>(&pool, "Node");
     check::<model::Task>(&pool, "Task");

@@ -6,6 +6,7 @@
 //! wire. The `.proto` files in `manager/api/proto` have the same definitions for other languages,
 //! and a test compares them. Fields are only ever added.
 
+pub mod alerting;
 pub mod claim;
 pub mod cluster;
 pub mod config;
@@ -33,6 +34,7 @@ pub mod task;
 pub mod template;
 pub mod volume;
 
+pub use alerting::Alerting;
 pub use claim::{ClaimState, DataAccess, DataClaim, anonymous_volume};
 pub use cluster::{Cluster, ClusterSpec, JoinTokens, Revocation, RootCa, RootRotation};
 pub use config::{Config, ConfigSpec};

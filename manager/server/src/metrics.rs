@@ -13,6 +13,7 @@
 //! | `mini_tasks_pending` | gauge | | tasks that are wanted and have no node |
 //! | `mini_tasks_waiting_for_data` | gauge | | tasks that wait because the node with their data can't run them |
 //! | `mini_alerts` | gauge | `kind`, `name` | on the leader: the problems of each node and service that `doctor` shows |
+//! | `mini_problem` | gauge | `kind`, `name`, `problem` | on the leader: 1 for each kind of problem that a node or a service has |
 //! | `mini_certificate_problem` | gauge | `service`, `names`, `issuer` | 1 if the certificate of a site needs a person; `certificate ls` says why |
 //! | `mini_certificate_end_seconds` | gauge | `service`, `names`, `issuer` | when it expires, or 0 before it is issued: seconds since 1970 (UTC) |
 //! | `mini_scheduler_placements_total` | counter | | tasks that were given a node |
@@ -30,7 +31,7 @@
 //!
 //! What belongs to the leader's work counts on the manager that led at that time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -38,7 +39,7 @@ use model::{NodeState, TaskState};
 use store::View;
 
 use crate::manager::Manager;
-use crate::services::{alert_counts, certificates};
+use crate::services::{all_alerts, certificates};
 
 /// A number under a name.
 #[derive(Clone, Debug, PartialEq)]
@@ -84,11 +85,33 @@ impl Manager {
         let view = self.replica().view();
         // A host that has joined twice has two nodes of one name.
         let mut counts = BTreeMap::<_, usize>::new();
+        let mut problems = BTreeSet::new();
         if self.status().leadership.is_self {
-            for (kind, name, count) in alert_counts(self, &view) {
-                *counts.entry((kind, name)).or_default() += count;
+            for (kind, name, alerts) in all_alerts(self, &view) {
+                problems.extend(alerts.kinds.into_iter().map(|it| (kind, name.clone(), it)));
+                *counts.entry((kind, name)).or_default() += alerts.texts.len();
+            }
+            if view.alerting().is_some_and(|it| it.failing) {
+                problems.insert((
+                    "cluster",
+                    self.cluster_id().to_owned(),
+                    "webhook".to_owned(),
+                ));
             }
         }
+        metrics.extend(problems.into_iter().map(|(kind, name, problem)| Metric {
+            labels: vec![
+                ("kind", kind.to_owned()),
+                ("name", name),
+                ("problem", problem),
+            ],
+            ..plain(
+                "mini_problem",
+                "A problem in the cluster.",
+                MetricKind::Gauge,
+                1.0,
+            )
+        }));
         metrics.extend(counts.into_iter().map(|((kind, name), count)| Metric {
             labels: vec![("kind", kind.to_owned()), ("name", name)],
             ..plain(

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
 use bytes::Bytes;
 use consensus::{MachineError, Position, SnapshotError, StateMachine};
 use prost::Message;
-use store::{Batch, BatchReply, Compacted, Event, EventRing, State, View};
+use store::{Batch, BatchReply, Compacted, Event, EventObject, EventRing, State, View};
 use tokio::sync::watch;
 
 /// How many events are kept for watchers that reconnect.
@@ -207,7 +207,11 @@ impl StateMachine for Machine {
         self.state.advance(at.term, at.index);
         let mut replies = Vec::with_capacity(batch.transactions.len());
         for transaction in batch.transactions {
-            let applied = self.state.apply(transaction);
+            let mut applied = self.state.apply(transaction);
+            // Nobody follows the state of alerts, and its old versions would stay in memory.
+            applied
+                .events
+                .retain(|it| !matches!(it.object, EventObject::Alerting(_)));
             replies.push(applied.reply);
             if !applied.events.is_empty() {
                 self.new_events.push((at.index, applied.events));

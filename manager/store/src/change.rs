@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use model::{
-    Cluster, ClusterImage, Config, DataClaim, Deployment, Network, Node, Revision, Secret, Service,
-    SiteCertificate, Stack, Task, Volume, VolumeOperation,
+    Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, Network, Node, Revision,
+    Secret, Service, SiteCertificate, Stack, Task, Volume, VolumeOperation,
 };
 
 /// An object of any kind.
@@ -13,7 +13,7 @@ pub struct Object {
     /// Which.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 50"
     )]
     pub kind: Option<Kind>,
 }
@@ -24,6 +24,9 @@ pub enum Kind {
     /// The cluster.
     #[prost(message, tag = "1")]
     Cluster(Cluster),
+    /// The settings and state of alerts.
+    #[prost(message, tag = "50")]
+    Alerting(Alerting),
     /// A node.
     #[prost(message, boxed, tag = "2")]
     Node(Box<Node>),
@@ -165,4 +168,4 @@ macro_rules! kinds {
 }
 
 // Large objects are boxed, because every change is as large as the largest variant.
-kinds!(Cluster, Task, Config, Stack, Secret, Network, ClusterImage, DataClaim; boxed Node, Service, Revision, Deployment, Volume, VolumeOperation, SiteCertificate);
+kinds!(Cluster, Alerting, Task, Config, Stack, Secret, Network, ClusterImage, DataClaim; boxed Node, Service, Revision, Deployment, Volume, VolumeOperation, SiteCertificate);

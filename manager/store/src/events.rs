@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use model::{
-    Cluster, ClusterImage, Config, DataClaim, Deployment, Network, Node, Revision, Secret, Service,
-    SiteCertificate, Stack, Task, Volume, VolumeOperation,
+    Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, Network, Node, Revision,
+    Secret, Service, SiteCertificate, Stack, Task, Volume, VolumeOperation,
 };
 
 /// The kind of an event.
@@ -38,6 +38,8 @@ pub struct Event {
 pub enum EventObject {
     /// The cluster.
     Cluster(Arc<Cluster>),
+    /// The settings and state of alerts.
+    Alerting(Arc<Alerting>),
     /// A node.
     Node(Arc<Node>),
     /// A task.
@@ -82,6 +84,7 @@ macro_rules! event_objects {
 
 event_objects!(
     Cluster,
+    Alerting,
     Node,
     Task,
     Config,

@@ -1,8 +1,8 @@
 //! The trait for objects in tables.
 
 use model::{
-    Cluster, ClusterImage, Config, DataClaim, Deployment, Meta, Network, Node, Revision, Secret,
-    Service, SiteCertificate, Stack, Task, Volume, VolumeOperation,
+    Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, Meta, Network, Node, Revision,
+    Secret, Service, SiteCertificate, Stack, Task, Volume, VolumeOperation,
 };
 
 /// The index by owner: the service of tasks, revisions and claims, the stack of services and other
@@ -66,6 +66,7 @@ macro_rules! stored {
 
 stored!(Cluster, 1, "cluster");
 stored!(Node, 2, "node");
+stored!(Alerting, 50, "alert settings");
 stored!(
     Task,
     3,

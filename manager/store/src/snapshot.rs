@@ -83,6 +83,7 @@ impl State {
             term: self.term,
         });
         let objects = objects(&self.clusters)
+            .chain(objects(&self.alerting))
             .chain(objects(&self.nodes))
             .chain(objects(&self.tasks))
             .chain(objects(&self.configs))
@@ -154,6 +155,7 @@ impl State {
     fn put(&mut self, object: Kind) {
         match object {
             Kind::Cluster(cluster) => drop(self.clusters.put(cluster)),
+            Kind::Alerting(alerting) => drop(self.alerting.put(alerting)),
             Kind::Node(node) => drop(self.nodes.put(*node)),
             Kind::Task(task) => drop(self.tasks.put(task)),
             Kind::Config(config) => drop(self.configs.put(config)),

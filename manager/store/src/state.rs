@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, Vector};
 use model::{
-    Cluster, ClusterImage, Config, DataClaim, Deployment, FEATURE_LEVEL, Network, Node, Revision,
-    Secret, Service, SiteCertificate, Stack, Task, Volume, VolumeOperation,
+    Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, FEATURE_LEVEL, Network, Node,
+    Revision, Secret, Service, SiteCertificate, Stack, Task, Volume, VolumeOperation,
 };
 
 use crate::change::{Action, Change, Kind, Object, Removal};
@@ -24,6 +24,7 @@ pub struct State {
     pub(crate) version: u64,
     pub(crate) term: u64,
     pub(crate) clusters: Table<Cluster>,
+    pub(crate) alerting: Table<Alerting>,
     pub(crate) nodes: Table<Node>,
     pub(crate) tasks: Table<Task>,
     pub(crate) configs: Table<Config>,
@@ -68,6 +69,11 @@ impl State {
     /// The cluster, if it exists.
     pub fn cluster(&self) -> Option<&Arc<Cluster>> {
         self.clusters.iter().next()
+    }
+
+    /// The settings and state of alerts, if they were ever set up.
+    pub fn alerting(&self) -> Option<&Arc<Alerting>> {
+        self.alerting.iter().next()
     }
 
     /// The nodes.
@@ -316,6 +322,7 @@ impl State {
                 }
                 create(&mut self.clusters, cluster, version, at_ms)
             }
+            Kind::Alerting(alerting) => create(&mut self.alerting, alerting, version, at_ms),
             Kind::Node(node) => create(&mut self.nodes, *node, version, at_ms),
             Kind::Task(task) => create(&mut self.tasks, task, version, at_ms),
             Kind::Config(config) => create(&mut self.configs, config, version, at_ms),
@@ -342,6 +349,7 @@ impl State {
     fn update(&mut self, object: Kind, version: u64, at_ms: i64) -> Result<EventObject, Refusal> {
         match object {
             Kind::Cluster(cluster) => update(&mut self.clusters, cluster, version, at_ms),
+            Kind::Alerting(alerting) => update(&mut self.alerting, alerting, version, at_ms),
             Kind::Node(node) => update(&mut self.nodes, *node, version, at_ms),
             Kind::Task(task) => update(&mut self.tasks, task, version, at_ms),
             Kind::Config(config) => update(&mut self.configs, config, version, at_ms),

@@ -11,6 +11,7 @@
 //! | How does a node notice that its host has changed? | `host_state.rs` |
 
 mod addresses;
+mod alerts;
 mod cluster;
 mod daemon;
 mod description;
@@ -116,6 +117,7 @@ async fn run(options: Options) -> Result<()> {
     let ui = ui::Ui::start(&options).await?;
     let daemon = Daemon::start(options).await;
     tokio::spawn(metrics.serve(daemon.clone()));
+    tokio::spawn(alerts::check_while_leading(daemon.clone()));
     let serving = tokio::spawn(socket.serve(daemon.clone(), ui));
     docker_socket::keep_serving(daemon.options());
     notify::ready();

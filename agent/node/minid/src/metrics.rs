@@ -6,6 +6,7 @@
 //! | `mini_build_info` | gauge | `version`, `feature_level` | always 1 |
 //! | `mini_node_state` | gauge | `state` | 1 for this host's state: `inactive`, `locked`, `member`, `failed` |
 //! | `mini_host_alerts` | gauge | | problems of this host and its containers that `doctor` shows |
+//! | `mini_host_problem` | gauge | `container`, `problem` | 1 for each kind of these problems |
 //! | `mini_node_connected` | gauge | | 1 while it has a session with the managers |
 //! | `mini_node_certificate_end_seconds` | gauge | | when its certificate ends: seconds since 1970 (UTC) |
 //! | `mini_node_tasks` | gauge | `state` | tasks of the cluster that are here, by the state they have reached |
@@ -22,6 +23,7 @@
 //! | `mini_node_image_pulls_total` | counter | `result` | pulls of images: `done`, `failed` |
 //! | `mini_node_image_pull_seconds_total` | counter | | time spent on them |
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 
@@ -155,18 +157,29 @@ fn reply(status: StatusCode, format: &'static str, text: String) -> Response<Ful
 }
 
 /// A host that can't be checked has that as its alert.
-fn host_alerts(config: engine::Config) -> Metric {
-    let count = engine::Engine::open(config).and_then(|engine| {
+fn host_alerts(config: engine::Config) -> Vec<Metric> {
+    let found = engine::Engine::open(config).and_then(|engine| {
         let (containers, now) = (engine.containers(true)?, jiff::Timestamp::now());
-        Ok(engine.alerts()?.len() + containers.iter().filter_map(|it| it.alert(now)).count())
+        let failing = containers.iter().filter(|it| it.alert(now).is_some());
+        let own = engine
+            .alerts()?
+            .into_iter()
+            .map(|(kind, _)| (String::new(), kind));
+        Ok(Vec::from_iter(own.chain(
+            failing.map(|it| (it.name().to_owned(), "failing")),
+        )))
     });
-    Metric {
-        name: "mini_host_alerts",
-        help: "Problems of this host and its containers that need a person.",
-        kind: MetricKind::Gauge,
-        labels: Vec::new(),
-        value: count.unwrap_or(1) as f64,
+    let found = found.unwrap_or_else(|_| vec![(String::new(), "unchecked")]);
+    let help = "Problems of this host and its containers that need a person.";
+    let mut metrics = vec![gauge("mini_host_alerts", help, found.len() as f64)];
+    for (container, kind) in BTreeSet::from_iter(found) {
+        let metric = gauge("mini_host_problem", "A problem on this host.", 1.0);
+        metrics.push(labelled(
+            metric,
+            &[("container", &container), ("problem", kind)],
+        ));
     }
+    metrics
 }
 
 async fn text(daemon: &Daemon) -> String {
@@ -175,7 +188,8 @@ async fn text(daemon: &Daemon) -> String {
         .map_or_else(|_| Vec::new(), |manager| manager.metrics());
     metrics.extend(about_host(&daemon.phase()));
     let config = crate::work::config(daemon.options());
-    metrics.extend(tokio::task::spawn_blocking(|| host_alerts(config)).await);
+    let of_host = tokio::task::spawn_blocking(|| host_alerts(config)).await;
+    metrics.extend(of_host.into_iter().flatten());
     let mut served = String::new();
     if let Phase::Member(member) = daemon.phase() {
         metrics.extend(about_member(&member));

@@ -119,7 +119,8 @@ fn load_key(path: &Path) -> io::Result<TokenKey> {
     Ok(key)
 }
 
-fn minictl(options: &Options) -> Vec<OsString> {
+/// The path of `minictl`, and the options that make it use this daemon.
+pub(crate) fn minictl(options: &Options) -> Vec<OsString> {
     let mut host = OsString::from("unix://");
     host.push(&options.socket);
     let settings = [

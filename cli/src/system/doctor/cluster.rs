@@ -11,8 +11,9 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tonic::Response;
 
-use super::finding::Finding;
+use super::finding::{Finding, merged};
 use super::services;
+use crate::alert;
 use crate::cluster::messages::{fault_tolerance, no_quorum, voters};
 use crate::context::Context;
 use crate::failure::Failure;
@@ -28,14 +29,29 @@ const MAX_CHECKS: usize = 256;
 /// Checks the cluster. Returns the problems, and what was checked. `subject` is what the problems
 /// of the daemon itself are reported under.
 pub(super) fn check(context: &Context, subject: &str) -> (Vec<Finding>, &'static str) {
-    let this = |problem: String| vec![Finding::of(subject, problem)];
+    check_daemon(context, subject, |client| {
+        let mut findings = merged(examine(client, context.is_local())?);
+        let undelivered = alert::store::problem_of_cluster(client)?;
+        findings.extend(undelivered.map(|it| Finding::of("the cluster", "webhook", it)));
+        Ok(findings)
+    })
+}
+
+/// Checks that the daemon takes part in its cluster. If it is a working manager, `on_manager` is
+/// called for more problems.
+pub(crate) fn check_daemon(
+    context: &Context,
+    subject: &str,
+    on_manager: impl FnOnce(&Client) -> Result<Vec<Finding>, Failure>,
+) -> (Vec<Finding>, &'static str) {
+    let this = |problem: String| vec![Finding::of(subject, "daemon", problem)];
     let connected = Client::of(context).and_then(|client| {
         let host = client.host_once()?;
         Ok((client, host))
     });
     let (client, host) = match connected {
         Ok(connected) => connected,
-        Err(failure) if is_member(context) || !context.is_local() => {
+        Err(failure) if context.is_member() || !context.is_local() => {
             return (this(failure.into_message()), "");
         }
         Err(_) => {
@@ -49,7 +65,7 @@ pub(super) fn check(context: &Context, subject: &str) -> (Vec<Finding>, &'static
     if host.role() == NodeRole::Manager
         && let Some(problem) = lost_quorum(&client)
     {
-        return (vec![Finding::of("the cluster", problem)], "");
+        return (vec![Finding::of("the cluster", "quorum", problem)], "");
     }
     if let Some(problem) = part(&host) {
         return (this(problem), "");
@@ -63,7 +79,7 @@ pub(super) fn check(context: &Context, subject: &str) -> (Vec<Finding>, &'static
             " and its session with the managers; the cluster is checked on a manager",
         );
     }
-    match examine(&client, context.is_local()) {
+    match on_manager(&client) {
         Ok(findings) => (findings, " and the nodes and services of its cluster"),
         Err(failure) => (this(failure.into_message()), ""),
     }
@@ -80,7 +96,7 @@ fn lost_quorum(client: &Client) -> Option<String> {
 }
 
 /// Asks the managers, and from a host of the cluster the nodes themselves.
-fn examine(client: &Client, is_within: bool) -> Result<Vec<Finding>, Failure> {
+pub(crate) fn examine(client: &Client, is_within: bool) -> Result<Vec<Finding>, Failure> {
     let reply = client.call(ListNodesRequest {}, |channel, request| async move {
         api::control(channel).list_nodes(request).await
     })?;
@@ -126,12 +142,6 @@ async fn suspect_silent(nodes: &mut [NodeView], port: u16) {
     }
 }
 
-/// Whether the host was made a node, and its daemon should run.
-fn is_member(context: &Context) -> bool {
-    let config = context.config();
-    config.is_ok_and(|config| config.data_root.join("cluster/node.json").exists())
-}
-
 /// What keeps the host from taking part in its cluster.
 fn part(host: &HostReply) -> Option<String> {
     match host.state() {
@@ -163,18 +173,23 @@ fn of_nodes(nodes: &[NodeView]) -> Vec<Finding> {
             name => name,
         };
         for alert in &view.alerts {
-            // Many nodes may have the same problem with one service.
-            match findings.iter_mut().find(|known| known.problem == *alert) {
-                Some(known) => known.subject += &format!(", {name}"),
-                None => findings.push(Finding::of(name, alert)),
-            }
+            findings.push(Finding {
+                subject: name.to_owned(),
+                kinds: view.alert_kinds.clone(),
+                problem: alert.clone(),
+                is_note: false,
+            });
         }
     }
     let managers = || known().filter(|(_, node)| node.member.is_some());
     let reachable = managers().filter(|(view, _)| view.leader || view.reachable);
     let (all, reachable) = (managers().count(), reachable.count());
     if reachable < all {
-        findings.push(Finding::of("the cluster", fault_tolerance(all, reachable)));
+        findings.push(Finding::of(
+            "the cluster",
+            "quorum",
+            fault_tolerance(all, reachable),
+        ));
     }
     findings
 }
@@ -213,7 +228,7 @@ mod tests {
                 }
             }
             change(&mut nodes);
-            let found = of_nodes(&nodes);
+            let found = merged(of_nodes(&nodes));
             assert_eq!(found.len(), expected.len(), "{found:?}");
             for (found, (subject, words)) in found.iter().zip(expected) {
                 assert_eq!(found.subject, *subject);

@@ -58,6 +58,7 @@ pub(super) fn check(
             BootUnit::Enabled => None,
             BootUnit::NotEnabled => Some(Finding::of(
                 "this host",
+                "setup",
                 "containers will not be stopped at shutdown or started at boot: run `systemctl enable --now mini-containers`",
             )),
             BootUnit::Unknown if engine::rootless::is_rootless() => Some(Finding::note(
@@ -77,6 +78,7 @@ pub(super) fn unfinished_updates(engine: &Engine, containers: &[Container]) -> V
         let directory = labels::get(container, labels::DIRECTORY);
         Finding::of(
             &format!("container {}", labels::final_name(container)),
+            "deployment",
             format!("its update was interrupted: run `minictl up -d` in {directory}"),
         )
     };
@@ -90,6 +92,7 @@ fn of_container(container: &Container) -> Option<Finding> {
     let (name, problem) = (container.name(), container.alert(jiff::Timestamp::now())?);
     Some(Finding::of(
         &format!("container {name}"),
+        "failing",
         format!("{problem}; see `minictl why {name}`"),
     ))
 }

@@ -5,19 +5,18 @@ use std::path::Path;
 use engine::system::minirun_version;
 
 use super::containers::{self, BootUnit};
-use super::finding::Finding;
+use super::finding::{Finding, UNCHECKED};
 use crate::context::Context;
 use crate::failure::Failure;
 
-pub(super) fn check(context: &Context) -> Vec<Finding> {
+pub(crate) fn check(context: &Context) -> Vec<Finding> {
     examine(context)
-        .unwrap_or_else(|failure| vec![Finding::of("this host", failure.into_message())])
+        .unwrap_or_else(|failure| vec![Finding::of("this host", UNCHECKED, failure.into_message())])
 }
 
 fn examine(context: &Context) -> Result<Vec<Finding>, Failure> {
     let engine = context.engine_without_heal()?;
     let mut found = engine.heal()?.problems;
-    found.extend(engine.alerts()?);
     let config = engine.config();
     if let Err(error) = minirun_version(&config.minirun) {
         found.push(format!(
@@ -27,8 +26,9 @@ fn examine(context: &Context) -> Result<Vec<Finding>, Failure> {
     found.extend(engine::rootless::problems(config));
 
     found.extend(memory_controller());
-    let found = found.into_iter().map(|it| Finding::of("this host", it));
-    let mut findings: Vec<Finding> = found.collect();
+    let found = found.into_iter().map(|it| ("setup", it));
+    let found = engine.alerts()?.into_iter().chain(found);
+    let mut findings = Vec::from_iter(found.map(|(kind, it)| Finding::of("this host", kind, it)));
     let boot_unit = || BootUnit::of_this_host(&config.data_root);
     let all = engine.containers(true)?;
     findings.extend(containers::check(&all, boot_unit));

@@ -1,15 +1,16 @@
 //! `minictl system doctor`: finds problems and suggests fixes. Each check returns one sentence per
 //! problem. Add new checks to `host`, `containers`, `cluster` or `services`.
 
-mod cluster;
+pub(crate) mod cluster;
 mod containers;
-mod finding;
-mod host;
+pub(crate) mod finding;
+pub(crate) mod host;
 mod services;
 
 use serde_json::json;
 
 use self::finding::Finding;
+use crate::alert;
 use crate::context::Context;
 use crate::failure::{Outcome, print};
 
@@ -29,10 +30,15 @@ pub(crate) struct Args {
 
 /// Runs all checks and prints the problems.
 pub(crate) fn doctor(args: &Args, context: &Context) -> Outcome {
-    let (subject, of_host) = match context.is_local() {
+    let (subject, mut of_host) = match context.is_local() {
         true => ("this host", host::check(context)),
         false => ("the daemon of the other host", Vec::new()),
     };
+    if context.is_local() {
+        let undelivered = alert::store::problem_of_host(context)
+            .unwrap_or_else(|failure| Some(failure.into_message()));
+        of_host.extend(undelivered.map(|it| Finding::of(subject, "webhook", it)));
+    }
     let (of_cluster, checked) = cluster::check(context, subject);
     let (notes, findings): (Vec<_>, Vec<_>) = of_host
         .into_iter()

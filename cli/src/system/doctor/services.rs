@@ -33,5 +33,10 @@ fn of_service(view: &ServiceView) -> Option<Finding> {
         "{count}: {}; see `minictl service ps {name}`",
         view.alerts.join("; ")
     );
-    Some(Finding::of(&format!("service {name}"), problem))
+    Some(Finding {
+        subject: format!("service {name}"),
+        kinds: view.alert_kinds.clone(),
+        problem,
+        is_note: false,
+    })
 }

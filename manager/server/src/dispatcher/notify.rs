@@ -108,6 +108,7 @@ fn wake(manager: &Manager, event: &Event) {
         | EventObject::Stack(_)
         | EventObject::Deployment(_)
         | EventObject::ClusterImage(_)
+        | EventObject::Alerting(_)
         | EventObject::DataClaim(_)
         | EventObject::SiteCertificate(_)
         | EventObject::Volume(_)

@@ -10,22 +10,49 @@ use store::View;
 
 use super::problems::Problems;
 
+/// The alerts of one node or service.
+#[derive(Default)]
+pub(crate) struct Alerts {
+    /// Sentences for people. Their numbers and times change while a problem lasts.
+    pub(crate) texts: Vec<String>,
+    /// One word for each kind of problem, for metrics and webhooks.
+    pub(crate) kinds: Vec<String>,
+}
+
+impl Alerts {
+    fn add(&mut self, kind: &str, text: String) {
+        self.texts.push(text);
+        if !self.kinds.iter().any(|known| known == kind) {
+            self.kinds.push(kind.to_owned());
+        }
+    }
+}
+
 /// The alerts of a node, each with what to do. `live` is the leader's knowledge of it.
 pub(super) fn of_node(
     view: &View,
     node: &Node,
     live: &NodeView,
     usage: Option<NodeUsage>,
-) -> Vec<String> {
-    let mut alerts = Vec::from_iter(absence(view, node, live));
-    alerts.extend(live.problems.iter().map(|problem| problem.text.clone()));
+) -> Alerts {
+    let mut alerts = Alerts::default();
+    if let Some(text) = absence(view, node, live) {
+        alerts.add("unreachable", text);
+    }
+    for problem in &live.problems {
+        alerts.add("degraded", problem.text.clone());
+    }
     let is_nearly_full =
         |usage: &NodeUsage| spec::disk::is_nearly_full(usage.disk_bytes, usage.disk_total_bytes);
+    if node.disk_fault().is_some() && !live.problems.is_empty() {
+        // Its text is one of the problems above.
+        alerts.kinds.push("disk".to_owned());
+    }
     if node.disk_fault().is_none() && usage.as_ref().is_some_and(is_nearly_full) {
-        alerts.push(format!(
-            "its disk is nearly full: {}",
-            spec::disk::MAKE_ROOM
-        ));
+        alerts.add(
+            "disk",
+            format!("its disk is nearly full: {}", spec::disk::MAKE_ROOM),
+        );
     }
     alerts
 }
@@ -71,11 +98,11 @@ pub(super) fn of_service(
     of_slot: Option<String>,
     problems: &Problems,
     now_ms: i64,
-) -> Vec<String> {
+) -> Alerts {
     // A service that was scaled to 0 is switched off, however its last update has ended.
     let is_off = status.failed && status.wanted == 0 && status.running == 0;
     if service.removing || is_off {
-        return Vec::new();
+        return Alerts::default();
     }
     let own = status
         .reasons
@@ -89,14 +116,31 @@ pub(super) fn of_service(
         || !service.trouble.is_empty()
         || !service.holdup.is_empty()
         || (!status.converged && !is_on_its_way(view, service, lacks_tasks, now_ms));
+    let has_bad_slot = of_slot.is_some();
     let alert = match of_slot.filter(|_| status.wanted > 0) {
         Some(looping) if !status.failed && (status.converged || !is_wrong) => Some(looping),
         _ => Some(reasons).filter(|reasons| is_wrong && !reasons.is_empty()),
     };
-    alert
-        .into_iter()
-        .chain(problems.alerts_of(service))
-        .collect()
+    let mut alerts = Alerts::default();
+    if let Some(text) = alert {
+        let kinds = [
+            (
+                "tasks",
+                lacks_tasks || has_bad_slot || !(status.failed || status.run_failed),
+            ),
+            ("deployment", status.failed),
+            ("job", status.run_failed),
+        ];
+        let present = kinds.into_iter().filter(|(_, is_present)| *is_present);
+        alerts
+            .kinds
+            .extend(present.map(|(kind, _)| kind.to_owned()));
+        alerts.texts.push(text);
+    }
+    for (kind, text) in problems.alerts_of(service) {
+        alerts.add(kind, text);
+    }
+    alerts
 }
 
 /// Whether the tasks that don't run yet are starting normally, as in every deployment.
@@ -139,7 +183,9 @@ mod tests {
             let (mut node, mut usage) = (Node::default(), NodeUsage::default());
             node.status.set_state(state);
             change(&mut node, &mut usage);
-            let found = of_node(&view, &node, &NodeView::default(), Some(usage)).concat();
+            let found = of_node(&view, &node, &NodeView::default(), Some(usage))
+                .texts
+                .concat();
             assert!(
                 found.contains(words) && found.is_empty() == words.is_empty(),
                 "{found}"

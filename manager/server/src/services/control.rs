@@ -10,7 +10,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::request::request_id;
 use super::while_leading::while_leading;
 use super::{
-    certificates, cluster, configs, images, keys, networks, nodes, overview, secrets, services,
+    alerting, certificates, cluster, configs, images, keys, networks, nodes, overview, secrets, services,
     stacks, tasks, volumes, watch,
 };
 use crate::errands::{exec, logs};
@@ -413,6 +413,20 @@ impl Service for Control {
     ) -> Answer<Self::WatchOverviewStream> {
         let stream = overview::watch(&self.0).await?;
         Ok(Response::new(Box::pin(while_leading(&self.0, stream))))
+    }
+
+    async fn get_alerting(&self, _: Request<GetAlertingRequest>) -> Answer<model::Alerting> {
+        alerting::get(&self.0).await.map(Response::new)
+    }
+
+    async fn update_alerting(
+        &self,
+        request: Request<model::Alerting>,
+    ) -> Answer<UpdateAlertingReply> {
+        let id = request_id(&request)?;
+        alerting::update(&self.0, &id, request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn get_details(&self, request: Request<SubjectRef>) -> Answer<Details> {

@@ -1,5 +1,6 @@
 //! The gRPC services: one file for each, and one for each noun of the control API.
 
+mod alerting;
 mod alerts;
 mod authority;
 pub(crate) mod certificates;
@@ -53,7 +54,7 @@ use crate::unauthenticated::MAX_UNAUTHENTICATED_BYTES;
 
 pub(crate) use cluster::trust;
 pub use cluster::{check_pools, check_spec, refuse_beside_majority};
-pub(crate) use overview::alert_counts;
+pub(crate) use overview::all_alerts;
 
 /// All services of a manager.
 pub(crate) fn routes(manager: &Manager) -> Routes {

@@ -21,8 +21,8 @@ use crate::manager::Manager;
 #[derive(Default)]
 pub(super) struct Problems {
     of_nodes: Vec<OfNode>,
-    /// By service ID: those of its certificate and its volumes.
-    of_services: BTreeMap<String, Vec<String>>,
+    /// By service ID: those of its certificate and its volumes, each with its kind.
+    of_services: BTreeMap<String, Vec<(&'static str, String)>>,
     /// The version up to which all nodes that answer have reported their problems.
     reported_up_to: u64,
 }
@@ -97,13 +97,9 @@ impl Problems {
             let own = certificates
                 .iter()
                 .filter(|it| it.services.contains(&service.spec.name));
-            let mut found = Vec::from_iter(own.map(|it| it.problem.clone()));
-            found.extend(volumes::service_problems(
-                view,
-                &policies,
-                service,
-                now_ms(),
-            ));
+            let mut found = Vec::from_iter(own.map(|it| ("certificate", it.problem.clone())));
+            let of_volumes = volumes::service_problems(view, &policies, service, now_ms());
+            found.extend(of_volumes.into_iter().map(|text| ("volume", text)));
             (!found.is_empty()).then(|| (service.id.clone(), found))
         });
         Problems {
@@ -119,7 +115,7 @@ impl Problems {
     }
 
     /// The alerts of a service that don't keep its tasks from running.
-    pub(super) fn alerts_of(&self, service: &Service) -> Vec<String> {
+    pub(super) fn alerts_of(&self, service: &Service) -> Vec<(&'static str, String)> {
         self.of_services
             .get(&service.id)
             .cloned()

@@ -168,15 +168,11 @@ pub(crate) async fn list(manager: &Manager, stack: &str) -> Result<ListServicesR
     let (now, problems) = (now_ms(), Problems::of(&view, manager));
     let show = |service: &Service| {
         let status = status_of(&view, service, now, &problems);
+        let of_slot = overview::tasks::shown(&view, service, now).problem;
+        let alerts = alerts::of_service(&view, service, &status, of_slot, &problems, now);
         ServiceView {
-            alerts: alerts::of_service(
-                &view,
-                service,
-                &status,
-                overview::tasks::shown(&view, service, now).problem,
-                &problems,
-                now,
-            ),
+            alerts: alerts.texts,
+            alert_kinds: alerts.kinds,
             ..with_status(&view, service, status, &problems)
         }
     };
@@ -277,6 +273,7 @@ fn with_status(
         node_names: node_names(view, service),
         problems: problems.of_service(view, service),
         alerts: Vec::new(),
+        alert_kinds: Vec::new(),
         run_failed: status.run_failed,
         failing: status.failing,
         unproven_ms: status.unproven_ms,

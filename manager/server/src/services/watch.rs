@@ -74,6 +74,7 @@ fn show(manager: &Manager, event: Event) -> Option<WatchEvent> {
         EventObject::Secret(secret) => Object::Secret(strip::secret(&secret)),
         EventObject::Network(network) => Object::Network(Arc::unwrap_or_clone(network)),
         EventObject::ClusterImage(_)
+        | EventObject::Alerting(_)
         | EventObject::DataClaim(_)
         | EventObject::SiteCertificate(_)
         | EventObject::Volume(_)

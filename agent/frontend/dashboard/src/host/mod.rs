@@ -108,7 +108,8 @@ impl Host {
             .alerts_at
             .is_none_or(|at| at.elapsed() >= ALERTS_INTERVAL)
         {
-            (meters.alerts, meters.alerts_at) = (self.0.engine.alerts()?, Some(Instant::now()));
+            let texts = self.0.engine.alerts()?.into_iter().map(|(_, text)| text);
+            (meters.alerts, meters.alerts_at) = (texts.collect(), Some(Instant::now()));
         }
         let overview = summaries::overview(
             &engine::system::name(),

@@ -18,28 +18,39 @@ const LISTEN_SECONDS: i64 = 60;
 
 impl Engine {
     /// The alerts of the host itself, each with what to do: its disk, its networks, its backups,
-    /// its log receivers, its sites, damaged records.
-    pub fn alerts(&self) -> Result<Vec<String>> {
-        let mut alerts = Vec::from_iter(self.disk_problem());
+    /// its log receivers, its sites, damaged records. Each comes with one word for its kind.
+    pub fn alerts(&self) -> Result<Vec<(&'static str, String)>> {
+        let sites = Vec::from_iter(self.disk_problem());
         alerts.extend(self.network_problems());
         alerts.extend(crate::apparmor_problem());
         alerts.extend(self.backup_problems()?);
         alerts.extend(self.log_problems()?);
         match self.site_problems() {
-            Ok(found) => alerts.extend(
+            Ok(found) => Vec::from_iter(
                 found
                     .iter()
                     .map(|it| format!("service {}: {}", it.service, it.text)),
             ),
-            Err(error) => alerts.push(chain(&error)),
-        }
+            Err(error) => vec![chain(&error)],
+        };
         let damaged = [
             self.damaged_containers()?,
             self.damaged_volumes()?,
             self.damaged_networks()?,
         ];
-        alerts.extend(damaged.iter().flatten().map(|error| chain(error)));
-        Ok(alerts)
+        let by_kind = [
+            ("disk", Vec::from_iter(self.disk_problem())),
+            ("network", self.network_problems()),
+            ("setup", Vec::from_iter(crate::apparmor_problem())),
+            ("backup", self.backup_problems()?),
+            ("site", sites),
+            (
+                "record",
+                damaged.iter().flatten().map(|it| chain(it)).collect(),
+            ),
+        ];
+        let each = |(kind, texts): (_, Vec<_>)| texts.into_iter().map(move |text| (kind, text));
+        Ok(by_kind.into_iter().flat_map(each).collect())
     }
 
     /// The problem if the disk of the data root is read-only or nearly full.

@@ -97,7 +97,8 @@ impl Dirty {
             }
             EventObject::Volume(volume) => self.note_tasks_on(view, &volume.node_id),
             EventObject::VolumeOperation(operation) => self.note_tasks_on(view, &operation.from),
-            EventObject::Config(_)
+            EventObject::Alerting(_)
+            | EventObject::Config(_)
             | EventObject::SiteCertificate(_)
             | EventObject::Revision(_)
             | EventObject::Deployment(_)

@@ -125,6 +125,7 @@ impl Topology {
                 | EventObject::Stack(_)
                 | EventObject::Deployment(_)
                 | EventObject::ClusterImage(_)
+                | EventObject::Alerting(_)
                 | EventObject::DataClaim(_)
                 | EventObject::Volume(_)
                 | EventObject::VolumeOperation(_) => {}

@@ -229,13 +229,16 @@ pub(super) fn show(node: &Node, problems: &Problems, manager: &Manager) -> NodeV
         problems: problems.of_node(&node.id),
         data: Vec::new(),
         alerts: Vec::new(),
+        alert_kinds: Vec::new(),
     };
     let usage = manager
         .dispatcher()
         .usages()
         .of_node(&node.id, std::time::Instant::now());
+    let alerts = super::alerts::of_node(&manager.replica().view(), node, &live, usage);
     NodeView {
-        alerts: super::alerts::of_node(&manager.replica().view(), node, &live, usage),
+        alerts: alerts.texts,
+        alert_kinds: alerts.kinds,
         ..live
     }
 }

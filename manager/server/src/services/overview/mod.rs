@@ -41,14 +41,21 @@ pub(super) async fn watch(
     Ok(ReceiverStream::new(receiver))
 }
 
-/// For each node and each service: its kind, its name, and the number of its alerts.
-pub(crate) fn alert_counts(manager: &Manager, view: &View) -> Vec<(&'static str, String, usize)> {
+/// For each node and each service: its kind, its name, and its alerts.
+pub(crate) fn all_alerts(
+    manager: &Manager,
+    view: &View,
+) -> Vec<(&'static str, String, alerts::Alerts)> {
     let (problems, now) = (Problems::of(view, manager), now_ms());
     let of_nodes = view.nodes().iter().map(|node| {
+        let shown = nodes::show(node, &problems, manager);
         (
             "node",
             node.description.hostname.clone(),
-            nodes::show(node, &problems, manager).alerts.len(),
+            alerts::Alerts {
+                texts: shown.alerts,
+                kinds: shown.alert_kinds,
+            },
         )
     });
     let of_services = view.services().iter().map(|service| {
@@ -57,7 +64,7 @@ pub(crate) fn alert_counts(manager: &Manager, view: &View) -> Vec<(&'static str,
         (
             "service",
             service.spec.name.clone(),
-            alerts::of_service(view, service, &status, of_slot, &problems, now).len(),
+            alerts::of_service(view, service, &status, of_slot, &problems, now),
         )
     });
     of_nodes.chain(of_services).collect()
@@ -196,7 +203,14 @@ impl Sent {
             problems,
             message.now_ms,
         );
-        let summary = summaries::service(view, service, &status, &alerts, requests, message.now_ms);
+        let summary = summaries::service(
+            view,
+            service,
+            &status,
+            &alerts.texts,
+            requests,
+            message.now_ms,
+        );
         if !summaries::is_settled(&status, &summary, &shown.tasks) {
             self.unsettled.insert(id.clone());
         }

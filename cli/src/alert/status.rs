@@ -1,0 +1,56 @@
+//! `minictl alert status`.
+
+use spec::duration::rough;
+
+use super::store::{OFF, ScopeArgs};
+use crate::context::Context;
+use crate::failure::{Failure, Outcome, print};
+
+/// Show the settings of alerts, and the problems that the last check has found
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Example: minictl alert status
+
+Exit codes: 0 alerts are on, 1 they are off or can't be delivered.")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    scope: ScopeArgs,
+}
+
+pub(crate) fn status(args: &Args, context: &Context) -> Outcome {
+    let stored = args
+        .scope
+        .open(context)?
+        .load()?
+        .ok_or_else(|| Failure::new(OFF))?;
+    let tracker = stored.tracker;
+    let mut lines = vec![
+        ("Name:", stored.name),
+        ("Webhook:", stored.webhook.to_string()),
+        ("Format:", format!("{:?}", stored.format).to_lowercase()),
+        ("After:", rough(stored.after_ms)),
+        (
+            "Heartbeat:",
+            stored
+                .heartbeat
+                .map_or("none".to_owned(), |it| it.to_string()),
+        ),
+        (
+            "Undelivered:",
+            (tracker.queue.len() + tracker.omitted).to_string(),
+        ),
+    ];
+    for (subject, problems) in &tracker.problems {
+        for (kind, problem) in problems {
+            lines.extend(
+                problem
+                    .state()
+                    .map(|it| ("Problem:", format!("{subject} ({kind}): {it}"))),
+            );
+        }
+    }
+    for (name, value) in lines {
+        print(&format!("{name:<13}{value}\n"))?;
+    }
+    stored.error.map_or(Ok(0), |it| Err(Failure::new(it)))
+}

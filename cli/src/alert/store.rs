@@ -1,0 +1,239 @@
+//! Where the settings and the state of alerts are kept: with the managers, or in files of the host.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use api::v1::GetAlertingRequest;
+use model::Alerting;
+use serde::{Deserialize, Serialize};
+use sys::files::{self, Durable, if_there};
+use sys::lock::{self, Lock};
+use tonic::{Code, Status};
+
+use super::message::Format;
+use super::tracker::Tracker;
+use super::webhook::SecretUrl;
+use crate::context::Context;
+use crate::failure::{Failure, warn};
+use crate::remote::Client;
+
+/// `mini-alert.service` only runs if the data root has this file.
+const FILE: &str = "alerts.json";
+pub(super) const OFF: &str = "alerts are off; set them up with `minictl alert set --webhook URL`";
+
+/// Everything that is stored while alerts are on.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Document {
+    pub(super) name: String,
+    pub(super) webhook: SecretUrl,
+    pub(super) format: Format,
+    pub(super) heartbeat: Option<SecretUrl>,
+    /// How long a problem must last.
+    pub(super) after_ms: i64,
+    pub(super) tracker: Tracker,
+    /// Why the last request to the webhook or the heartbeat URL has failed.
+    pub(super) error: Option<String>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct ScopeArgs {
+    /// Act on the alerts of this host and its own containers, even if it is in a cluster
+    #[arg(long)]
+    local: bool,
+}
+
+impl ScopeArgs {
+    pub(super) fn open(&self, context: &Context) -> Result<Store, Failure> {
+        match self.local || (context.is_local() && !context.is_member()) {
+            true => Store::of_host(context),
+            false => Client::of(context).map(|it| Store::Cluster(Box::new(it))),
+        }
+    }
+}
+
+pub(super) enum Store {
+    Cluster(Box<Client>),
+    Host { files: Files, _lock: Lock },
+}
+
+impl Store {
+    /// Waits until no other command has it open.
+    pub(super) fn of_host(context: &Context) -> Result<Store, Failure> {
+        context.require_local()?;
+        let config = context.config()?;
+        // The engine creates these. If they exist, it must be possible to report that it fails.
+        if !config.data_root.is_dir() || !config.run_root.is_dir() {
+            context.engine_without_heal()?;
+        }
+        engine::rootless::enter(&config)?;
+        let path = config.run_root.join("alerts.lock");
+        let _lock = lock::open(&path)
+            .and_then(Lock::wait)
+            .map_err(failed("lock", &path))?;
+        Ok(Store::Host {
+            files: Files::of(&config),
+            _lock,
+        })
+    }
+
+    /// `None` if alerts are off.
+    pub(super) fn load(&self) -> Result<Option<Document>, Failure> {
+        match self {
+            Store::Cluster(client) => {
+                parse(&get(client).map_err(|it| client.failure(&it))?.document)
+            }
+            Store::Host { files, .. } => files.load(),
+        }
+    }
+
+    /// Changes the settings durably. `change` is called again if another change came between.
+    pub(super) fn configure(
+        &self,
+        change: impl Fn(Option<Document>) -> Result<Document, Failure>,
+    ) -> Result<(), Failure> {
+        match self {
+            Store::Cluster(client) => update(client, |old| change(parse(old)?).map(Some)),
+            Store::Host { files, .. } => {
+                let new = change(files.load()?)?;
+                write(&files.durable, &new)?;
+                write(&files.current, &new)
+            }
+        }
+    }
+
+    /// Changes the state, and returns the result. `change` may be called several times.
+    pub(super) fn record(
+        &self,
+        mut change: impl FnMut(&mut Document),
+    ) -> Result<Document, Failure> {
+        let off = || Failure::new(OFF);
+        let mut old = self.load()?.ok_or_else(off)?;
+        let mut new = old.clone();
+        change(&mut new);
+        match self {
+            _ if new == old => {}
+            Store::Cluster(client) => update(client, |stored| {
+                let stored = parse(stored)?.ok_or_else(off)?;
+                if stored != old {
+                    (old, new) = (stored.clone(), stored);
+                    change(&mut new);
+                }
+                Ok(Some(new.clone()))
+            })?,
+            Store::Host { files, .. } => {
+                write(&files.current, &new)?;
+                if let Err(failure) = write(&files.durable, &new) {
+                    warn(&format!(
+                        "a reboot may repeat or lose alerts: {}",
+                        failure.into_message()
+                    ));
+                }
+            }
+        }
+        Ok(new)
+    }
+
+    /// Removes settings and state, even if they are damaged.
+    pub(super) fn remove(&self) -> Result<(), Failure> {
+        match self {
+            Store::Cluster(client) => update(client, |_| Ok(None)),
+            Store::Host { files, .. } => [&files.current, &files.durable]
+                .into_iter()
+                .try_for_each(|path| files::remove_durably(path).map_err(failed("remove", path))),
+        }
+    }
+}
+
+/// Why the alerts of this host are not delivered, for `doctor`.
+pub(crate) fn problem_of_host(context: &Context) -> Result<Option<String>, Failure> {
+    Ok(Files::of(&context.config()?)
+        .load()?
+        .and_then(|it| it.error))
+}
+
+/// The same for the cluster.
+pub(crate) fn problem_of_cluster(client: &Client) -> Result<Option<String>, Failure> {
+    match get(client) {
+        Ok(stored) => Ok(parse(&stored.document)?.and_then(|it| it.error)),
+        // The leader is of an earlier version, or the caller may not see secrets.
+        Err(status) if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) => {
+            Ok(None)
+        }
+        Err(status) => Err(client.failure(&status)),
+    }
+}
+
+/// The two copies of a host's document.
+pub(super) struct Files {
+    /// In the run root, which is in memory, so that a full disk can be reported.
+    current: PathBuf,
+    /// In the data root. It is read after a reboot.
+    durable: PathBuf,
+}
+
+impl Files {
+    fn of(config: &engine::Config) -> Files {
+        Files {
+            current: config.run_root.join(FILE),
+            durable: config.data_root.join(FILE),
+        }
+    }
+
+    fn load(&self) -> Result<Option<Document>, Failure> {
+        for path in [&self.current, &self.durable] {
+            if let Some(text) = if_there(fs::read_to_string(path)).map_err(failed("read", path))? {
+                return parse(&text);
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn write(path: &Path, document: &Document) -> Result<(), Failure> {
+    let json = serde_json::to_vec(document).map_err(|error| Failure::of(&error))?;
+    files::replace(path, &json, Durable::Yes).map_err(failed("write", path))
+}
+
+fn failed(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> Failure {
+    move |error| Failure::new(format!("{verb} {}: {error}", path.display()))
+}
+
+fn parse(text: &str) -> Result<Option<Document>, Failure> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    // The parser's message may quote a URL.
+    let damaged = "the settings of alerts are damaged; run `minictl alert off`, and set them again";
+    serde_json::from_str(text).map_err(|_| Failure::new(damaged))
+}
+
+fn get(client: &Client) -> Result<Alerting, Status> {
+    client.run(
+        client.call_async(GetAlertingRequest {}, |channel, request| async move {
+            api::control(channel).get_alerting(request).await
+        }),
+    )
+}
+
+fn update(
+    client: &Client,
+    mut change: impl FnMut(&str) -> Result<Option<Document>, Failure>,
+) -> Result<(), Failure> {
+    let prepare = || {
+        let stored = get(client).map_err(|status| client.failure(&status))?;
+        let new = change(&stored.document)?;
+        let interval = |it: &Document| (it.after_ms.unsigned_abs() / 4).clamp(1000, 30_000);
+        Ok(Alerting {
+            interval_ms: new.as_ref().map_or(0, interval),
+            failing: new.as_ref().is_some_and(|it| it.error.is_some()),
+            document: serde_json::to_string(&new).map_err(|error| Failure::of(&error))?,
+            ..stored
+        })
+    };
+    let reply = client.update(prepare, |channel, request| async move {
+        api::control(channel).update_alerting(request).await
+    });
+    reply.map(drop)
+}

@@ -1,0 +1,59 @@
+//! `minictl alert test`.
+
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+
+use super::check::deliver;
+use super::store::{OFF, ScopeArgs, Store};
+use super::tracker::Notice;
+use crate::context::Context;
+use crate::failure::{Failure, Outcome, print, print_stderr};
+
+const TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Send a test message the way that alerts are sent, and wait until the webhook has accepted it
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl alert test")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    scope: ScopeArgs,
+}
+
+pub(crate) fn test(args: &Args, context: &Context) -> Outcome {
+    let (store, mut id) = (args.scope.open(context)?, 0);
+    let document = store.record(|it| {
+        id = it
+            .tracker
+            .push(Notice::default(), Timestamp::now().as_millisecond());
+        it.error = None;
+    })?;
+    match store {
+        Store::Cluster(_) => wait_for_leader(&store, id)?,
+        Store::Host { .. } => deliver(&store, &document)?,
+    }
+    print(&format!(
+        "{} has accepted the test message\n",
+        document.webhook
+    ))?;
+    Ok(0)
+}
+
+fn wait_for_leader(store: &Store, id: i64) -> Result<(), Failure> {
+    print_stderr("Waiting for the leader's next check\n");
+    let began = Instant::now();
+    while began.elapsed() < TIMEOUT {
+        std::thread::sleep(POLL_INTERVAL);
+        let document = store.load()?.ok_or_else(|| Failure::new(OFF))?;
+        if let Some(error) = document.error {
+            return Err(Failure::new(error));
+        }
+        if document.tracker.queue.iter().all(|it| it.id != id) {
+            return Ok(());
+        }
+    }
+    Err(Failure::new(
+        "the leader has not sent the test message; see `journalctl -u minid` there",
+    ))
+}

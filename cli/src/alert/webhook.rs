@@ -1,0 +1,77 @@
+//! Requests to URLs that are secrets.
+
+use std::fmt;
+use std::time::Duration;
+
+use reqwest::Url;
+use reqwest::redirect::Policy;
+use serde::{Deserialize, Serialize};
+use sys::error::chain;
+
+use super::message::Message;
+use crate::failure::Failure;
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// An HTTP URL of which only the scheme, the host and the port are ever shown.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct SecretUrl(String);
+
+impl SecretUrl {
+    /// Reads the value of an option: a URL, or `@` and the path of a file that has it.
+    pub(super) fn read(option: &str, value: &str) -> Result<SecretUrl, Failure> {
+        let text = match value.strip_prefix('@') {
+            Some(path) => {
+                std::fs::read_to_string(path).map_err(|error| format!("read {path}: {error}"))?
+            }
+            None => value.to_owned(),
+        };
+        match Url::parse(text.trim()) {
+            Ok(url) if matches!(url.scheme(), "http" | "https") => Ok(SecretUrl(url.into())),
+            _ => Err(Failure::new(format!(
+                "{option} needs a URL that begins with https:// or http://"
+            ))),
+        }
+    }
+
+    /// Sends a message with POST, or without one a GET. Only a status of 2xx is a success.
+    pub(super) fn request(&self, message: Option<Message>) -> Result<(), Failure> {
+        // This only fails if it was done before.
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let exchange = async {
+            // A redirect would turn the POST into a GET, and lose the message.
+            let client = reqwest::Client::builder()
+                .timeout(TIMEOUT)
+                .redirect(Policy::none())
+                .user_agent("mini")
+                .build()?;
+            let Some(Message { headers, body }) = message else {
+                return client.get(&self.0).send().await;
+            };
+            let mut request = client.post(&self.0).body(body);
+            for (name, value) in headers {
+                request = request.header(name, value);
+            }
+            request.send().await
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        let reason = match runtime.block_on(exchange) {
+            Ok(response) if response.status().is_success() => return Ok(()),
+            Ok(response) => format!("answers {}", response.status()),
+            Err(error) if error.is_timeout() => format!("does not answer within {TIMEOUT:?}"),
+            Err(error) => format!("can't be reached: {}", chain(&error.without_url())),
+        };
+        Err(Failure::new(format!("{self} {reason}")))
+    }
+}
+
+impl fmt::Display for SecretUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match Url::parse(&self.0) {
+            Ok(url) => write!(f, "{}/***", url.origin().ascii_serialization()),
+            Err(_) => f.write_str("***"),
+        }
+    }
+}

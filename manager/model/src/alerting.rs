@@ -1,0 +1,27 @@
+//! What the managers store for alerts.
+
+use crate::Meta;
+
+/// The feature level from which managers can store [`Alerting`].
+pub const ALERTING_LEVEL: u32 = 11;
+
+/// Where the alerts of a cluster go, and which were sent. There is at most one. The leader's
+/// `minid` runs `minictl alert check`, which reads and writes it.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct Alerting {
+    /// The ID of the cluster.
+    #[prost(string, tag = "1")]
+    pub id: String,
+    /// Version and times.
+    #[prost(message, required, tag = "2")]
+    pub meta: Meta,
+    /// The pause between two checks, in milliseconds; 0 if alerts are off.
+    #[prost(uint64, tag = "3")]
+    pub interval_ms: u64,
+    /// Whether the last request to the webhook or the heartbeat URL has failed.
+    #[prost(bool, tag = "4")]
+    pub failing: bool,
+    /// Settings and state, as JSON that only `minictl` reads. It contains secret URLs.
+    #[prost(string, tag = "5")]
+    pub document: String,
+}
