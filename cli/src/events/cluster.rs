@@ -1,12 +1,66 @@
 //! Follows the events of a cluster, across changes of its leader.
 
-use api::v1::{ListNodesRequest, ListServicesRequest, WatchRequest};
+use api::v1::{ListEventsRequest, ListNodesRequest, ListServicesRequest, WatchRequest};
 use jiff::Timestamp;
 use tonic::{Code, Status};
 
 use super::cluster_event::{Event, Names};
-use crate::failure::{Failure, Outcome};
+use super::selection::Selection;
+use crate::failure::{Failure, Outcome, warn};
 use crate::remote::Client;
+
+const GAP: &str = "the leader no longer has some events of the cluster";
+
+/// Shows the past events that were asked for. Returns the version after which new ones follow;
+/// `None` for now.
+pub(super) async fn past(
+    client: &Client,
+    selection: &Selection,
+    show: impl Fn(&Event) -> Result<(), Failure>,
+) -> Result<Option<u64>, Failure> {
+    if selection.since.is_none() && selection.until.is_none() {
+        return Ok(None);
+    }
+    let mut request = ListEventsRequest {
+        after_version: selection.version.unwrap_or(0),
+        since_ms: selection.since.map_or(0, Timestamp::as_millisecond),
+    };
+    let (mut names, mut has_gap) = (Names::default(), false);
+    loop {
+        let page = client.call_async(request, |channel, request| async move {
+            api::control(channel).list_events(request).await
+        });
+        let page = match page.await {
+            Err(status) if status.code() == Code::Unimplemented => {
+                warn("the leader runs a version that keeps no history of events; upgrade it");
+                return Ok(selection.version);
+            }
+            page => page.map_err(|status| client.failure(&status))?,
+        };
+        for record in page.records {
+            has_gap |= record.after_version > request.after_version;
+            request.after_version = record.version;
+            for event in record
+                .events
+                .iter()
+                .filter_map(|it| Event::of(it, &mut names, Timestamp::now()))
+            {
+                if std::mem::take(&mut has_gap) && event.time.as_millisecond() > request.since_ms {
+                    warn(&format!("{GAP} before {:.0}", event.time));
+                }
+                if selection.includes(event.time) {
+                    show(&event)?;
+                }
+            }
+        }
+        if !page.has_more {
+            if has_gap {
+                warn(GAP);
+            }
+            return Ok(Some(request.after_version));
+        }
+    }
+}
 
 /// Shows the events after a version of the cluster's state, or from now on. Returns only with an
 /// error.

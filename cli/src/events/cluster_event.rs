@@ -19,7 +19,7 @@ pub(super) struct Names {
 /// What happened to one object.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Event {
-    time: Timestamp,
+    pub(super) time: Timestamp,
     noun: &'static str,
     what: &'static str,
     name: String,
@@ -36,6 +36,16 @@ impl Event {
     pub(super) fn of(event: &WatchEvent, names: &mut Names, now: Timestamp) -> Option<Self> {
         let object = event.object.as_ref()?;
         learn(object, names);
+        if let Object::Task(task) = object {
+            for (known, id, name) in [
+                (&mut names.services, &task.service_id, &event.service_name),
+                (&mut names.nodes, &task.node_id, &event.node_name),
+            ] {
+                if !name.is_empty() {
+                    known.insert(id.clone(), name.clone());
+                }
+            }
+        }
         let (noun, id, name, meta, detail) = match object {
             Object::Cluster(of) => (
                 "cluster",
@@ -89,7 +99,7 @@ impl Event {
             ),
         };
         Some(Event {
-            time: time(event.what(), meta, now),
+            time: time(event, meta, now),
             noun,
             what: action(event.what()),
             name,
@@ -143,10 +153,14 @@ fn action(what: What) -> &'static str {
     }
 }
 
-/// Removed objects don't have the time of their removal.
-fn time(what: What, meta: Meta, now: Timestamp) -> Timestamp {
-    match Timestamp::from_millisecond(meta.updated_ms) {
-        Ok(time) if what != What::Removed && meta.updated_ms > 0 => time,
+/// Managers of earlier versions send no time, and removed objects don't have that of their removal.
+fn time(event: &WatchEvent, meta: Meta, now: Timestamp) -> Timestamp {
+    let ms = match event.at_ms {
+        0 if event.what() != What::Removed => meta.updated_ms,
+        ms => ms,
+    };
+    match Timestamp::from_millisecond(ms) {
+        Ok(time) if ms > 0 => time,
         _ => now,
     }
 }

@@ -31,10 +31,10 @@ Examples:
   minictl events --filter container=web --filter event=die
   minictl events --since 1h --until 0s --format json
   minictl events --filter type=container --format '{{.Action}} {{.Actor.Attributes.name}}'
-  minictl events --filter type=task --since 1200")]
+  minictl events --filter type=task --since 2d")]
 pub(crate) struct Args {
-    /// Show this host's events since a time (2026-01-02T15:04:05Z) or an age (10m), or the
-    /// cluster's after a version of its state (1200)
+    /// Show events since a time (2026-01-02T15:04:05Z) or an age (10m, 2d), or the cluster's after
+    /// a version of its state (1200)
     #[arg(long, value_name = "TIME|VERSION")]
     since: Option<String>,
     /// Exit at this time or age; 0s exits after the past events
@@ -94,9 +94,15 @@ fn follow(
             }
         };
         let of_cluster = async {
-            match &client {
-                Some(client) => cluster::follow(client, selection.version, show_of_cluster).await,
-                None => pending().await,
+            let Some(client) = &client else {
+                reach(selection.until).await;
+                return Ok(0);
+            };
+            let version = cluster::past(client, selection, &show_of_cluster).await?;
+            tokio::select! {
+                biased;
+                () = reach(selection.until) => Ok(0),
+                outcome = cluster::follow(client, version, &show_of_cluster) => outcome,
             }
         };
         tokio::select! {
@@ -105,7 +111,6 @@ fn follow(
             outcome = interrupted(&signals) => outcome,
             outcome = of_host => outcome,
             outcome = of_cluster => outcome,
-            () = reach(selection.until) => Ok(0),
         }
     };
     match &client {

@@ -111,6 +111,7 @@ mod complete_body;
 mod counters;
 mod dispatcher;
 mod errands;
+mod event_journal;
 mod failure;
 mod forward;
 mod gate;

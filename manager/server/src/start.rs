@@ -54,6 +54,7 @@ impl Manager {
         let serving_raft = serve(manager.clone(), raft, for_nodes(), closed);
         manager.raft_runtime().spawn(serving_raft);
         manager.spawn(leader::lead(manager.clone()));
+        manager.spawn(services::events::record(manager.clone()));
         Ok(manager)
     }
 

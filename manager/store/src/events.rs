@@ -31,6 +31,8 @@ pub struct Event {
     pub object: EventObject,
     /// Who requested the change; `None` for the cluster itself.
     pub actor: Option<Arc<str>>,
+    /// The time of its transaction: milliseconds since 1970 (UTC).
+    pub at_ms: i64,
 }
 
 /// The object of an event, shared with the tables.

@@ -311,6 +311,7 @@ impl State {
             actor,
             kind,
             object,
+            at_ms,
         })
     }
 

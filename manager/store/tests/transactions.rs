@@ -236,6 +236,7 @@ fn groups_follow_their_objects() {
 fn watchers_see_all_events_or_have_to_list_again() {
     let mut ring = EventRing::new(3);
     let event = |version| Event {
+        at_ms: 0,
         version,
         actor: None,
         kind: EventKind::Created,

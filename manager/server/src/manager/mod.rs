@@ -23,6 +23,7 @@ use crate::background::Background;
 use crate::counters::Counters;
 use crate::dispatcher::DispatcherState;
 use crate::errands::Errands;
+use crate::event_journal::EventJournal;
 use crate::failure;
 use crate::image_tracker::ImageTracker;
 use crate::proposer::Proposer;
@@ -102,6 +103,7 @@ struct Inner {
     sessions: Mutex<Sessions>,
     dispatcher: DispatcherState,
     errands: Errands,
+    event_journal: Arc<EventJournal>,
     images: ImageTracker,
     volume_orders: OrdersByNode,
     host_services: Routes,
@@ -148,6 +150,10 @@ impl Manager {
             sessions: Mutex::default(),
             dispatcher: DispatcherState::default(),
             errands: Errands::default(),
+            event_journal: Arc::new(EventJournal::new(
+                setup.directory.join("events"),
+                setup.data_key,
+            )),
             images: ImageTracker::default(),
             volume_orders: OrdersByNode::default(),
             host_services: setup.host_services,
@@ -294,6 +300,10 @@ impl Manager {
 
     pub(crate) fn errands(&self) -> &Errands {
         &self.0.errands
+    }
+
+    pub(crate) fn event_journal(&self) -> &Arc<EventJournal> {
+        &self.0.event_journal
     }
 
     pub(crate) fn images(&self) -> &ImageTracker {

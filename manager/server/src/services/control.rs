@@ -10,8 +10,8 @@ use tonic::{Request, Response, Status, Streaming};
 use super::request::request_id;
 use super::while_leading::while_leading;
 use super::{
-    alerting, certificates, cluster, configs, images, keys, networks, nodes, overview, secrets, services,
-    stacks, tasks, volumes, watch,
+    alerting, certificates, cluster, configs, events, images, keys, networks, nodes, overview, secrets,
+    services, stacks, tasks, volumes, watch,
 };
 use crate::errands::{exec, logs};
 use crate::leader::requests;
@@ -413,6 +413,12 @@ impl Service for Control {
     ) -> Answer<Self::WatchOverviewStream> {
         let stream = overview::watch(&self.0).await?;
         Ok(Response::new(Box::pin(while_leading(&self.0, stream))))
+    }
+
+    async fn list_events(&self, request: Request<ListEventsRequest>) -> Answer<ListEventsReply> {
+        events::list(&self.0, request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn get_alerting(&self, _: Request<GetAlertingRequest>) -> Answer<model::Alerting> {

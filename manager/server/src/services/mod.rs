@@ -9,6 +9,7 @@ mod configs;
 mod control;
 mod description;
 mod dispatcher;
+pub(crate) mod events;
 pub(crate) mod find;
 pub(crate) mod for_keys;
 #[cfg(any(test, feature = "fuzz"))]

@@ -58,7 +58,7 @@ pub(crate) async fn watch(
     Ok(ReceiverStream::new(rx))
 }
 
-fn show(manager: &Manager, event: Event) -> Option<WatchEvent> {
+pub(super) fn show(manager: &Manager, event: Event) -> Option<WatchEvent> {
     let what = match event.kind {
         EventKind::Created => What::Created,
         EventKind::Updated => What::Updated,
@@ -87,5 +87,7 @@ fn show(manager: &Manager, event: Event) -> Option<WatchEvent> {
         what: what.into(),
         object: Some(object),
         actor: event.actor.as_deref().unwrap_or_default().to_owned(),
+        at_ms: event.at_ms,
+        ..WatchEvent::default()
     })
 }

@@ -1,5 +1,4 @@
-//! The cluster's part of `/events`. The managers keep no history by time, so there are only the
-//! events from now on.
+//! The cluster's part of `/events`. It has only the events from now on.
 
 use std::time::Duration;
 

@@ -1,0 +1,222 @@
+//! The past events of the cluster, on the disk of each manager.
+//!
+//! A segment is a file that is named after the version of its first record. Each record is its
+//! length (4 bytes, little-endian) and an [`EventRecord`], encrypted like the Raft log. Nothing is
+//! synced, because a manager applies the end of its log again after a crash. After a restart or a
+//! failed write a new segment begins, so a torn record can only be the last of its file.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
+
+use api::v1::EventRecord;
+use identity::DataKey;
+use prost::Message;
+use sys::files::{self, if_there};
+
+const DAY_MS: i64 = 86_400_000;
+/// A segment ends at this size, or after a day.
+const SEGMENT_BYTES: usize = 256 << 10;
+/// The limits of all segments together.
+const MAX_BYTES: u64 = 64 << 20;
+const MAX_AGE_MS: i64 = 30 * DAY_MS;
+
+/// Its methods block. Times are milliseconds since 1970 (UTC).
+pub(crate) struct EventJournal {
+    directory: PathBuf,
+    key: DataKey,
+    open: Mutex<Option<OpenSegment>>,
+}
+
+struct OpenSegment {
+    file: File,
+    bytes: usize,
+    began_ms: i64,
+}
+
+struct Segment {
+    path: PathBuf,
+    first_version: u64,
+    bytes: u64,
+    written_ms: i64,
+}
+
+impl EventJournal {
+    /// Touches no file yet, so that a manager starts whatever is wrong with its journal.
+    pub(crate) fn new(directory: PathBuf, key: DataKey) -> EventJournal {
+        EventJournal {
+            directory,
+            key,
+            open: Mutex::default(),
+        }
+    }
+
+    /// The version of the last record that can be read, or 0.
+    pub(crate) fn last_version(&self) -> io::Result<u64> {
+        for segment in self.segments()?.iter().rev() {
+            if let Some(last) = self.records(segment)?.last() {
+                return Ok(last.version);
+            }
+        }
+        Ok(0)
+    }
+
+    /// Adds records that come after [`Self::last_version`].
+    pub(crate) fn append(&self, records: &[EventRecord], now_ms: i64) -> io::Result<()> {
+        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        for record in records {
+            let has_room =
+                |it: &OpenSegment| it.bytes < SEGMENT_BYTES && now_ms - it.began_ms < DAY_MS;
+            let mut segment = match open.take().filter(has_room) {
+                Some(segment) => segment,
+                None => self.begin_segment(record.version, now_ms)?,
+            };
+            let sealed = self.key.seal(&record.encode_to_vec());
+            let length = u32::try_from(sealed.len()).map_err(io::Error::other)?;
+            let framed = [&length.to_le_bytes()[..], &sealed].concat();
+            segment.file.write_all(&framed)?;
+            segment.bytes += framed.len();
+            *open = Some(segment);
+        }
+        Ok(())
+    }
+
+    /// The next records after a version, from one segment; none at the end. With version 0, they
+    /// begin some time before `since_ms`.
+    pub(crate) fn read(&self, after_version: u64, since_ms: i64) -> io::Result<Vec<EventRecord>> {
+        let segments = self.segments()?;
+        let earlier = segments.iter().take_while(|it| match after_version {
+            0 => it.written_ms < since_ms,
+            _ => it.first_version <= after_version,
+        });
+        for segment in segments.iter().skip(earlier.count().saturating_sub(1)) {
+            let mut records = self.records(segment)?;
+            records.retain(|it| it.version > after_version);
+            if !records.is_empty() {
+                return Ok(records);
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    /// Removes the segments that are beyond the limits, but never the newest.
+    pub(crate) fn prune(&self, now_ms: i64) -> io::Result<()> {
+        let mut bytes = SEGMENT_BYTES as u64;
+        for segment in self.segments()?.iter().rev().skip(1) {
+            bytes += segment.bytes;
+            if bytes > MAX_BYTES || now_ms - segment.written_ms > MAX_AGE_MS {
+                files::remove(&segment.path)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn begin_segment(&self, version: u64, now_ms: i64) -> io::Result<OpenSegment> {
+        // Without its parents: a late write must not bring back the directory of a demoted manager.
+        if !self.directory.is_dir() {
+            DirBuilder::new().mode(0o700).create(&self.directory)?;
+        }
+        let path = self.directory.join(format!("{version:020}"));
+        let file = File::options()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(path)?;
+        self.prune(now_ms)?;
+        Ok(OpenSegment {
+            file,
+            bytes: 0,
+            began_ms: now_ms,
+        })
+    }
+
+    /// The oldest first.
+    fn segments(&self) -> io::Result<Vec<Segment>> {
+        let mut segments = Vec::new();
+        for name in files::names(&self.directory)? {
+            let path = self.directory.join(&name);
+            if let (Ok(first_version), Some(file)) = (name.parse(), if_there(path.metadata())?) {
+                segments.push(Segment {
+                    path,
+                    first_version,
+                    bytes: file.len(),
+                    written_ms: file.mtime().saturating_mul(1000),
+                });
+            }
+        }
+        Ok(segments)
+    }
+
+    /// The records up to the first that is torn or damaged. Readers notice the gap by the versions.
+    fn records(&self, segment: &Segment) -> io::Result<Vec<EventRecord>> {
+        // It may have been pruned meanwhile.
+        let content = if_there(fs::read(&segment.path))?.unwrap_or_default();
+        let mut rest = &content[..];
+        let next = || {
+            let (length, behind) = rest.split_first_chunk()?;
+            let (sealed, behind) = behind.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+            rest = behind;
+            EventRecord::decode(&self.key.open(sealed)?[..]).ok()
+        };
+        Ok(std::iter::from_fn(next).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clock::now_ms;
+
+    fn append(journal: &EventJournal, version: u64, now_ms: i64) {
+        let record = EventRecord {
+            version,
+            ..EventRecord::default()
+        };
+        journal.append(&[record], now_ms).unwrap();
+    }
+
+    fn versions(journal: &EventJournal, since_ms: i64) -> Vec<u64> {
+        let next = |after: &u64| Some(journal.read(*after, since_ms).unwrap().first()?.version);
+        std::iter::successors(next(&0), next).collect()
+    }
+
+    fn resize(segment: &Segment, bytes: u64) {
+        let file = File::options().write(true).open(&segment.path).unwrap();
+        file.set_len(bytes).unwrap();
+    }
+
+    #[test]
+    fn a_journal_that_was_cut_anywhere_is_continued() {
+        for length in 0.. {
+            let (directory, key) = (tempfile::tempdir().unwrap(), DataKey::generate());
+            let journal = EventJournal::new(directory.path().join("events"), key.clone());
+            (1..=2).for_each(|version| append(&journal, version, 0));
+            let segment = journal.segments().unwrap().remove(0);
+            resize(&segment, length);
+            let journal = EventJournal::new(journal.directory, key);
+            (journal.last_version().unwrap() + 1..=3).for_each(|it| append(&journal, it, 0));
+            assert_eq!(versions(&journal, 0), [1, 2, 3], "{length}");
+            if length > segment.bytes + 8 {
+                break;
+            }
+        }
+    }
+
+    #[test]
+    fn the_oldest_segments_are_removed_by_size_and_by_age() {
+        let directory = tempfile::tempdir().unwrap();
+        let journal = EventJournal::new(directory.path().to_owned(), DataKey::generate());
+        let day = |number: i64| now_ms() + number * (DAY_MS + 1000);
+        (1..=4).for_each(|it| append(&journal, it, day(it as i64)));
+        assert_eq!(versions(&journal, day(-1)), [1, 2, 3, 4]);
+        assert_eq!(versions(&journal, day(1)), [4]);
+        resize(&journal.segments().unwrap()[1], MAX_BYTES);
+        append(&journal, 5, day(29));
+        assert_eq!(versions(&journal, 0), [3, 4, 5]);
+        journal.prune(day(31)).unwrap();
+        assert_eq!(versions(&journal, 0), [5]);
+    }
+}
