@@ -1,6 +1,6 @@
 // A stack is deployed, updated under load, changed and broken, and all that is followed on the page.
 
-const { IMAGE, assert, checkAccessibility, click, eventually, minictl, shows, start, withPage, writeFile } = require("./kit.js");
+const { IMAGE, assert, checkAccessibility, click, eventually, lists, minictl, shows, start, withPage, writeFile } = require("./kit.js");
 
 const stack = (version) => `
 services:
@@ -173,5 +173,21 @@ withPage(async (page, step) => {
     minictl("volume create uploads");
     await shows(page, "#volumes", /uploads\s*node1.*no service uses it/s);
     assert(await page.evaluate(() => board.scrollWidth <= innerWidth), "the table fits");
+  });
+
+  await step("events, networks, secrets and a configuration are listed, without secret values", async () => {
+    minictl("secret create api-key", writeFile("key", "swordfish"));
+    minictl("service create -d --name quiet --replicas 0 --secret api-key --cap-add NET_ADMIN -e DSN=swordfish", IMAGE);
+    await lists(page, "networks", /shop_default\s*overlay/);
+    await lists(page, "secrets", "api-key");
+    await lists(page, "events", /\d:\d\d\s*service\s*create\s*shop_web/);
+    await page.fill("#event-search", "API-key");
+    await page.keyboard.press("Enter");
+    await shows(page, "[data-of=events] tr:only-child", /secret\s*create\s*api-key/);
+    await click(page, "link", "quiet");
+    await lists(page, "configuration", "NET_ADMIN");
+    await shows(page, "#configuration tr", /Env.DSN\s*\(hidden\)/);
+    assert(!(await page.content()).includes("swordfish"));
+    await checkAccessibility(page);
   });
 });

@@ -1,6 +1,6 @@
 // `minictl ui --web` on a host without a daemon.
 
-const { IMAGE, assert, checkAccessibility, click, eventually, minictl, shows, start, withPage, writeFile } = require("./kit.js");
+const { IMAGE, assert, checkAccessibility, click, eventually, lists, minictl, shows, start, withPage, writeFile } = require("./kit.js");
 const fs = require("node:fs");
 
 const project = writeFile("compose.yaml", `
@@ -32,6 +32,18 @@ withPage(async (page, step) => {
     for (const number of [1, 2]) await shows(page, "#lines div", `shop-web-${number} started`);
     await shows(page, "#plots", "Memory");
     await checkAccessibility(page);
+  });
+
+  await step("events, volumes, certificates and the configuration of a container are listed", async () => {
+    minictl("volume create uploads");
+    await lists(page, "volumes", "uploads");
+    minictl("volume rm uploads");
+    await lists(page, "events", /container\s*start\s*shop-web-1/);
+    await page.click("[data-of=certificates] summary");
+    await shows(page, "[data-of=certificates]", "None");
+    await page.locator(".box").first().click();
+    await lists(page, "configuration", /Env.PATH\s*\(hidden\)/);
+    await page.goBack();
   });
 
   await step("the browser is given a private file that logs in, and a tab in the background doesn't grow", async () => {

@@ -55,6 +55,12 @@ const shows = (page, selector, text) => page.locator(selector).filter({ hasText:
 
 const click = (page, role, name) => page.getByRole(role, { name, exact: true }).first().click();
 
+/** Opens a table that is loaded on demand, and waits for a row. */
+async function lists(page, name, text) {
+  await page.click(`[data-of=${name}] summary`);
+  await shows(page, `[data-of=${name}] tr`, text);
+}
+
 /** Fails if axe finds a violation in either colour scheme. */
 async function checkAccessibility(page) {
   await page.evaluate(require("axe-core").source);
@@ -100,4 +106,4 @@ async function withPage(steps, viewport = { width: 1400, height: 900 }) {
   process.exit();
 }
 
-module.exports = { IMAGE, assert, checkAccessibility, click, eventually, execute, lab, leaderFor, minictl, on, shows, start, withPage, writeFile };
+module.exports = { IMAGE, assert, checkAccessibility, click, eventually, execute, lab, leaderFor, lists, minictl, on, shows, start, withPage, writeFile };

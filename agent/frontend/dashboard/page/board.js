@@ -3,6 +3,7 @@
 
 import { on } from "./connection.js";
 import { $, el, href, link, plural, redraw, setChildren, setText } from "./dom.js";
+import { setIsHost } from "./lists.js";
 
 /** With more tasks than this, boxes have only their symbol, unless they wait or have failed. */
 const MAX_LARGE_BOXES = 200;
@@ -89,6 +90,7 @@ function draw() {
   frame = undefined;
   if (isLoading) return;
   const isHost = nodes.has("host");
+  setIsHost(isHost);
   $("#board").hidden = $("#filter").hidden = false;
   drawHeadline();
   setText($("#nodes-title"), isHost ? "Containers" : "Nodes");

@@ -3,6 +3,7 @@
 import { ask } from "./actions.js";
 import { on, send } from "./connection.js";
 import { $, el, href, link, redraw, setText, time } from "./dom.js";
+import { offerConfiguration } from "./lists.js";
 import { openShell } from "./shell.js";
 
 const MAX_LINES = 1000;
@@ -30,6 +31,7 @@ export function openFromAddress() {
   $("#search").value = "";
   setText($("#panel-error"), "");
   draw(EMPTY);
+  offerConfiguration(subject);
   clearLines();
   subscribe();
   (subject ? $("#panel-title") : opener)?.focus();

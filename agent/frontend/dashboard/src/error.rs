@@ -25,6 +25,8 @@ pub(crate) enum Error {
     NodeLog,
     #[error("run minictl: {0}")]
     Spawn(#[source] io::Error),
+    #[error("read the output of minictl: {0}")]
+    Output(#[source] serde_json::Error),
     /// What `minictl` has printed.
     #[error("{0}")]
     Command(String),

@@ -57,6 +57,7 @@ struct Inner {
     minictl: Vec<OsString>,
     state: watch::Sender<State>,
     viewers: watch::Sender<usize>,
+    listing: tokio::sync::Mutex<()>,
 }
 
 /// The state that all viewers share.
@@ -91,6 +92,7 @@ impl Dashboard {
             minictl: setup.minictl,
             state: watch::Sender::default(),
             viewers: watch::Sender::default(),
+            listing: tokio::sync::Mutex::default(),
         }));
         tokio::spawn(dashboard.clone().follow_while_viewed());
         dashboard
@@ -112,6 +114,11 @@ impl Dashboard {
             )
             .env_remove("NOTIFY_SOCKET");
         command
+    }
+
+    /// Waits until no other table is being made, so that viewers can't start many processes.
+    pub(crate) async fn lock_listing(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.0.listing.lock().await
     }
 
     pub(crate) fn add_viewer(&self) -> Viewer {

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::actions::{Action, Plan};
 use crate::headline::Headline;
+use crate::listing::{Listing, Table};
 use crate::logs::LogLine;
 use crate::panel::Panel;
 use crate::shell::Screen;
@@ -26,6 +27,11 @@ pub enum Request {
         subject: Option<Subject>,
         /// Only lines that contain this, in either case.
         search: String,
+    },
+    /// Send a table once, in place of one that is still being made.
+    List {
+        /// The table.
+        listing: Listing,
     },
     /// Say what an action would do.
     Plan {
@@ -92,6 +98,13 @@ pub enum Reply {
         reset: bool,
         /// The oldest first.
         lines: Vec<LogLine>,
+    },
+    /// The answer to [`Request::List`].
+    List {
+        /// What was asked for.
+        listing: Listing,
+        /// After a failure, it has only a note.
+        table: Table,
     },
     /// The answer to [`Request::Plan`].
     Plan(Plan),

@@ -12,6 +12,7 @@ use crate::actions::{self, Action, Plan};
 use crate::board::Cursor;
 use crate::error::{Error, Result};
 use crate::feed::{Dashboard, Viewer};
+use crate::listing::{Listing, Table};
 use crate::panel::{Panel, shorten_digests};
 use crate::protocol::{Reply, Request};
 use crate::text::printable;
@@ -22,6 +23,7 @@ use crate::{logs, now_ms, shell};
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
 /// The minimum pause between two versions of a panel.
 const PANEL_PAUSE: Duration = Duration::from_millis(500);
+const LISTING_TIMEOUT: Duration = Duration::from_secs(60);
 /// How many inputs may wait for a shell that doesn't read.
 const MAX_INPUTS: usize = 256;
 
@@ -44,6 +46,7 @@ pub struct Session {
     _board: Job,
     panel: Option<Job>,
     logs: Option<Job>,
+    listing: Option<Job>,
     shell: Option<(Job, mpsc::Sender<String>)>,
     answer: Option<Job>,
 }
@@ -77,6 +80,7 @@ impl Session {
             replies,
             panel: None,
             logs: None,
+            listing: None,
             shell: None,
             answer: None,
         };
@@ -94,6 +98,14 @@ impl Session {
             Request::Logs { subject, search } => {
                 self.logs =
                     subject.map(|it| Job::spawn(logs::follow(dashboard, it, search, replies)));
+            }
+            Request::List { listing } => {
+                self.listing = Some(Job::spawn(send_table(
+                    dashboard,
+                    listing,
+                    self.access,
+                    replies,
+                )));
             }
             Request::Shell { subject: None, .. } => self.shell = None,
             _ if self.access == Access::ReadOnly => self.fail("this dashboard is read-only"),
@@ -224,6 +236,27 @@ async fn send_panel(
         sleep(PANEL_PAUSE).await;
         let _ = state.changed().await;
     }
+}
+
+async fn send_table(
+    dashboard: Dashboard,
+    listing: Listing,
+    access: Access,
+    replies: mpsc::Sender<Reply>,
+) {
+    dashboard.loaded().await;
+    let made = async {
+        let _turn = dashboard.lock_listing().await;
+        let arguments = listing.arguments(&dashboard.state().borrow().board.objects)?;
+        let (output, warnings) =
+            timeout(LISTING_TIMEOUT, minictl(&dashboard, &arguments, &[0])).await??;
+        listing.table(&output, warnings, access == Access::Full)
+    };
+    let table = made.await.unwrap_or_else(|error| Table {
+        note: format!("Not available: {error}"),
+        ..Table::default()
+    });
+    let _ = replies.send(Reply::List { listing, table }).await;
 }
 
 /// Lists the changes of a rollback; empty for other actions.

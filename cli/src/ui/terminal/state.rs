@@ -159,7 +159,7 @@ impl State {
                 self.undo = plan.undo.map(|undo| (plan.subject, undo));
             }
             Reply::Failed { reason } => self.notify_failure(reason),
-            Reply::Panel(_) | Reply::NoPanel { .. } | Reply::Screen(_) => {}
+            Reply::Panel(_) | Reply::NoPanel { .. } | Reply::List { .. } | Reply::Screen(_) => {}
         }
     }
 

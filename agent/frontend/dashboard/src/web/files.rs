@@ -10,7 +10,7 @@ const TEXT: &str = "text/plain; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// Path, media type, content.
-const FILES: [(&str, &str, &str); 10] = [
+const FILES: [(&str, &str, &str); 11] = [
     (
         "/",
         "text/html; charset=utf-8",
@@ -35,6 +35,7 @@ const FILES: [(&str, &str, &str); 10] = [
         include_str!("../../page/connection.js"),
     ),
     ("/dom.js", SCRIPT, include_str!("../../page/dom.js")),
+    ("/lists.js", SCRIPT, include_str!("../../page/lists.js")),
     ("/panel.js", SCRIPT, include_str!("../../page/panel.js")),
     ("/shell.js", SCRIPT, include_str!("../../page/shell.js")),
 ];
