@@ -92,8 +92,10 @@ impl EventJournal {
             _ => it.first_version <= after_version,
         });
         for segment in segments.iter().skip(earlier.count().saturating_sub(1)) {
-            let mut records = self.records(segment)?;
-            records.retain(|it| it.version > after_version);
+            let later = self
+                .records(segment)?
+                .filter(|it| it.version > after_version);
+            let records = Vec::from_iter(later);
             if !records.is_empty() {
                 return Ok(records);
             }
@@ -151,17 +153,17 @@ impl EventJournal {
     }
 
     /// The records up to the first that is torn or damaged. Readers notice the gap by the versions.
-    fn records(&self, segment: &Segment) -> io::Result<Vec<EventRecord>> {
+    fn records(&self, segment: &Segment) -> io::Result<impl Iterator<Item = EventRecord>> {
         // It may have been pruned meanwhile.
         let content = if_there(fs::read(&segment.path))?.unwrap_or_default();
-        let mut rest = &content[..];
-        let next = || {
-            let (length, behind) = rest.split_first_chunk()?;
-            let (sealed, behind) = behind.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-            rest = behind;
+        let mut at = 0;
+        let next = move || {
+            let (length, behind) = content[at..].split_first_chunk()?;
+            let sealed = behind.get(..u32::from_le_bytes(*length) as usize)?;
+            at += length.len() + sealed.len();
             EventRecord::decode(&self.key.open(sealed)?[..]).ok()
         };
-        Ok(std::iter::from_fn(next).collect())
+        Ok(std::iter::from_fn(next))
     }
 }
 

@@ -23,7 +23,7 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often the journal of an idle cluster is pruned.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
 /// A page of events from memory ends at this size.
-const PAGE_BYTES: usize = 1 << 20;
+const PAGE_BYTES: usize = 128 << 10;
 
 pub(super) async fn list(
     manager: &Manager,

@@ -1,0 +1,28 @@
+"""A webhook on port 9000. It prints each request that it accepts. While the file that is its
+argument has `hang` or a status, it accepts no POST."""
+import http.server, pathlib, sys, threading
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.answer(200, "heartbeat")
+
+    def do_POST(self):
+        body = self.rfile.read(int(self.headers["content-length"])).decode()
+        mode = pathlib.Path(sys.argv[1]).read_text() or "200"
+        if mode == "hang":
+            threading.Event().wait()
+        is_known = self.path == "/hunter2" and self.headers["authorization"] == "Basic dTpodW50ZXIy"
+        self.answer(int(mode) if is_known else 403, body)
+
+    def answer(self, status, line):
+        if status == 200:
+            print(line + "\n", end="", flush=True)
+        self.send_response(status)
+        self.send_header("location", "/elsewhere")
+        self.end_headers()
+
+
+server = http.server.ThreadingHTTPServer(("0.0.0.0", 9000), Handler)
+print("ready", flush=True)
+server.serve_forever()

@@ -1,0 +1,221 @@
+//! Alerts reach a webhook and Prometheus.
+
+use std::process::Command;
+
+use serde_json::Value;
+use tests::cluster_registry::BUSYBOX;
+use tests::wait::eventually;
+use tests::{Cluster, Host, Running};
+
+use crate::kit::create;
+
+const SET: &str = "alert set --webhook http://u:hunter2@127.0.0.1:9000/hunter2 --heartbeat http://127.0.0.1:9000/hunter2";
+
+fn webhook(host: &Host, mut python: Command) -> Running {
+    python
+        .args(["-c", include_str!("webhook.py")])
+        .arg(host.write_file("mode", ""));
+    let running = Running::start(python);
+    eventually("the webhook listens", || running.stdout().find("ready"));
+    running
+}
+
+/// Waits until the webhooks have accepted exactly these alerts, as `STATUS SUBJECT`.
+#[track_caller]
+fn expect(hooks: &[Running], expected: &[&str]) -> Vec<Value> {
+    let mut alerts = eventually("alerts arrive", || {
+        let printed: String = hooks.iter().map(Running::stdout).collect();
+        let messages = printed.lines().filter_map(|it| it.parse::<Value>().ok());
+        let alerts =
+            Vec::from_iter(messages.flat_map(|it| it["alerts"].as_array().unwrap().clone()));
+        (alerts.len() >= expected.len()).then_some(alerts)
+    });
+    alerts.sort_by_key(|it| it["id"].as_i64());
+    let show = |it: &Value| format!("{} {}", it["status"], it["subject"]).replace('"', "");
+    assert_eq!(Vec::from_iter(alerts.iter().map(show)), expected);
+    alerts
+}
+
+#[test]
+fn an_alert_is_sent_once_although_the_webhook_fails_and_the_leader_changes() {
+    let Some(cluster) = Cluster::start(3, 0) else {
+        return;
+    };
+    let (host, nodes) = (cluster.host(), ["node1", "node2", "node3"]);
+    let hooks = nodes.map(|node| webhook(host, cluster.command(node, "python3")));
+    let lines = |text: &str| {
+        hooks
+            .iter()
+            .map(|it| it.stdout().matches(text).count())
+            .sum::<usize>()
+    };
+    let misplace = |name| {
+        create(
+            &cluster,
+            name,
+            "-d --no-resolve-image --constraint node.labels.gpu==yes",
+            &[BUSYBOX],
+        )
+        .ok()
+    };
+    cluster.on("node2", format!("{SET} --after 1s")).ok();
+    misplace("early");
+    let alerts = expect(&hooks, &["firing service early"]);
+    assert!(
+        alerts[0]["why"].to_string().contains("next: compare"),
+        "{alerts:?}"
+    );
+    cluster.on("node2", "alert test").ok();
+
+    host.write_file("mode", "500");
+    misplace("late");
+    cluster.eventually("doctor shows the failure", || {
+        cluster
+            .on("node2", "doctor")
+            .stdout
+            .find("/*** answers 500")
+    });
+    let leader = cluster.leader("node1");
+    let other = nodes.into_iter().find(|it| *it != leader).unwrap();
+    cluster.lab("kill", leader.as_str()).ok();
+    cluster.eventually("the next leader checks", || {
+        cluster
+            .on(other, "alert status")
+            .stdout
+            .find("(quorum): firing")
+    });
+    host.write_file("mode", "");
+    cluster.on(other, "service rm early late").ok();
+    cluster.eventually("the ends are reported", || {
+        (lines("Resolved: service") >= 2).then_some(())
+    });
+    let beats = lines("heartbeat");
+    cluster.eventually("more checks have run", || {
+        (lines("heartbeat") > beats + 1).then_some(())
+    });
+    for text in [
+        "Problem: service early",
+        "Problem: service late",
+        "Resolved: service early",
+        "Resolved: service late",
+        "Test message",
+        &format!("Problem: {leader} (unreachable"),
+    ] {
+        assert_eq!(lines(text), 1, "{text}");
+    }
+
+    for command in ["alert status", "doctor", "events --until 0s --format json"] {
+        assert!(!cluster.on(other, command).to_string().contains("hunter2"));
+    }
+    let log = cluster.log(&leader) + &cluster.log(other);
+    assert!(!log.contains("hunter2"));
+    cluster.on(other, "alert off").ok();
+    cluster.on(other, "alert status").refused(1, &["are off"]);
+}
+
+#[test]
+fn a_host_keeps_its_alerts_until_the_webhook_accepts_them() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let hooks = [webhook(&host, host.command("python3"))];
+    host.minictl(format!("{SET} --after 0")).ok();
+    for name in ["a", "b"] {
+        host.minictl(format!("run --name {name} {image} ls /swordfish"))
+            .code(1);
+    }
+    for (mode, words) in [("hang", "does not answer"), ("302", "answers 302")] {
+        host.write_file("mode", mode);
+        host.minictl("alert check").refused(1, &[words]);
+        host.minictl("doctor").code(1).has(words);
+    }
+    assert_eq!(hooks[0].stdout(), "ready\n", "there is no heartbeat");
+
+    // As after a reboot, and then twice at once.
+    host.write_file("mode", "");
+    host.sh(&format!("rm {}/alerts.json", host.run_root().display()))
+        .ok();
+    for check in [host.spawn("alert check"), host.spawn("alert check")] {
+        check.wait().ok();
+    }
+    host.minictl("rm a b").ok();
+    host.minictl("alert check").ok();
+    expect(
+        &hooks,
+        &[
+            "firing container a",
+            "firing container b",
+            "resolved container a",
+            "resolved container b",
+        ],
+    );
+    let printed = hooks[0].stdout();
+    assert_eq!(printed.matches("\"source\"").count(), 2, "{printed}");
+    assert!(
+        printed.contains("next: ") && !printed.contains("swordfish"),
+        "{printed}"
+    );
+    host.minictl("alert off").ok();
+}
+
+#[test]
+fn a_host_reports_its_full_disk_once() {
+    let host = tests::host!();
+    let hooks = [webhook(&host, host.command("python3"))];
+    host.script(&format!(
+        "mkdir small; mount -t tmpfs -o size=4m tmpfs small; trap 'umount -l small' EXIT
+        export MINI_DATA_ROOT=$PWD/small/data
+        minictl {SET} --after 0
+        cat /dev/zero >small/filler || true
+        minictl alert check && minictl alert check && minictl alert test && minictl alert off"
+    ))
+    .ok();
+    let alerts = expect(&hooks, &["firing this host", "test "]);
+    assert_eq!(alerts[0]["problems"][0], "disk");
+}
+
+#[test]
+fn prometheus_finds_problems_with_the_rules_of_the_manual() {
+    let options = "--metrics-address 127.0.0.1:9323";
+    let Some(mut cluster) = Cluster::start_with_options(1, 0, "node1", options) else {
+        return;
+    };
+    cluster.registry(&["node1"]);
+    create(
+        &cluster,
+        "web",
+        "-d --constraint node.labels.gpu==yes",
+        &[BUSYBOX],
+    )
+    .ok();
+    cluster
+        .on("node1", ["run", "--name", "once", BUSYBOX, "false"])
+        .code(1);
+    let (host, manual) = (
+        cluster.host(),
+        include_str!("../../../docs/operations/alerts.md"),
+    );
+    let rules = manual.split("```").find_map(|it| it.strip_prefix("yaml"));
+    host.write_file("rules.yml", rules.unwrap());
+    let config = host.write_file(
+        "prometheus.yml",
+        "global: {scrape_interval: 1s, evaluation_interval: 1s}
+rule_files: [rules.yml]
+scrape_configs: [{job_name: mini, static_configs: [{targets: ['127.0.0.1:9323']}]}]",
+    );
+    let mut command = cluster.command("node1", "prometheus");
+    command
+        .arg("--config.file")
+        .arg(config)
+        .arg("--storage.tsdb.path")
+        .arg(host.path("tsdb"));
+    let _prometheus = Running::start(command);
+    cluster.eventually("only these two rules match", || {
+        let found = cluster
+            .sh("node1", "curl -s 127.0.0.1:9090/api/v1/alerts")
+            .stdout;
+        found.find("service web has a problem (tasks)")?;
+        found.find("once has a problem (failing)")?;
+        (found.matches("alertname").count() == 2).then_some(())
+    });
+    cluster.on("node1", "rm once").ok();
+}
