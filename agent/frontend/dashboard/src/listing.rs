@@ -82,7 +82,7 @@ impl Listing {
     /// who `may_act`.
     pub(crate) fn table(&self, output: &str, mut note: String, may_act: bool) -> Result<Table> {
         let columns = match self {
-            Listing::Events { .. } => vec!["Time", "Type", "Action", "Name", "Detail"],
+            Listing::Events { .. } => vec!["Time", "Type", "Action", "Name", "Detail", "By"],
             Listing::Networks => vec!["Name", "Driver", "Scope", "Subnet", "Internal"],
             Listing::Secrets => vec!["Name", "Created", "Updated"],
             Listing::Volumes => vec!["Name", "Mountpoint"],

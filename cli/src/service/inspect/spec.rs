@@ -61,6 +61,28 @@ pub(super) fn extra(spec: &ServiceSpec) -> Value {
             "Cooldown": of.cooldown_ms * NANOS,
         })),
         "Schedule": spec.schedule,
+        "VolumePolicies": Vec::from_iter(spec.volumes.iter().map(volume_policy)),
+    })
+}
+
+fn volume_policy(of: &model::VolumePolicy) -> Value {
+    json!({
+        "Source": of.source,
+        "Replication": of.replication.map(|of| json!({
+            "Copies": of.copies,
+            "Every": of.every_ms.saturating_mul(NANOS),
+            "FailoverAge": of.failover_age_ms.saturating_mul(NANOS),
+            "Bandwidth": of.bandwidth,
+        })),
+        "Backup": of.backup.as_ref().map(|of| json!({
+            "To": of.to,
+            "Schedule": of.schedule,
+            "Secret": of.secret,
+            "Keep": {
+                "Last": of.keep.last, "Hourly": of.keep.hourly, "Daily": of.keep.daily,
+                "Weekly": of.keep.weekly, "Monthly": of.keep.monthly, "Yearly": of.keep.yearly,
+            },
+        })),
     })
 }
 
