@@ -64,9 +64,9 @@ pub(crate) fn forwarding(verb: &str) -> Option<Forwarding> {
             "cp" | "down" | "exec" | "export" | "import" | "load" | "save" => (true, false),
             _ => (noun == "compose", false),
         },
-        ("volume", "backup" | "backups" | "restore") => (true, false),
+        ("alert", "set") | ("volume", "backup" | "backups" | "restore") => (true, false),
         ("manifest", _) => (false, true),
-        ("network" | "system" | "volume", _) => (false, false),
+        ("alert" | "network" | "system" | "volume", _) => (false, false),
         _ => return None,
     };
     Some(Forwarding {

@@ -46,6 +46,7 @@ pub(super) struct ScopeArgs {
 
 impl ScopeArgs {
     pub(super) fn open(&self, context: &Context) -> Result<Store, Failure> {
+        context.forward_if_remote()?;
         match self.local || (context.is_local() && !context.is_member()) {
             true => Store::of_host(context),
             false => Client::of(context).map(|it| Store::Cluster(Box::new(it))),

@@ -21,9 +21,9 @@ impl SecretUrl {
     /// Reads the value of an option: a URL, or `@` and the path of a file that has it.
     pub(super) fn read(option: &str, value: &str) -> Result<SecretUrl, Failure> {
         let text = match value.strip_prefix('@') {
-            Some(path) => {
-                std::fs::read_to_string(path).map_err(|error| format!("read {path}: {error}"))?
-            }
+            Some(path) => crate::caller::FILES
+                .read_to_string(path.as_ref())
+                .map_err(|error| format!("read {path}: {error}"))?,
             None => value.to_owned(),
         };
         match Url::parse(text.trim()) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::{ClusterSpec, Retention};
+use model::{ClusterSpec, DiskRetention};
 use spec::size::ByteSize;
 
 use crate::output::age::parse_age;
@@ -99,7 +99,7 @@ impl Settings {
             spec.task_history = limit;
         }
         let old = spec.effective_retention();
-        let new = Retention {
+        let new = DiskRetention {
             log_age_s: self.log_retention.map_or(old.log_age_s, |it| it.as_secs()),
             log_bytes: self.log_retention_size.map_or(old.log_bytes, |it| it.0),
             image_age_s: self

@@ -91,7 +91,7 @@ pub struct ClusterSpec {
     pub approve_workers: Option<bool>,
     /// The limits for old logs and images. `None` means the defaults, and in a request no change.
     #[prost(message, optional, boxed, tag = "40")]
-    pub retention: Option<Box<crate::Retention>>,
+    pub retention: Option<Box<crate::DiskRetention>>,
 }
 
 /// The certificate authority of a cluster.

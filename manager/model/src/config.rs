@@ -15,7 +15,7 @@ pub struct Config {
     /// Version and times.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
-    /// What it is.
+    /// Its name, labels and content.
     #[prost(message, required, tag = "3")]
     pub spec: ConfigSpec,
 }

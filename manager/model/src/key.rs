@@ -4,7 +4,7 @@
 pub const KEYS_LEVEL: u32 = 11;
 
 /// The record of a deploy key. It has nothing secret: the holder has a certificate with this ID.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct DeployKey {
     /// Random, so that a new key with the same name doesn't make a revoked one valid again.
     #[prost(string, tag = "1")]

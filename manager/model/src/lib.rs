@@ -57,7 +57,7 @@ pub use node::{
 };
 pub use port::HostIpError;
 pub use reason::{Reason, ReasonKind};
-pub use retention::Retention;
+pub use retention::DiskRetention;
 pub use rollout::{Rollout, RolloutState};
 pub use secret::{Secret, SecretSpec};
 pub use service::{
@@ -89,6 +89,7 @@ spec::into_message!(
 /// The feature level of this program. The cluster's level is raised when every manager supports it,
 /// and a manager refuses to start if the cluster's level is higher than its own.
 ///
-/// Level 9 has added [volumes](volume::VOLUMES_LEVEL), and level 10 [HTTPS](site::HTTPS_LEVEL).
-/// Nothing depends on the lower ones.
+/// Level 9 has added [volumes](volume::VOLUMES_LEVEL), level 10 [HTTPS](site::HTTPS_LEVEL), and
+/// level 11 [deploy keys](key::KEYS_LEVEL), [alerts](alerting::ALERTING_LEVEL) and
+/// [log drivers](retention::LOGS_LEVEL). Nothing depends on the lower ones.
 pub const FEATURE_LEVEL: u32 = 11;

@@ -1,13 +1,13 @@
 //! How long nodes keep what no task needs any more.
 
-/// The feature level that has added [`Retention`], the logs of removed tasks, and log drivers.
+/// The feature level that has added [`DiskRetention`], the logs of removed tasks, and log drivers.
 pub const LOGS_LEVEL: u32 = 11;
 
 const WEEK_S: u64 = 7 * 24 * 3600;
 
 /// The limits for old logs, unused images and the build cache. They apply to each node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
-pub struct Retention {
+pub struct DiskRetention {
     /// How long the log of a removed task is kept after its last line, in seconds.
     #[prost(uint64, tag = "1")]
     pub log_age_s: u64,
@@ -24,8 +24,8 @@ pub struct Retention {
 
 impl crate::ClusterSpec {
     /// The limits that were set, or the default ones.
-    pub fn effective_retention(&self) -> Retention {
-        self.retention.as_deref().copied().unwrap_or(Retention {
+    pub fn effective_retention(&self) -> DiskRetention {
+        self.retention.as_deref().copied().unwrap_or(DiskRetention {
             log_age_s: WEEK_S,
             log_bytes: 512 << 20,
             image_age_s: WEEK_S,

@@ -16,7 +16,7 @@ pub struct Secret {
     /// Version and times.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
-    /// What it is.
+    /// Its name, labels and content.
     #[prost(message, required, tag = "3")]
     pub spec: SecretSpec,
 }

@@ -361,6 +361,7 @@ fn everything() -> Transaction {
     network.spec.name = "blog_default".into();
     Transaction {
         request_id: "request".into(),
+        actor: String::new(),
         feature_level: 1,
         term: 3,
         at_ms: 1_700_000_000_000,

@@ -101,7 +101,7 @@ impl Upgrade<'_> {
             .call(GetClusterRequest {}, |channel, request| async move {
                 api::control(channel).get_cluster(request).await
             })?;
-        if reply.cluster.is_some_and(|it| it.spec.autolock) {
+        if reply.spec.is_some_and(|it| it.autolock) {
             return Err(Failure::new(
                 "managers would be locked after their restart; run `minictl cluster update --autolock=false` for the time of the upgrade",
             ));

@@ -327,6 +327,7 @@ impl Needs<'_> {
             extra_hosts: _,
             dns_search: _,
             dns_options: _,
+            log_driver,
             log_options: _,
             pull: _,
             registry_auth: _,
@@ -366,6 +367,8 @@ impl Needs<'_> {
             ("ulimits", sets_only(ULIMITS, ulimits)),
             // The node's resolver asks these servers from the node's own network.
             ("dns", dns.is_empty()),
+            // The node writes to any socket or journal field that the options name.
+            ("logging", matches!(&**log_driver, "" | "none")),
         ] {
             self.add_unless(is_harmless, "option", option);
         }

@@ -59,6 +59,7 @@ fn set(stack: &mut StackSpec, service: &mut ServiceSpec, name: &str, value: Stri
         "ulimit" => container.ulimits.push(value),
         "dns" => container.dns.push(value),
         "oom" => container.oom_score_adj = value.parse().ok(),
+        "logging" => container.log_driver = value,
         "pid" => container.pid = value,
         "ipc" => container.ipc = value,
         "cgroup" => container.cgroup_parent = value,
@@ -160,7 +161,9 @@ const CASES: &str = "\
     privileged cap=all device=/dev/sda -> cap=ALL device=/dev/sda option=privileged
     pid=host ipc=container:a cgroup=/ -> option=cgroup_parent option=ipc option=pid
     security=seccomp=unconfined ulimit=rtprio=99 -> option=security_opt option=ulimits
-    dns=127.0.0.1 oom=-1 -> option=dns option=oom_score_adj";
+    logging=none ->
+logging=syslog -> option=logging
+dns=127.0.0.1 oom=-1 -> option=dns option=oom_score_adj";
 
 #[test]
 fn every_way_out_of_a_stack_needs_an_allowance() {

@@ -214,6 +214,7 @@ impl KeyApi {
             tail: _,
             since_ms: _,
             until_ms: _,
+            archived: _,
         } = &mut request;
         *service = self.service_id(service)?;
         if !stack.is_empty() {

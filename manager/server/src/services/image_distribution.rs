@@ -13,7 +13,7 @@ use api::v1::{
     WaitForRetentionRequest,
 };
 use model::image::CLUSTER_PREFIX;
-use model::{ClusterImage, Node, Retention};
+use model::{ClusterImage, DiskRetention, Node};
 use orchestrator::images::downloads::{Source, patience};
 use orchestrator::images::{self, ImageUse, Inventory, NodeWork};
 use store::View;
@@ -120,7 +120,7 @@ impl Service for Images {
     async fn wait_for_retention(
         &self,
         request: Request<WaitForRetentionRequest>,
-    ) -> Answer<Retention> {
+    ) -> Answer<DiskRetention> {
         let session = self.session(caller(&request)?.node_id()?)?;
         let known = request.into_inner().known;
         let retention = |view: View| view.cluster().map(|it| it.spec.effective_retention());

@@ -20,12 +20,7 @@ impl Engine {
     /// The alerts of the host itself, each with what to do: its disk, its networks, its backups,
     /// its log receivers, its sites, damaged records. Each comes with one word for its kind.
     pub fn alerts(&self) -> Result<Vec<(&'static str, String)>> {
-        let sites = Vec::from_iter(self.disk_problem());
-        alerts.extend(self.network_problems());
-        alerts.extend(crate::apparmor_problem());
-        alerts.extend(self.backup_problems()?);
-        alerts.extend(self.log_problems()?);
-        match self.site_problems() {
+        let sites = match self.site_problems() {
             Ok(found) => Vec::from_iter(
                 found
                     .iter()
@@ -43,6 +38,7 @@ impl Engine {
             ("network", self.network_problems()),
             ("setup", Vec::from_iter(crate::apparmor_problem())),
             ("backup", self.backup_problems()?),
+            ("log", self.log_problems()?),
             ("site", sites),
             (
                 "record",

@@ -1,5 +1,5 @@
 //! Removes old logs of tasks, unused images and the build cache, within the cluster's
-//! [`Retention`]. Without an answer from the leader, nothing is removed.
+//! [`DiskRetention`]. Without an answer from the leader, nothing is removed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use api::v1::{ImageNames, ImageUses, WaitForRetentionRequest};
 use engine::{Engine, TaskImage};
-use model::Retention;
+use model::DiskRetention;
 use sys::error::chain;
 use tokio::time::timeout;
 use tonic::Status;
@@ -73,7 +73,7 @@ impl Distribution {
     }
 
     /// Returns the failures. One part that fails does not keep the others from making room.
-    async fn clean_up(&self, limits: Retention, with_cache: bool) -> Vec<String> {
+    async fn clean_up(&self, limits: DiskRetention, with_cache: bool) -> Vec<String> {
         let local = self.blocking(move |engine| {
             let logs =
                 engine.trim_archived_logs(Duration::from_secs(limits.log_age_s), limits.log_bytes);
@@ -91,7 +91,7 @@ impl Distribution {
         failures
     }
 
-    async fn remove_images(&self, limits: Retention) -> Result<(), Status> {
+    async fn remove_images(&self, limits: DiskRetention) -> Result<(), Status> {
         // Listed first: a task that is created after the answer changes its image's last use.
         let unused = self
             .blocking(Engine::unused_task_images)
@@ -153,7 +153,7 @@ fn plan<'a>(
 
 fn trim_build_cache(
     engine: &Engine,
-    limits: Retention,
+    limits: DiskRetention,
     is_due: bool,
 ) -> Result<(), builder::Error> {
     let mut missing = missing_space(engine, limits)?;
@@ -180,7 +180,7 @@ fn trim_build_cache(
 }
 
 /// The time before which a last use is too long ago.
-fn oldest(limits: Retention) -> SystemTime {
+fn oldest(limits: DiskRetention) -> SystemTime {
     let age = Duration::from_secs(limits.image_age_s);
     SystemTime::now()
         .checked_sub(age)
@@ -188,7 +188,7 @@ fn oldest(limits: Retention) -> SystemTime {
 }
 
 /// The bytes that have to be freed.
-fn missing_space(engine: &Engine, limits: Retention) -> engine::Result<u64> {
+fn missing_space(engine: &Engine, limits: DiskRetention) -> engine::Result<u64> {
     Ok(limits
         .min_free_bytes
         .saturating_sub(engine.store()?.free_space()?))
