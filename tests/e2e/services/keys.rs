@@ -109,6 +109,7 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
 
     let mut logs = cluster.command("node3", "env");
     logs.args([
+        "MINI_HOST=",
         &format!("MINI_KEY={key}"),
         &program("minictl"),
         "stack",

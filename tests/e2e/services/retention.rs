@@ -119,7 +119,10 @@ fn a_node_removes_only_images_that_it_can_pull_again_and_no_rollback_needs() {
             "minictl tag $(minictl inspect -f '{{.Image}}' $(minictl ps -q)) mine",
         )
         .ok();
-    ["manual", "a", "b", "c"].into_iter().for_each(deploy);
+    ["manual", "a"].into_iter().for_each(deploy);
+    run("service rm web");
+    create(&cluster, "web", "--init 127.0.0.1:5000/app:b", &SLEEP[2..]).ok();
+    deploy("c");
     wait_for_images("a b built c manual tagged");
     run("builder du").has("touch /gone");
 

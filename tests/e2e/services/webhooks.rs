@@ -119,7 +119,7 @@ fn a_host_keeps_its_alerts_until_the_webhook_accepts_them() {
     let image = host.busybox();
     let hooks = [webhook(&host, host.command("python3"))];
     host.minictl(format!("{SET} --after 0")).ok();
-    for name in ["a", "b"] {
+    for name in ["aa", "bb"] {
         host.minictl(format!("run --name {name} {image} ls /swordfish"))
             .code(1);
     }
@@ -137,15 +137,15 @@ fn a_host_keeps_its_alerts_until_the_webhook_accepts_them() {
     for check in [host.spawn("alert check"), host.spawn("alert check")] {
         check.wait().ok();
     }
-    host.minictl("rm a b").ok();
+    host.minictl("rm aa bb").ok();
     host.minictl("alert check").ok();
     expect(
         &hooks,
         &[
-            "firing container a",
-            "firing container b",
-            "resolved container a",
-            "resolved container b",
+            "firing container aa",
+            "firing container bb",
+            "resolved container aa",
+            "resolved container bb",
         ],
     );
     let printed = hooks[0].stdout();

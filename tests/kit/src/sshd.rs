@@ -44,9 +44,9 @@ impl<'a> Sshd<'a> {
     /// and `disconnect`, which cuts all connections.
     pub fn laptop(&self, script: &str) -> Running {
         let checks = repository().join("tests/compat/clients/checks");
-        self.host.write_file("laptop.sh", format!(r#". {}; mkdir -p l; mount -t tmpfs laptop l
+        self.host.write_file("laptop.sh", format!(r#". {}; mount -t tmpfs laptop /run/sshd
             SERVER_DATA=$MINI_DATA_ROOT
-            export PATH=$PWD/ssh:$PATH HOME=$PWD/l XDG_RUNTIME_DIR=$PWD/l MINI_HOST=ssh://prod MINI_DATA_ROOT=/dev/null
+            export PATH=$PWD/ssh:$PATH HOME=/run/sshd XDG_RUNTIME_DIR=/run/sshd MINI_HOST=ssh://prod MINI_DATA_ROOT=/dev/null
             disconnect() {{ ssh -S "$HOME/mini-%C" -O exit prod; }}
             trap 'disconnect || true' EXIT
             mkdir ~/shop; cd ~/shop; set -x

@@ -211,7 +211,7 @@ fn is_referenced(view: &View, image: &ClusterImage) -> bool {
 pub enum ImageUse {
     /// A task or a service names it, or a rollback by one step leads to it.
     Needed,
-    /// An older deployment of a stack names it.
+    /// An older revision of a service or deployment of a stack names it.
     InHistory,
 }
 
@@ -219,8 +219,16 @@ pub enum ImageUse {
 pub fn references(view: &View) -> impl Iterator<Item = (&str, ImageUse)> {
     let services = view.services().iter();
     let services = services.flat_map(|service| [Some(&service.spec), service.previous.as_deref()]);
-    let revisions = view.revisions().iter().map(|revision| &revision.task);
-    let current = services.flatten().map(|spec| &spec.task).chain(revisions);
+    let current = services
+        .flatten()
+        .map(|spec| (&spec.task, ImageUse::Needed));
+    let revisions = view.revisions().iter().map(|revision| {
+        let mut tasks = view.tasks_of(&revision.service_id);
+        match tasks.any(|task| task.revision == revision.number && task.is_wanted()) {
+            true => (&revision.task, ImageUse::Needed),
+            false => (&revision.task, ImageUse::InHistory),
+        }
+    });
     let deployed = view.deployments().iter().flat_map(|deployment| {
         let mut others = view.deployments_of(&deployment.stack_id);
         let why = match others.any(|other| other.number > deployment.number + 1) {
@@ -233,7 +241,7 @@ pub fn references(view: &View) -> impl Iterator<Item = (&str, ImageUse)> {
             .iter()
             .map(move |spec| (&spec.task, why))
     });
-    let tasks = current.map(|task| (task, ImageUse::Needed)).chain(deployed);
+    let tasks = current.chain(revisions).chain(deployed);
     tasks.map(|(task, why)| (task.container.image.as_str(), why))
 }
 

@@ -132,10 +132,7 @@ impl KeyApi {
 
     async fn service(self, request: Request<GetServiceRequest>) -> Result<ServiceReply, Status> {
         let id = self.service_id(&request.get_ref().service)?;
-        let mut reply = services::get(&self.manager, &id).await?;
-        // They include the private keys of the service's certificates.
-        reply.endpoints = None;
-        Ok(reply)
+        services::get(&self.manager, &id).await
     }
 
     async fn services(

@@ -159,7 +159,11 @@ pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<ServiceRe
     Ok(ServiceReply {
         service: Some(show(&view, known, now_ms(), &Problems::of(&view, manager))),
         warnings: Vec::new(),
-        endpoints: endpoints::of(&view, known),
+        // Only nodes get the private keys of certificates.
+        endpoints: endpoints::of(&view, known).map(|it| model::ServiceEndpoints {
+            site_keys: None,
+            ..it
+        }),
     })
 }
 
