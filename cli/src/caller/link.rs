@@ -76,8 +76,8 @@ impl Link {
         answer::<()>(&mut stream).and(result)
     }
 
-    /// Makes `name` in the private directory `base` an exact copy of the caller's tree at `root`, and
-    /// returns its path. `names` are as for [`Link::list`].
+    /// Makes `name` in the private directory `base` an exact copy of the caller's tree at `root`,
+    /// and returns its path. `names` are as for [`Link::list`].
     pub(crate) fn fetch(
         &self,
         root: &Path,

@@ -12,7 +12,7 @@ use crate::remote::Client;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl cluster ca --rotate")]
 pub(crate) struct Args {
-    /// Create a new root certificate and issue new certificates to all nodes; all deploy keys expire
+    /// Create a new root certificate and issue new certificates to all nodes; deploy keys expire
     #[arg(long)]
     rotate: bool,
     /// Exit immediately instead of waiting for all nodes

@@ -22,6 +22,7 @@ use tracing::Instrument;
 use crate::actor;
 use crate::clock::now_ms;
 use crate::complete_body::CompleteBody;
+use crate::gate::MAX_ID_LENGTH;
 use crate::gate::{Caller, Connection, Refusal, admit};
 use crate::manager::{Leader, Manager};
 use crate::services::for_keys;
@@ -32,8 +33,6 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The path of the request with which a node registers, and its maximum size.
 const SESSION: &str = "/mini.v1.Dispatcher/Session";
 const MAX_SESSION_BYTES: usize = 4 << 20;
-/// Longest request id.
-pub(crate) const MAX_ID_LENGTH: usize = 64;
 
 /// Where a request comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -156,6 +156,9 @@ pub(crate) fn admit(
     check(path, caller, None, view)
 }
 
+/// The longest request ID.
+pub(crate) const MAX_ID_LENGTH: usize = 64;
+
 /// The refusal of a request that no deploy key may send.
 pub(crate) fn not_for_keys(path: &str) -> Status {
     Status::permission_denied(format!(

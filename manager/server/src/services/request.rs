@@ -6,8 +6,8 @@ use prost::Message;
 use store::Change;
 use tonic::{Request, Status};
 
-use crate::forward::MAX_ID_LENGTH;
 use crate::gate::Caller;
+use crate::gate::MAX_ID_LENGTH;
 
 /// The maximum size of one change, in bytes. Managers have to replicate and sync it within a
 /// heartbeat.

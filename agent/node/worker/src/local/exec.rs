@@ -243,6 +243,23 @@ fn named(text: &str) -> Option<Signal> {
     Signal::try_from(spec::signal::parse(text).ok()?).ok()
 }
 
+/// The engine's form of a request.
+pub(super) fn request(spec: &api::v1::ExecSpec) -> engine::ExecSpec {
+    let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
+    let valued = spec.env.iter().filter(|entry| entry.contains('='));
+    engine::ExecSpec {
+        command: spec.command.clone(),
+        tty: spec.tty,
+        // A terminal is always both ways.
+        stdin: spec.stdin || spec.tty,
+        env: valued.cloned().collect(),
+        user: some(&spec.user),
+        workdir: some(&spec.workdir),
+        privileged: spec.privileged,
+        ..engine::ExecSpec::default()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

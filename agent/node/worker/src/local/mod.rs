@@ -500,19 +500,7 @@ impl Executor for EngineExecutor {
         input: mpsc::Receiver<ExecInput>,
         output: mpsc::Sender<ExecOutput>,
     ) -> Result<(), Failure> {
-        let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
-        let valued = spec.env.iter().filter(|entry| entry.contains('='));
-        let request = engine::ExecSpec {
-            command: spec.command.clone(),
-            tty: spec.tty,
-            // A terminal is always both ways.
-            stdin: spec.stdin || spec.tty,
-            env: valued.cloned().collect(),
-            user: some(&spec.user),
-            workdir: some(&spec.workdir),
-            privileged: spec.privileged,
-            ..engine::ExecSpec::default()
-        };
+        let request = exec::request(spec);
         let (id, takes_input) = (container.to_owned(), request.stdin);
         let command = move |inner: &Inner| Ok(inner.engine.exec_command(&id, &request)?);
         let command = self.blocking("starting a process", command).await?;
