@@ -271,8 +271,10 @@ fn ports(facts: &Facts) -> Vec<Finding> {
     if published.is_empty()
         && let Some(ports) = reachable_ports(listeners)
     {
-        findings.push(Finding::note(format!(
-            "it listens on {ports}, but publishes no port: only this host and containers on its networks can reach it" )));
+        findings.push(Finding::note(match endpoints.iter().find(|it| it.is_direct()) {
+Some(direct) => format!("it listens on {ports}: other machines reach it at {}, without this host's firewall and without published ports", direct.ip),
+None => format!("it listens on {ports}, but publishes no port: only this host and containers on its networks can reach it"),
+}));
     }
     findings
 }

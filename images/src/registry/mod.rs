@@ -350,7 +350,13 @@ impl Client {
     ) -> Result<T> {
         let at_any_host = async || loop {
             match attempt(self.session()).await {
-                Err(_) if self.skip_mirror() => {}
+                Err(failure) if self.skip_mirror() => {
+                    notify(
+                        2,
+                        std::time::Duration::ZERO,
+                        &format!("a mirror is skipped: {}", failure.error),
+                    );
+                }
                 result => return result,
             }
         };

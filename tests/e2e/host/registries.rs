@@ -348,3 +348,17 @@ fn a_host_has_mirrors_and_certificates_for_its_registries() {
     minictl("push 192.0.2.9:5443/app").ok();
     host.script("ip address del 192.0.2.9/32 dev lo").ok();
 }
+
+#[test]
+fn a_mirror_that_is_skipped_is_named() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    host.write_file(
+        "registries.toml",
+        "mirrors.'127.0.0.1:5000' = ['http://127.0.0.1:1']",
+    );
+    host.script(&format!("MINI_CONFIG_DIR=$PWD minictl pull {image} 2>&1"))
+        .ok()
+        .has("a mirror is skipped")
+        .has("127.0.0.1:1");
+}

@@ -13,7 +13,7 @@ use tonic::Response;
 
 use super::finding::{Finding, merged};
 use super::services;
-use crate::alert;
+use crate::alert::store;
 use crate::cluster::messages::{fault_tolerance, no_quorum, voters};
 use crate::context::Context;
 use crate::failure::Failure;
@@ -31,7 +31,7 @@ const MAX_CHECKS: usize = 256;
 pub(super) fn check(context: &Context, subject: &str) -> (Vec<Finding>, &'static str) {
     check_daemon(context, subject, |client| {
         let mut findings = merged(examine(client, context.is_local())?);
-        let undelivered = alert::store::problem_of_cluster(client)?;
+        let undelivered = store::problem_of_cluster(client)?;
         findings.extend(undelivered.map(|it| Finding::of("the cluster", "webhook", it)));
         Ok(findings)
     })

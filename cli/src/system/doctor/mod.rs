@@ -10,7 +10,7 @@ mod services;
 use serde_json::json;
 
 use self::finding::Finding;
-use crate::alert;
+use crate::alert::store;
 use crate::context::Context;
 use crate::failure::{Outcome, print};
 
@@ -35,8 +35,8 @@ pub(crate) fn doctor(args: &Args, context: &Context) -> Outcome {
         false => ("the daemon of the other host", Vec::new()),
     };
     if context.is_local() {
-        let undelivered = alert::store::problem_of_host(context)
-            .unwrap_or_else(|failure| Some(failure.into_message()));
+        let undelivered =
+            store::problem_of_host(context).unwrap_or_else(|failure| Some(failure.into_message()));
         of_host.extend(undelivered.map(|it| Finding::of(subject, "webhook", it)));
     }
     let (of_cluster, checked) = cluster::check(context, subject);
