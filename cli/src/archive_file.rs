@@ -50,13 +50,9 @@ pub(crate) fn open(path: Option<&Path>, engine: &Engine) -> Result<Box<dyn Read 
     let file = match path {
         Some(path) if let Some(link) = caller::link() => {
             let workspace = engine.build_workspace()?;
-            File::open(link.fetch(
-                path,
-                Vec::new(),
-                workspace.directory(),
-                Path::new("archive"),
-            )?)
-            .map_err(failed)?
+            let copy = workspace.directory().join("archive");
+            link.fetch(path, Vec::new(), &copy)?;
+            File::open(copy).map_err(failed)?
         }
         Some(path) => File::open(path).map_err(failed)?,
         None => {

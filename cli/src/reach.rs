@@ -61,7 +61,7 @@ pub(crate) fn forwarding(verb: &str) -> Option<Forwarding> {
         ("", "ui" | "docker-socket") | ("system", "dial-stdio") => return None,
         ("" | "builder" | "compose" | "container" | "image", _) => match name {
             "build" | "create" | "pull" | "push" | "run" | "scale" | "up" => (true, true),
-            "cp" | "down" | "exec" | "export" | "import" | "load" | "save" => (true, false),
+            "cp" | "down" | "exec" | "export" | "import" | "load" | "save" | "why" => (true, false),
             _ => (noun == "compose", false),
         },
         ("alert", "set") | ("volume", "backup" | "backups" | "restore") => (true, false),

@@ -200,12 +200,8 @@ impl builder::Client for Files {
             (!name.is_empty() && !name.contains(['*', '?', '[', '\\'])).then_some(name)
         };
         let names: Option<Vec<String>> = paths.iter().map(top).collect();
-        let copy = link.fetch(
-            Path::new(directory),
-            names.unwrap_or_default(),
-            cache,
-            Path::new("files"),
-        )?;
+        let copy = cache.join("files");
+        link.fetch(Path::new(directory), names.unwrap_or_default(), &copy)?;
         Ok((copy, self.ignore.clone()))
     }
 

@@ -1,16 +1,17 @@
 //! A forwarded command's side of the requests.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use engine::{CredentialProvider, CredentialSource, Credentials, Reference};
 use serde::de::DeserializeOwned;
+use sys::error::at;
 
-use super::tree::{self, Content, Listing, Update};
+use super::tree::{self, Listing};
 use super::wire::{self, Ask, Login, StreamReader};
 use crate::failure::Failure;
 
@@ -42,64 +43,47 @@ impl Link {
         })
     }
 
-    /// Receives the files that an update needs, from the caller's tree at `root`.
-    pub(crate) fn stage(&self, root: &Path, update: &Update<'_>) -> io::Result<()> {
-        sys::files::remove_tree(&update.staging())?;
-        fs::create_dir(update.staging())?;
-        let wanted = Vec::from_iter(
-            update
-                .changed()
-                .filter(|(_, entry, _)| matches!(entry.content, Content::File(_))),
-        );
-        if wanted.is_empty() {
-            return Ok(());
-        }
-        let files = wanted.iter().map(|(name, ..)| name.to_path_buf()).collect();
-        let mut stream = self.begin(&Ask::Read {
-            root: root.to_owned(),
-            files,
-        })?;
-        let mut result = Ok(());
-        for (name, entry, staged) in wanted {
-            let mut content = StreamReader::new(&mut *stream);
-            result = result.and_then(|()| {
-                match tree::copy(&mut content, File::create_new(staged)?)? == entry.content {
-                    true => Ok(()),
-                    false => Err(io::Error::other(format!(
-                        "{} has changed while it was sent; try again",
-                        tree::below(root, name).display()
-                    ))),
-                }
-            });
-            content.finish()?;
-        }
-        answer::<()>(&mut stream).and(result)
+    /// Makes `copy` like the caller's tree at `root`, whose listing is `wanted`. Only the files
+    /// that differ are sent.
+    pub(crate) fn update(&self, root: &Path, wanted: &Listing, copy: &Path) -> io::Result<()> {
+        tree::update(copy, wanted, |names| {
+            let files = names.iter().map(|name| name.to_path_buf()).collect();
+            let mut stream = self.begin(&Ask::Read {
+                root: root.to_owned(),
+                files,
+            })?;
+            let mut result = Ok(());
+            for &name in names {
+                let (path, mut content) =
+                    (tree::below(copy, name), StreamReader::new(&mut *stream));
+                result = result.and_then(|()| {
+                    let received =
+                        File::create_new(&path).and_then(|file| tree::copy(&mut content, file));
+                    match received.map_err(at(&path))? == wanted[name].content {
+                        true => Ok(()),
+                        false => Err(io::Error::other(format!(
+                            "{} has changed while it was sent; try again",
+                            tree::below(root, name).display()
+                        ))),
+                    }
+                });
+                content.finish()?;
+            }
+            answer::<()>(&mut stream).and(result)
+        })
+        // Half a copy may have filled the disk.
+        .or_else(|error| sys::files::remove_tree(copy).and(Err(error)))
     }
 
-    /// Makes `name` in the private directory `base` an exact copy of the caller's tree at `root`,
-    /// and returns its path. `names` are as for [`Link::list`].
-    pub(crate) fn fetch(
-        &self,
-        root: &Path,
-        names: Vec<String>,
-        base: &Path,
-        name: &Path,
-    ) -> io::Result<PathBuf> {
-        let (wanted, copy) = (self.list(root, names)?, base.join(name));
-        if wanted.is_empty() {
-            return Err(io::Error::other(format!(
+    /// The same for a tree that is not listed yet, and must exist.
+    pub(crate) fn fetch(&self, root: &Path, names: Vec<String>, copy: &Path) -> io::Result<()> {
+        match self.list(root, names)? {
+            wanted if wanted.is_empty() => Err(io::Error::other(format!(
                 "{}: no such file or directory",
                 root.display()
-            )));
+            ))),
+            wanted => self.update(root, &wanted, copy),
         }
-        let update = Update {
-            base,
-            name,
-            found: &tree::list(&copy, false, |_, _| true)?,
-            wanted: &wanted,
-        };
-        self.stage(root, &update)?;
-        update.apply().map(|()| copy)
     }
 
     /// Writes to a path that the caller expects. Returns the bytes of a copy.

@@ -6,18 +6,16 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, Read, Write};
-use std::os::fd::OwnedFd;
 use std::os::unix::fs::{
     FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown, symlink,
 };
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use sys::error::at;
-use sys::files::{beneath, if_there};
+use sys::files::if_there;
 
 /// The entries of a tree by their relative paths. That of the root is empty.
 pub(crate) type Listing = BTreeMap<PathBuf, Entry>;
@@ -95,7 +93,7 @@ pub(crate) fn list(
                 Ok(Content::Directory)
             } else {
                 Err(io::Error::other(
-                    "pipes and devices can't be sent to another host",
+                    "pipes and devices can't be sent to another host; use a file, or standard input",
                 ))
             }
         };
@@ -137,115 +135,53 @@ pub(crate) fn below(root: &Path, name: &Path) -> PathBuf {
     }
 }
 
-/// The change of a copy. New files are received to a staging directory first, so an interrupted
-/// transfer changes nothing.
-pub(crate) struct Update<'a> {
-    /// A directory that nobody else writes to.
-    pub(crate) base: &'a Path,
-    /// The path of the copy in `base`. Containers may write there, so links are never followed.
-    pub(crate) name: &'a Path,
-    /// The entries of the copy that may be replaced and removed.
-    pub(crate) found: &'a Listing,
-    pub(crate) wanted: &'a Listing,
-}
-
-impl Update<'_> {
-    pub(super) fn staging(&self) -> PathBuf {
-        self.base.join("staging")
+/// Makes the tree at `copy` like `wanted`, and lets `write` create the files with these names.
+/// Nobody else may write there. Files are replaced, never changed, so their hard links stay intact.
+pub(crate) fn update(
+    copy: &Path,
+    wanted: &Listing,
+    write: impl FnOnce(&[&PathBuf]) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut found = list(copy, false, |_, _| true)?;
+    let is_obsolete = |name: &PathBuf, old: &mut Entry| match wanted.get(name) {
+        Some(new) if old.content == Content::Directory => new.content != old.content,
+        new => new != Some(old),
+    };
+    for (name, _) in Vec::from_iter(found.extract_if(.., is_obsolete))
+        .iter()
+        .rev()
+    {
+        let path = below(copy, name);
+        sys::files::remove_tree(&path).map_err(at(&path))?;
     }
-
-    /// The entries to write, each with its path in the staging directory.
-    pub(super) fn changed(&self) -> impl Iterator<Item = (&Path, &Entry, PathBuf)> {
-        let changed = self
-            .wanted
-            .iter()
-            .filter(|(name, entry)| self.found.get(*name) != Some(entry));
-        changed.enumerate().map(|(number, (name, entry))| {
-            (&**name, entry, self.staging().join(number.to_string()))
-        })
+    let changed = wanted
+        .iter()
+        .filter(|(name, entry)| found.get(*name) != Some(entry));
+    let mut files = Vec::new();
+    for (name, entry) in changed.clone() {
+        let path = below(copy, name);
+        match &entry.content {
+            Content::Directory => fs::create_dir_all(&path).map_err(at(&path))?,
+            Content::Link(target) => symlink(target, &path).map_err(at(&path))?,
+            Content::File(_) => files.push(name),
+        }
     }
-
-    /// Moves the staged files to their places. A directory that has unknown entries stays.
-    pub(crate) fn apply(&self) -> io::Result<()> {
-        let base = File::open(self.base)?;
-        let act = |path: &Path, act: &dyn Fn(&Path) -> io::Result<()>| {
-            let parent = open_parent(&base, path);
-            parent
-                .and_then(|parent| act(&beneath(&parent, path.file_name().unwrap_or_default())))
-                .map_err(at(&self.base.join(path)))
-        };
-        for parent in Vec::from_iter(self.name.ancestors().skip(1))
-            .iter()
-            .rev()
-            .skip(1)
-        {
-            act(parent, &|path| {
-                unless(io::ErrorKind::AlreadyExists, fs::create_dir(path))
-            })?;
-        }
-        let is_directory = |entry: &Entry| entry.content == Content::Directory;
-        for (name, old) in self.found.iter().rev() {
-            if self.wanted.get(name).map(is_directory) != Some(is_directory(old)) {
-                act(&below(self.name, name), &|path| match is_directory(old) {
-                    true => unless(io::ErrorKind::DirectoryNotEmpty, fs::remove_dir(path)),
-                    false => fs::remove_file(path),
-                })?;
-            }
-        }
-        for (name, entry, staged) in self.changed() {
-            act(&below(self.name, name), &|path| match &entry.content {
-                Content::Directory if self.found.get(name).is_some_and(is_directory) => {
-                    open(path)?.set_permissions(Permissions::from_mode(entry.mode))
-                }
-                Content::Directory => {
-                    fs::create_dir(path).and_then(|()| set_attributes(path, entry))
-                }
-                Content::File(_) => {
-                    set_attributes(&staged, entry).and_then(|()| fs::rename(&staged, path))
-                }
-                Content::Link(target) => {
-                    symlink(target, &staged).and_then(|()| fs::rename(&staged, path))
-                }
-            })?;
-        }
-        fs::remove_dir(self.staging())
+    if !files.is_empty() {
+        write(&files)?;
     }
-}
-
-fn open_parent(base: &File, path: &Path) -> io::Result<OwnedFd> {
-    let how = OpenHow::new()
-        .flags(OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC)
-        .resolve(ResolveFlag::RESOLVE_BENEATH | ResolveFlag::RESOLVE_NO_SYMLINKS);
-    Ok(openat2(
-        base,
-        &Path::new(".").join(path.parent().unwrap_or(path)),
-        how,
-    )?)
-}
-
-fn open(path: &Path) -> io::Result<File> {
-    File::options()
-        .read(true)
-        .custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK)
-        .open(path)
+    for (name, entry) in changed.filter(|(_, entry)| !matches!(entry.content, Content::Link(_))) {
+        let path = below(copy, name);
+        set_attributes(&path, entry).map_err(at(&path))?;
+    }
+    Ok(())
 }
 
 fn set_attributes(path: &Path, entry: &Entry) -> io::Result<()> {
-    let file = open(path)?;
-    // Without root, the user's own files are root's in a container, as they would be at home.
+    let file = File::open(path)?;
+    // Without root, the user's own files are root's in a container, as on their own machine.
     if sys::user_namespace::ordinary_user().is_none() {
         fchown(&file, Some(entry.owner.0), Some(entry.owner.1))?;
     }
     file.set_permissions(Permissions::from_mode(entry.mode))?;
     file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(entry.modified))
-}
-
-fn unless(harmless: io::ErrorKind, result: io::Result<()>) -> io::Result<()> {
-    result.or_else(|error| {
-        if error.kind() == harmless {
-            Ok(())
-        } else {
-            Err(error)
-        }
-    })
 }

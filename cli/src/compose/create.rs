@@ -29,6 +29,7 @@ pub(super) fn create(args: &Args, source: &ProjectArgs, context: &Context) -> Ou
         ..args.create.options(named, false)
     };
     if source.dry_run {
+        uploads.check(&engine, &project, &services)?;
         return args.create.dry_run(&engine, &project, &services, &options);
     }
     args.create.images.ensure(&engine, &project, &services)?;

@@ -131,7 +131,7 @@ pub(super) fn load_to_run(
 ) -> Result<(Project, Uploads), Failure> {
     let mut project = source.load(services)?;
     offer_contexts(&project);
-    let uploads = Uploads::plan(&mut project, context)?;
+    let uploads = Uploads::plan(&mut project, source, context)?;
     Ok((project, uploads))
 }
 

@@ -103,13 +103,15 @@ impl ProjectArgs {
 
     /// Loads as much of the files as is needed to select containers.
     fn outline(&self, services: &[String]) -> Result<Project, Failure> {
-        let request = Request {
-            only_printed: true,
-            only_outline: true,
-            ..self.request(services)?
-        };
-        let loaded = compose::load_project(&request);
-        Ok(loaded.map_err(|error| Failure::of(&error))?.0)
+        outline(self.request(services)?)
+    }
+
+    /// The same with the services of all profiles.
+    pub(super) fn with_all_profiles(&self) -> Result<Project, Failure> {
+        outline(Request {
+            profiles: vec!["*".to_owned()],
+            ..self.request(&[])?
+        })
     }
 
     /// What a command that changes containers means by these services. Files must load.
@@ -256,6 +258,15 @@ impl ProjectArgs {
             false => Err(not_running(service, index)),
         }
     }
+}
+
+fn outline(request: Request) -> Result<Project, Failure> {
+    let loaded = compose::load_project(&Request {
+        only_printed: true,
+        only_outline: true,
+        ..request
+    });
+    Ok(loaded.map_err(|error| Failure::of(&error))?.0)
 }
 
 fn not_running(service: &str, index: Option<u64>) -> Failure {

@@ -236,6 +236,7 @@ pub(crate) fn up(mut args: Args, source: &ProjectArgs, context: &Context) -> Out
     let engine = context.engine()?;
     args.create.check_volumes(&engine, &project, &services)?;
     if source.dry_run {
+        uploads.check(&engine, &project, &services)?;
         let options = args.options(&services);
         return args.create.dry_run(&engine, &project, &services, &options);
     }

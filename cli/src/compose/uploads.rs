@@ -1,67 +1,88 @@
 //! The bind mounts of a project that is deployed from another machine.
 //!
-//! A relative source is copied to `uploads/PROJECT` in the data root, so every checkout of the
-//! project means the same place. Containers may keep data there. `sent.json` lists what was sent,
-//! and nothing else is ever replaced or removed.
+//! Relative sources are copied to `uploads/PROJECT` in the data root. A copy that a container can
+//! see is never changed, because the container may be using it, or keep its data there.
+//!
+//! ```text
+//! files/PATH, parent-N/PATH   what a container can write to: sent once, and never removed
+//! sent.json                   the listing of what was sent there
+//! versions/CHECKSUM           what is only read: a new copy for each content
+//! latest/CHECKSUM             the same by the checksum of its path, so that only changes are sent
+//! ```
 
-use std::collections::BTreeSet;
+use std::cell::OnceCell;
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use compose::{Project, Service};
 use engine::Engine;
-use model::MountKind;
+use model::{MountKind, MountSpec};
 use project::{Event, Runner};
+use rustix::fs::{CWD, RenameFlags, renameat_with, syncfs};
 use sys::error::at;
-use sys::files::{self, Durable, if_there};
+use sys::files::{self, Durable, beneath, if_there};
 use sys::lock::{self, Lock};
 
-use super::source::report;
-use crate::caller::tree::{self, Content, Listing, Update};
+use super::source::{ProjectArgs, report};
+use crate::caller::tree::{self, Listing};
 use crate::caller::{self, FILES, Link, require_same_machine};
 use crate::container::inputs::inline_seccomp;
 use crate::context::Context;
 use crate::failure::Failure;
 
-/// The label with a checksum of what a container mounts, so that `up` replaces it after a change.
-const CHECKSUM_LABEL: &str = "mini.compose.uploads";
+const VERSIONS: &str = "versions";
+const LATEST: &str = "latest";
+const SENT: &str = "sent.json";
 
 /// The trees that the containers of a project need from the caller.
-#[derive(Default)]
 pub(super) struct Uploads {
     /// `uploads/PROJECT`.
     base: PathBuf,
     trees: Vec<Upload>,
+    /// Keeps other commands from removing versions before this one has created its containers.
+    in_use: OnceCell<Lock>,
 }
 
 struct Upload {
     /// Its path on the caller's machine.
     source: PathBuf,
-    /// Its path below the base.
+    /// The path of its copy below the base.
     name: PathBuf,
+    /// Its place in [`LATEST`], if it is only read.
+    latest: Option<PathBuf>,
     wanted: Listing,
 }
 
 impl Uploads {
     /// Replaces the caller's paths in a project by those of their copies.
-    pub(super) fn plan(project: &mut Project, context: &Context) -> Result<Uploads, Failure> {
-        if !caller::is_remote() {
-            return Ok(Uploads::default());
-        }
-        inline_files(project)?;
+    pub(super) fn plan(
+        project: &mut Project,
+        args: &ProjectArgs,
+        context: &Context,
+    ) -> Result<Uploads, Failure> {
         let base = std::path::absolute(context.config()?.data_root)?
             .join("uploads")
             .join(&project.name);
+        let mut uploads = Uploads {
+            base,
+            trees: Vec::new(),
+            in_use: OnceCell::new(),
+        };
+        if !caller::is_remote() {
+            return Ok(uploads);
+        }
+        inline_files(project)?;
         let name_of = |source: &str| {
-            copy_name(
-                &project.directory,
-                Path::new(source),
-                project
-                    .bind_sources
-                    .get(source)
-                    .map_or(source, String::as_str),
-            )
+            let written = project
+                .bind_sources
+                .get(source)
+                .map_or(source, String::as_str);
+            refuse_ambiguous(&project.directory, written).map(|()| {
+                copy_name(&project.directory, Path::new(source))
+                    .filter(|_| !written.starts_with('/'))
+            })
         };
         for volume in &project.volumes {
             if let Some(device) = volume.spec.options.host_directory()
@@ -73,51 +94,93 @@ impl Uploads {
                 )?;
             }
         }
-        let mut trees = Vec::<Upload>::new();
-        for service in &mut project.services {
-            let (container, mut mounted) = (&mut service.spec.task.container, Vec::new());
-            for mount in container
-                .mounts
-                .iter_mut()
-                .filter(|it| it.kind() == MountKind::Bind)
-            {
-                let Some(name) = name_of(&mount.source)? else {
-                    continue;
-                };
-                let source = PathBuf::from(std::mem::replace(
-                    &mut mount.source,
-                    base.join(&name).display().to_string(),
-                ));
-                caller::offer(&source, caller::Source::default());
-                if let Some(link) = caller::link()
-                    && trees.iter().all(|it| it.name != name)
-                {
-                    trees.push(Upload {
-                        wanted: link.list(&source, Vec::new())?,
-                        source,
-                        name: name.clone(),
-                    });
-                }
-                let entries = trees
+        let everything = args.with_all_profiles()?;
+        let writable = Vec::from_iter(
+            binds(&everything.services)
+                .filter(|it| !it.read_only)
+                .map(|it| &it.source)
+                .filter(|it| !is_absolute(&everything, it)),
+        );
+        let mounts = project
+            .services
+            .iter_mut()
+            .flat_map(|it| &mut it.spec.task.container.mounts);
+        for mount in mounts.filter(|it| it.kind() == MountKind::Bind) {
+            if let Some(name) = name_of(&mount.source)? {
+                let source = Path::new(&mount.source);
+                let is_written = writable
                     .iter()
-                    .filter(|it| it.name == name)
-                    .flat_map(|it| &it.wanted);
-                mounted.extend(
-                    entries.map(|(path, entry)| (path.clone(), entry.content.clone(), entry.mode)),
-                );
-            }
-            if !mounted.is_empty() {
-                let text = serde_json::to_vec(&mounted).map_err(io::Error::from)?;
-                container.labels.insert(
-                    CHECKSUM_LABEL.to_owned(),
-                    tree::checksum(&text[..], io::sink())?,
-                );
+                    .any(|it| source.starts_with(it) || Path::new(it).starts_with(source));
+                mount.source = uploads
+                    .add(source, name, is_written || !mount.read_only)?
+                    .display()
+                    .to_string();
             }
         }
-        Ok(Uploads { base, trees })
+        uploads
+            .trees
+            .sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(uploads)
     }
 
-    /// Brings the copies that these services mount up to date. If one has a conflict, none changes.
+    /// Returns the path of the copy.
+    fn add(&mut self, source: &Path, mut name: PathBuf, is_written: bool) -> io::Result<PathBuf> {
+        caller::offer(source, caller::Source::default());
+        if let Some(known) = self.trees.iter().find(|it| it.source == source) {
+            return Ok(self.base.join(&known.name));
+        }
+        let wanted =
+            caller::link().map_or(Ok(Listing::new()), |link| link.list(source, Vec::new()))?;
+        let mut latest = None;
+        if !is_written && !wanted.is_empty() {
+            let content =
+                Vec::from_iter(wanted.iter().map(|(path, it)| (path, &it.content, it.mode)));
+            latest = Some(self.base.join(LATEST).join(checksum(&name)?));
+            name = Path::new(VERSIONS).join(checksum(&content)?);
+        }
+        let copy = self.base.join(&name);
+        self.trees.push(Upload {
+            source: source.to_owned(),
+            name,
+            latest,
+            wanted,
+        });
+        Ok(copy)
+    }
+
+    /// Fails if these services can't get their files without losing sight of data.
+    pub(super) fn check(
+        &self,
+        engine: &Engine,
+        project: &Project,
+        services: &[&Service],
+    ) -> Result<(), Failure> {
+        if self.trees.is_empty() && !self.base.try_exists()? {
+            return Ok(());
+        }
+        self.refuse_moves(engine, project, services)?;
+        let sent = self.sent()?;
+        for upload in self.needed(services).filter(|it| it.latest.is_none()) {
+            let before = sent
+                .iter()
+                .filter_map(|(path, entry)| Some((path.strip_prefix(&upload.name).ok()?, entry)));
+            let copy = self.base.join(&upload.name);
+            if copy.try_exists()?
+                && before.ne(upload.wanted.iter().map(|(path, entry)| (&**path, entry)))
+            {
+                return Err(Failure::new(format!(
+                    "{} has changed, but its copy on the server is not replaced, because a container can write to it\n\
+                     If it is code or configuration, add :ro to its mounts, and to all mounts above and below it.\n\
+                     If it is data, write the source of the mount as {}.",
+                    upload.source.display(),
+                    copy.display()
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Creates the missing copies that these services mount.
     pub(super) fn send(
         &self,
         engine: &Engine,
@@ -125,120 +188,152 @@ impl Uploads {
         services: &[&Service],
     ) -> Result<(), Failure> {
         let Some(link) = caller::link().filter(|_| !self.trees.is_empty()) else {
-            return Ok(());
+            return self.check(engine, project, services);
         };
-        self.refuse_moves(&Runner::new(engine, &project.name, &report), services)?;
-        files::create_private_directory(&self.base).map_err(at(&self.base))?;
+        let latest = self.base.join(LATEST);
+        files::create_private_directory(&latest).map_err(at(&latest))?;
         let _lock = Lock::wait(lock::open(&self.base.join("lock"))?)?;
-        let index = self.base.join("sent.json");
-        let mut sent = match if_there(fs::read(&index)).map_err(at(&index))? {
-            Some(bytes) => serde_json::from_slice(&bytes)
-                .map_err(io::Error::from)
-                .map_err(at(&index))?,
-            None => Listing::new(),
-        };
-        let mounts = services
-            .iter()
-            .flat_map(|it| &it.spec.task.container.mounts);
-        let mut changed = Vec::new();
-        for upload in &self.trees {
-            let copy = self.base.join(&upload.name);
-            let is_current = upload.wanted.is_empty()
-                || (upload.wanted == upload.part_of(&sent) && copy.try_exists()?);
-            if !is_current && mounts.clone().any(|it| copy == it.source) {
-                self.examine(upload, &sent)?;
-                changed.push(upload);
-            }
+        self.check(engine, project, services)?;
+        let in_use = self.base.join("in-use");
+        if Lock::attempt(lock::open(&in_use)?)?.is_some() {
+            self.remove_unused(engine)?;
         }
-        for upload in changed {
-            self.update(link, upload, &sent)?;
-            sent.retain(|path, _| !path.starts_with(&upload.name));
-            sent.extend(
-                upload
-                    .wanted
-                    .iter()
-                    .map(|(path, entry)| (tree::below(&upload.name, path), entry.clone())),
-            );
-            files::replace(
-                &index,
-                &serde_json::to_vec(&sent).map_err(io::Error::from)?,
-                Durable::Yes,
-            )
-            .map_err(at(&index))?;
-            report(Event::Progress {
-                kind: "Files",
-                name: &upload.source.to_string_lossy(),
-                text: "Sent",
-            });
+        let shared = Lock::share(lock::open(&in_use)?)?;
+        self.in_use.get_or_init(|| shared);
+        for upload in self.needed(services) {
+            if !self.base.join(&upload.name).try_exists()? {
+                let name = &upload.source.to_string_lossy();
+                self.create(link, upload)
+                    .map_err(|error| format!("send {name} to the server: {error}"))?;
+                report(Event::Progress {
+                    kind: "Files",
+                    name,
+                    text: "Sent",
+                });
+            }
         }
         Ok(())
     }
 
-    fn update(&self, link: &Link, upload: &Upload, sent: &Listing) -> Result<(), Failure> {
-        let found = self.examine(upload, sent)?;
-        let update = Update {
-            base: &self.base,
-            name: &upload.name,
-            found: &found,
-            wanted: &upload.wanted,
+    fn needed(&self, services: &[&Service]) -> impl Iterator<Item = &Upload> {
+        self.trees.iter().filter(move |upload| {
+            !upload.wanted.is_empty()
+                && binds(services.iter().copied())
+                    .any(|it| self.base.join(&upload.name) == it.source)
+        })
+    }
+
+    fn sent(&self) -> io::Result<Listing> {
+        let path = self.base.join(SENT);
+        let read = || {
+            if_there(fs::read(&path))?.map_or(Ok(Listing::new()), |bytes| {
+                Ok(serde_json::from_slice(&bytes)?)
+            })
         };
-        let sync = || io::Result::Ok(nix::unistd::syncfs(File::open(&self.base)?)?);
-        link.stage(&upload.source, &update).and_then(|()| sync())?;
-        // A container may have written during the transfer.
-        self.examine(upload, sent)?;
-        Ok(update.apply().and_then(|()| sync())?)
+        read().map_err(at(&path))
     }
 
-    /// Lists the entries of a copy that were sent or are to be sent. Fails if there is a conflict.
-    fn examine(&self, upload: &Upload, sent: &Listing) -> Result<Listing, Failure> {
-        let (copy, sent, wanted) = (
-            self.base.join(&upload.name),
-            upload.part_of(sent),
-            &upload.wanted,
-        );
-        let (known, mut added) = (
-            |path: &Path| sent.get(path).or(wanted.get(path)),
-            Vec::new(),
-        );
-        let mut found = tree::list(&copy, false, |path, metadata| {
-            if known(path).is_none() && metadata.is_file() && metadata.len() > 0 {
-                added.push(path.to_owned());
+    /// The copy gets its name only when it is complete and on the disk.
+    fn create(&self, link: &Link, upload: &Upload) -> io::Result<()> {
+        let (staging, wanted) = (self.base.join("staging"), &upload.wanted);
+        files::remove_tree(&staging)?;
+        if let Some(latest) = &upload.latest {
+            link.update(&upload.source, wanted, latest)?;
+            let share = |name: &&PathBuf| {
+                fs::hard_link(tree::below(latest, name), tree::below(&staging, name))
+            };
+            tree::update(&staging, wanted, |names| names.iter().try_for_each(share))?;
+        } else {
+            link.update(&upload.source, wanted, &staging)?;
+            let mut sent = self.sent()?;
+            sent.retain(|path, _| !path.starts_with(&upload.name));
+            sent.extend(
+                wanted
+                    .iter()
+                    .map(|(path, entry)| (tree::below(&upload.name, path), entry.clone())),
+            );
+            files::replace(
+                &self.base.join(SENT),
+                &serde_json::to_vec(&sent)?,
+                Durable::Yes,
+            )?;
+        }
+        // A container may write to the directories above it, so no link is followed.
+        let (mut parent, mut parts) = (File::open(&self.base)?, upload.name.iter());
+        let last = parts.next_back().unwrap_or_default();
+        for part in parts {
+            let path = beneath(&parent, part);
+            fs::create_dir_all(&path)?;
+            parent = File::options()
+                .read(true)
+                .custom_flags(libc::O_DIRECTORY | libc::O_NOFOLLOW)
+                .open(path)?;
+        }
+        syncfs(&parent)?;
+        renameat_with(CWD, &staging, &parent, last, RenameFlags::NOREPLACE)?;
+        parent.sync_all()
+    }
+
+    /// Removes the read-only copies that neither this command nor any container needs.
+    fn remove_unused(&self, engine: &Engine) -> Result<(), Failure> {
+        let mut used = Vec::from_iter(self.trees.iter().flat_map(|it| {
+            it.latest
+                .clone()
+                .into_iter()
+                .chain([self.base.join(&it.name)])
+        }));
+        for mount in engine
+            .containers(true)?
+            .into_iter()
+            .flat_map(|it| it.record.mounts)
+        {
+            if let engine::MountKind::Bind { source, .. } = mount.kind {
+                used.push(source);
             }
-            known(path).is_some()
-        })?;
-        // Modes that a container has set stay, unless the caller has changed them too.
-        for (path, entry) in &mut found {
-            entry.mode = known(path).map_or(entry.mode, |it| it.mode);
         }
-        match conflict(&sent, wanted, &found, &added) {
-            None => Ok(found),
-            Some(path) => Err(Failure::new(format!(
-                "{} has changed, but was not sent, because {} was written on the server\n\
-                 To keep the server's data, write the source of the mount as {}. To replace it, remove it there.",
-                upload.source.display(),
-                tree::below(&copy, path).display(),
-                copy.display()
-            ))),
+        let staging = self.base.join("staging");
+        for directory in [VERSIONS, LATEST].map(|name| self.base.join(name)) {
+            for path in files::names(&directory)?
+                .iter()
+                .map(|name| directory.join(name))
+            {
+                if !used.iter().any(|it| it.starts_with(&path)) {
+                    // Half a version must not keep its name.
+                    files::remove_tree(&staging)
+                        .and_then(|()| fs::rename(&path, &staging))
+                        .map_err(at(&path))?;
+                }
+            }
         }
+        Ok(files::remove_tree(&staging)?)
     }
 
-    /// A project that was started on the server itself has its data beside its compose file.
-    fn refuse_moves(&self, runner: &Runner<'_>, services: &[&Service]) -> Result<(), Failure> {
-        for service in services {
-            let containers = runner.replicas(std::slice::from_ref(&service.name))?;
-            for old in containers.iter().flat_map(|it| &it.record.mounts) {
-                let mut new = service.spec.task.container.mounts.iter();
-                if let engine::MountKind::Bind { source, .. } = &old.kind
-                    && !old.read_only
-                    && !source.starts_with(&self.base)
-                    && new.any(|it| {
-                        old.target == it.target && Path::new(&it.source).starts_with(&self.base)
-                    })
+    /// A relative path means another place if the project was last started on the server itself, or
+    /// from another directory. Its container would find its data gone.
+    fn refuse_moves(
+        &self,
+        engine: &Engine,
+        project: &Project,
+        services: &[&Service],
+    ) -> Result<(), Failure> {
+        for container in Runner::new(engine, &project.name, &report).replicas(&[])? {
+            let name = project::labels::service(&container);
+            let new = binds(services.iter().copied().filter(|it| it.name == name));
+            for new in new.filter(|it| !it.read_only && !is_absolute(project, &it.source)) {
+                if let Some(old) = container
+                    .record
+                    .mounts
+                    .iter()
+                    .find(|it| it.target == new.target && !it.read_only)
+                    && let engine::MountKind::Bind { source, .. } = &old.kind
+                    && *source != new.source
+                    && (source.starts_with(&self.base)
+                        || Path::new(&new.source).starts_with(&self.base))
                 {
                     return Err(Failure::new(format!(
-                        "service {} mounts {} of the server, and would get a copy from your machine instead; write that absolute path in the compose file, or run `down` first",
-                        service.name,
-                        source.display()
+                        "service {name} has its data in {}, and would get {} instead; write the path that you want in the compose file",
+                        source.display(),
+                        new.source
                     )));
                 }
             }
@@ -247,17 +342,25 @@ impl Uploads {
     }
 }
 
-impl Upload {
-    fn part_of(&self, all: &Listing) -> Listing {
-        all.iter()
-            .filter_map(|(path, entry)| {
-                Some((
-                    path.strip_prefix(&self.name).ok()?.to_owned(),
-                    entry.clone(),
-                ))
-            })
-            .collect()
-    }
+fn binds<'a>(
+    services: impl IntoIterator<Item = &'a Service>,
+) -> impl Iterator<Item = &'a MountSpec> {
+    services
+        .into_iter()
+        .flat_map(|it| &it.spec.task.container.mounts)
+        .filter(|it| it.kind() == MountKind::Bind)
+}
+
+/// Whether the files have written the source of a bind mount as an absolute path.
+fn is_absolute(project: &Project, source: &str) -> bool {
+    project
+        .bind_sources
+        .get(source)
+        .is_some_and(|it| it.starts_with('/'))
+}
+
+fn checksum(value: &impl serde::Serialize) -> io::Result<String> {
+    tree::checksum(&serde_json::to_vec(value)?[..], io::sink())
 }
 
 /// Has secrets, configs and seccomp filters written from their content, which is known.
@@ -279,21 +382,32 @@ fn inline_files(project: &mut Project) -> Result<(), Failure> {
         .try_for_each(|it| inline_seccomp(&mut it.spec.task.container.security_opt))
 }
 
-/// Where the copy of a bind mount's source is; `None` if the source is a path of the server.
-fn copy_name(project: &Path, source: &Path, written: &str) -> Result<Option<PathBuf>, Failure> {
+/// Refuses `~/data`, and `$HOME/data` or `$PWD/data` unless the server has that path too.
+fn refuse_ambiguous(project: &Path, written: &str) -> Result<(), Failure> {
+    let (path, home) = (
+        Path::new(written),
+        caller::variable("HOME").map(PathBuf::from),
+    );
+    let mut callers = home
+        .iter()
+        .map(PathBuf::as_path)
+        .chain([project])
+        .filter(|it| it.parent().is_some());
     if written.starts_with('~')
-        || (written.starts_with('/') && source.starts_with(project) && project != "/")
+        || (!caller::is_recording()
+            && callers.any(|it| path.starts_with(it))
+            && !path.try_exists()?)
     {
         return Err(Failure::new(format!(
-            "the bind mount {written} could mean this machine or the server; use a relative path for files to send, or an absolute path outside {} for the server's",
-            project.display()
+            "the bind mount {written} could mean your machine or the server; use a relative path for files to send, or an absolute path that exists on the server"
         )));
     }
-    let mut places = project
-        .ancestors()
-        .enumerate()
-        .filter(|_| !written.starts_with('/'));
-    Ok(places.find_map(|(levels, top)| {
+    Ok(())
+}
+
+/// The place for a source below the base. It is the same for every checkout of the project.
+fn copy_name(project: &Path, source: &Path) -> Option<PathBuf> {
+    project.ancestors().enumerate().find_map(|(levels, top)| {
         let name = if levels == 0 {
             "files".to_owned()
         } else {
@@ -303,89 +417,23 @@ fn copy_name(project: &Path, source: &Path, written: &str) -> Result<Option<Path
             Path::new(&name),
             source.strip_prefix(top).ok()?,
         ))
-    }))
-}
-
-/// A file of the server that an update from `sent` to `wanted` could destroy: one that was changed
-/// there, or one that was `added` beside a file that would go, like the journal of a database.
-fn conflict<'a>(
-    sent: &Listing,
-    wanted: &Listing,
-    found: &'a Listing,
-    added: &'a [PathBuf],
-) -> Option<&'a Path> {
-    let has = |listing: &Listing, path: &Path, content: &Content| {
-        listing.get(path).is_some_and(|it| it.content == *content)
-    };
-    let mut replaced = found
-        .iter()
-        .filter(|(path, entry)| !has(wanted, path, &entry.content));
-    let touched = BTreeSet::from_iter(replaced.clone().map(|(path, _)| path.parent()));
-    let changed = replaced
-        .find(|(path, entry)| !has(sent, path, &entry.content))
-        .map(|(path, _)| path);
-    changed
-        .or(added.iter().find(|path| touched.contains(&path.parent())))
-        .map(PathBuf::as_path)
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn listing(text: &str) -> Listing {
-        let entry = |content: &str| tree::Entry {
-            content: Content::File(content.to_owned()),
-            mode: 0o644,
-            owner: (0, 0),
-            modified: 0,
-        };
-        text.split(' ')
-            .filter_map(|it| it.split_once('='))
-            .map(|(path, content)| (path.into(), entry(content)))
-            .collect()
-    }
-
     #[test]
-    fn what_was_written_on_the_server_is_never_replaced_or_mixed() {
-        for (sent, wanted, found, added, expected) in [
-            ("a=1", "a=2", "a=1", None, None),
-            ("a=1 b=1", "a=1", "a=1 b=1", None, None),
-            // An interrupted update, and a file that was removed to resolve a conflict.
-            ("a=1 b=1", "a=2 b=2", "a=2 b=1", None, None),
-            ("a=1", "a=2", "", None, None),
-            ("a=1", "a=2", "a=1", Some("cache/x"), None),
-            ("a=1", "a=1 b=1", "a=1", Some("upload"), None),
-            ("a=1", "a=2", "a=3", None, Some("a")),
-            ("a=1 b=1", "b=1", "a=3 b=1", None, Some("a")),
-            ("", "a=2", "a=3", None, Some("a")),
-            ("a=1 b=1", "a=1 b=2", "a=3 b=1", None, Some("a")),
-            ("db=1", "db=2", "db=1", Some("db-wal"), Some("db-wal")),
+    fn a_copy_is_named_by_its_place_in_the_project() {
+        for (source, name) in [
+            ("/me/shop", "files"),
+            ("/me/shop/conf/a", "files/conf/a"),
+            ("/me/conf", "parent-1/conf"),
         ] {
-            let (on_server, added) = (listing(found), Vec::from_iter(added.map(PathBuf::from)));
             assert_eq!(
-                conflict(&listing(sent), &listing(wanted), &on_server, &added),
-                expected.map(Path::new),
-                "{sent}; {wanted}; {found}"
-            );
-        }
-    }
-
-    #[test]
-    fn only_relative_sources_are_the_callers() {
-        for (written, source, expected) in [
-            (".", "/me/shop", Some(Some("files"))),
-            ("./conf/a", "/me/shop/conf/a", Some(Some("files/conf/a"))),
-            ("../conf", "/me/conf", Some(Some("parent-1/conf"))),
-            ("/srv/data", "/srv/data", Some(None)),
-            ("/me/shop/data", "/me/shop/data", None),
-            ("~/data", "/me/data", None),
-        ] {
-            let name = copy_name(Path::new("/me/shop"), Path::new(source), written);
-            assert_eq!(
-                name.ok(),
-                expected.map(|it| it.map(PathBuf::from)),
-                "{written}"
+                copy_name(Path::new("/me/shop"), Path::new(source)),
+                Some(name.into())
             );
         }
     }

@@ -102,12 +102,10 @@ impl CopyArgs {
                 let name = source
                     .file_name()
                     .filter(|name| Some(name.as_bytes()) == typed);
-                let copy = link.fetch(
-                    source,
-                    Vec::new(),
-                    workspace.directory(),
-                    &Path::new("copy").join(name.unwrap_or(OsStr::new("content"))),
-                )?;
+                let directory = workspace.directory().join("copy");
+                let copy = directory.join(name.unwrap_or(OsStr::new("content")));
+                std::fs::create_dir(directory)?;
+                link.fetch(source, Vec::new(), &copy)?;
                 files.copy_in(
                     &if name.is_some() { copy } else { copy.join(".") },
                     target,

@@ -74,7 +74,9 @@ fn without_log(mut report: Report) -> String {
 /// One report for each container of the project in the working directory, and one for each of its
 /// services that has none.
 fn of_this_project(context: &Context) -> Result<Vec<Report>, Failure> {
-    context.require_local()?;
+    if context.ssh_host().is_none() {
+        context.require_local()?;
+    }
     let mut request = compose_files::request(&[], &[], None)?;
     compose_files::require(&request, "").map_err(|_| {
         Failure::new("there is no compose file here; name a container, project or service, such as `minictl why web`")
@@ -104,6 +106,7 @@ fn of_this_project(context: &Context) -> Result<Vec<Report>, Failure> {
 /// One report for each object that the name stands for. This host is searched first.
 fn reports(name: &str, context: &Context) -> Result<Vec<Report>, Failure> {
     let now = Timestamp::now();
+    context.forward_if_remote()?;
     let engine = context.is_local().then(|| context.engine()).transpose();
     let here = engine.as_ref().ok().and_then(Option::as_ref);
     if let Some(engine) = here {

@@ -117,13 +117,23 @@ END
         echo B >web.conf; rm ../shared/c; echo C >../shared/new; minictl up -d; prints 'a B C d e f orders' shown
         echo A >app/code; minictl up -d --build; prints 'A B C d e f orders' shown
 
-        mkdir data; echo samples >data/db; echo broken >../shared/new
-        refuses 'data/db was written on the server' minictl up -d; prints 'A B C d e f orders' shown
-        minictl compose exec web ln -s $SERVER_DATA/../home /data/link; rm data/db; mkdir data/link; touch data/link/planted
-        refuses 'data/link was written' minictl up -d
+        [ $(ls $SERVER_DATA/uploads/shop/versions | wc -l) = 2 ]
+        echo other >web.conf; prints other minictl compose run --rm web cat /web.conf; echo B >web.conf
+        minictl compose restart; prints 'A B C d e f orders' shown; prints shop-web-1 minictl why
 
-        sed -i "s|\./data|$SERVER_DATA/../home|" compose.yaml; minictl up -d
-        cd ~/shop; refuses 'would get a copy' minictl up -d
+        mkdir data; echo samples >data/db
+        for command in 'up -d' '--dry-run up' 'run --rm web true'; do refuses 'a container can write to it' minictl compose $command; done
+        prints 'A B C d e f orders' shown
+        minictl compose -p new run --rm web sh -c 'echo more >>/data/db'
+        prints 'samples more' minictl compose -p new run --rm web xargs -a /data/db; minictl compose -p new down
+
+        for source in ../data '~/data' '$HOME/data'; do
+            sed "s|\./data|$source|" compose.yaml | refuses /data minictl compose -f - up -d
+        done
+        rm -r data; mount_point=$SERVER_DATA/uploads/full; head -c 3M /dev/zero >../shared/big
+        ssh prod "mkdir $mount_point; mount -t tmpfs -o size=1m full $mount_point"
+        refuses 'to the server' minictl compose -p full up -d
+        ssh prod "head -c 900k /dev/zero >$mount_point/room; status=\$?; umount $mount_point; exit \$status"
         minictl down -v; prints orders cat $SERVER_DATA/uploads/shop/files/data/db"#,
     );
 }
