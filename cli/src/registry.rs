@@ -98,12 +98,15 @@ impl RegistryArgs {
                                 "can't look up image {image}; the service keeps its current one: {why}"
                             ));
                         }
-                        None if pin_in_cluster(spec, &lookups[&image], context)
-                            .unwrap_or(false) => {}
+                        // An image of the cluster never stands in for one of a named registry.
+                        None if lookups[&image].registry() == "docker.io"
+                            && pin_in_cluster(spec, &lookups[&image], context).unwrap_or(false) => {
+                        }
                         None if !warned.insert(image.clone()) => {}
                         None => warn(&format!(
                             "can't look up image {image}; nodes may run different versions of it: {why}\n\
-                             If you have built it, send it to the nodes with `minictl push --cluster {image}`."
+                             If you have built it, send it to the nodes with `minictl push --cluster {image}`, and use {}.",
+                            lookups[&image].in_cluster()
                         )),
                     }
                 }

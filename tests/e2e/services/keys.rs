@@ -94,6 +94,18 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
     }
     assert_eq!(ci(&call_every_method()).ok().lines().join(" "), ANSWERED);
 
+    // The key's image doesn't replace one whose registry is down.
+    create(
+        &cluster,
+        "admin",
+        "-d --replicas 0",
+        &["127.0.0.1:1/shop-web"],
+    )
+    .ok();
+    cluster
+        .on("node1", "service ls")
+        .has("127.0.0.1:1/shop-web");
+
     let nobody = "MINI_HOST= setpriv --reuid 65534 /proc/self/fd/3";
     with(
         &reader,

@@ -66,7 +66,9 @@ impl<'a> Owner<'a> {
             |stack: &str| name.starts_with(&format!("{CLUSTER_PREFIX}{}-", stack.to_lowercase()));
         let stacks = self.view.stacks().iter().map(|it| &it.name);
         let mut stacks = stacks.chain(self.view.deploy_keys().iter().map(|it| &it.stack));
+        // With a slash, it could stand in for an image of an organisation on Docker Hub.
         fits(self.name)
+            && !name[CLUSTER_PREFIX.len()..].contains('/')
             && !stacks.any(|it| it != self.name && it.len() >= self.name.len() && fits(it))
             && !self
                 .others()

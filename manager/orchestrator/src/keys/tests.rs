@@ -192,7 +192,7 @@ fn an_allowance_covers_nothing_wider() {
     assert!(!deploys("bind=/a/link") && !deploys("bind=/b"));
     let pushes = |name| check_push(&view, &key, &format!("cluster.local/{name}:1")).is_ok();
     assert!(pushes("shop-web") && pushes("b"));
-    assert!(!pushes("a") && !pushes("shop-test-web"));
+    assert!(!pushes("a") && !pushes("shop-test-web") && !pushes("shop-inc/web"));
     assert!(check_spec(&view, &key, &spec("other", "")).is_err());
 }
 
