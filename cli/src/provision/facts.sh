@@ -13,6 +13,6 @@ if command -v minictl >/dev/null; then
     echo "node=$(minictl --context default info --format '{{.Swarm.NodeID}}' 2>/dev/null)"
 fi
 # The record of install.sh counts only as long as the programs are the same.
-if sha256sum --check --status /var/cache/mini/programs 2>/dev/null; then
+if [ -e /var/cache/mini/programs ] && [ "$(cat /var/cache/mini/programs)" = "$(stat -c '%i %s %Z' /usr/bin/minid)" ]; then
     echo "package=$(cat /var/cache/mini/package)"
 fi

@@ -39,4 +39,4 @@ if ! install >log 2>&1 9>&-; then
 fi
 echo "$1" >package
 sync
-sha256sum /usr/bin/minictl /usr/bin/minid /usr/bin/minirun >programs
+stat -c '%i %s %Z' /usr/bin/minid >programs

@@ -225,8 +225,11 @@ impl Upgrade<'_> {
     fn wait_until_healthy(&self) -> Result<(), Failure> {
         let mut shown = String::new();
         wait(self.args.timeout, || {
-            let (nodes, services) = self.state()?;
-            let Some(doubt) = plan::doubt(&nodes, &services) else {
+            let doubt = match self.state() {
+                Ok((nodes, services)) => plan::doubt(&nodes, &services),
+                Err(failure) => Some(failure.into_message()),
+            };
+            let Some(doubt) = doubt else {
                 return Ok(());
             };
             if doubt != shown {

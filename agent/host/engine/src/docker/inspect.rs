@@ -307,7 +307,7 @@ fn unconnected(requested: Option<&NetworkEndpoint>) -> Value {
         "Gateway": "",
         "GlobalIPv6Address": "",
         "GlobalIPv6PrefixLen": 0,
-        "MacAddress": requested.and_then(|it| it.mac).map_or(json!(""), |mac| json!(mac.to_string())),
+        "MacAddress": requested.and_then(|it| it.mac).map(|mac| mac.0.map(|byte| format!("{byte:02x}")).join(":")).unwrap_or_default(),
         "Aliases": requested.map_or(&[][..], |endpoint| &endpoint.aliases),
         "Interface": "",
     })
