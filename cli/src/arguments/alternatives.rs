@@ -179,8 +179,8 @@ const VERBS: &[(&str, &[&str], &str)] = &[
     ),
     (
         "node",
-        &["add", "join", "create"],
-        "use `minictl cluster join-token worker`; it prints the command to run on the new node",
+        &["join", "create"],
+        "use `minictl node add`, or `minictl cluster join-token worker`, which prints the command to run on the new node",
     ),
     (
         "node",

@@ -1,6 +1,8 @@
 # Prints NAME=VALUE lines about this server. It changes nothing.
 echo "time=$(date +%s)"
 echo "user=$(id -u)"
+# An installation whose client has gone may still be running.
+[ ! -r /var/cache/mini/lock ] || flock --shared --wait 600 /var/cache/mini/lock true
 echo "kernel=$(uname -r)"
 echo "boot=$(cat /proc/sys/kernel/random/boot_id)"
 # Sockets that listen (TCP), or are bound and not connected (UDP): see proc(5).

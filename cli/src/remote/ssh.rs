@@ -4,7 +4,7 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::variable;
+use crate::caller::variable;
 
 /// The exit code of ssh if the connection has failed.
 pub(crate) const CONNECTION_FAILED: i32 = 255;
@@ -56,7 +56,7 @@ fn socket_directory() -> Option<PathBuf> {
     let short = candidates
         .into_iter()
         .flatten()
-        .filter(|path| path.len() <= MAX_DIRECTORY);
+        .filter(|path| path.starts_with('/') && path.len() <= MAX_DIRECTORY);
     short
         .map(PathBuf::from)
         .find(|path| nix::unistd::access(path, nix::unistd::AccessFlags::W_OK).is_ok())
