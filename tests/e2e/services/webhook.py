@@ -1,6 +1,6 @@
 """A webhook on port 9000. It prints each request that it accepts. While the file that is its
 argument has `hang` or a status, it accepts no POST."""
-import http.server, pathlib, sys, threading
+import base64, http.server, pathlib, sys, threading
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -12,7 +12,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         mode = pathlib.Path(sys.argv[1]).read_text() or "200"
         if mode == "hang":
             threading.Event().wait()
-        is_known = self.path == "/hunter2" and self.headers["authorization"] == "Basic dTpodW50ZXIy"
+        is_known = self.path == "/hunter2" and self.headers["authorization"] == "Basic " + base64.b64encode(b"u:hunter2").decode()
         self.answer(int(mode) if is_known else 403, body)
 
     def answer(self, status, line):

@@ -10,8 +10,8 @@ use tonic::{Request, Response, Status, Streaming};
 use super::request::request_id;
 use super::while_leading::while_leading;
 use super::{
-    alerting, certificates, cluster, configs, events, images, keys, networks, nodes, overview, secrets,
-    services, stacks, tasks, volumes, watch,
+    alerting, certificates, cluster, configs, events, images, keys, networks, nodes, overview,
+    secrets, services, stacks, tasks, volumes, watch,
 };
 use crate::errands::{exec, logs};
 use crate::leader::requests;
