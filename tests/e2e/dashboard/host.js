@@ -13,7 +13,7 @@ services:
 function churn(count) {
   for (let number = 0; number < count; number++) {
     const tasks = [{ id: `task${number}`, name: "web.1", node: "host", service: "", phase: "running" }];
-    const overview = { now_ms: Date.now(), nodes: [], services: [], tasks, removed: [`task${number - 1}`] };
+    const overview = { now_ms: Date.now(), nodes: [], services: [], volumes: [], certificates: [], tasks, removed: [`task${number - 1}`] };
     socket.onmessage({ data: JSON.stringify({ type: "board", overview, stale: "" }) });
   }
 }
