@@ -136,7 +136,7 @@ pub(crate) fn below(root: &Path, name: &Path) -> PathBuf {
 }
 
 /// Makes the tree at `copy` like `wanted`, and lets `write` create the files with these names.
-/// Nobody else may write there. Files are replaced, never changed, so their hard links stay intact.
+/// The copy must be private. This replaces changed files, so their other hard links stay intact.
 pub(crate) fn update(
     copy: &Path,
     wanted: &Listing,

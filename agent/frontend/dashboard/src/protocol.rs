@@ -101,7 +101,7 @@ pub enum Reply {
     },
     /// The answer to [`Request::List`].
     List {
-        /// What was asked for.
+        /// The requested table.
         listing: Listing,
         /// After a failure, it has only a note.
         table: Table,

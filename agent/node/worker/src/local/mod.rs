@@ -578,7 +578,7 @@ impl Executor for EngineExecutor {
         let inner = self.0.clone();
         let forget = move |programmer: &NetworkProgrammer| {
             programmer.unprogram()?;
-            // Nobody can read or trim them any more.
+            // Only a node of a cluster can show and trim these logs.
             inner.engine.trim_archived_logs(Duration::ZERO, 0)?;
             inner.networks.offer(&inner.engine, &[], &inner.node.0().id);
             inner.networks.sweep(&inner.engine)
