@@ -12,6 +12,7 @@ use crate::output::age::ago;
 use crate::output::filter::{parse_all, passes};
 use crate::output::format::{Columns, listing};
 use crate::output::joined;
+use crate::output::order::natural;
 
 const COLUMNS: Columns = Columns {
     all: &[
@@ -33,7 +34,7 @@ pub(crate) fn list<T: Into<StoredFile>>(
 ) -> Outcome {
     let filters = parse_all(filter, FILTERS)?;
     let mut files: Vec<StoredFile> = fetch()?.into_iter().map(Into::into).collect();
-    files.sort_by(|one, other| one.name.cmp(&other.name));
+    files.sort_by_cached_key(|it| natural(&it.name));
     files.retain(|file| passes(&filters, |key, value| file.matches(key, value)));
     if quiet {
         for file in files {

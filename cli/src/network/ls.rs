@@ -13,6 +13,7 @@ use crate::failure::{Failure, Outcome, print, print_error, warn};
 use crate::network::cluster;
 use crate::output::filter;
 use crate::output::format::{Columns, listing};
+use crate::output::order::natural;
 use crate::output::{joined, short_id};
 
 /// List networks
@@ -68,7 +69,7 @@ pub(crate) fn list(args: Args, context: &Context) -> Outcome {
         replace_parts(&mut networks, of_cluster);
     }
     retain(&mut networks, &filters)?;
-    networks.sort_by(|a, b| text(a, "Name").cmp(text(b, "Name")));
+    networks.sort_by_cached_key(|it| natural(text(it, "Name")));
     let rows: Vec<Value> = networks.iter().map(|it| row(it, args.no_trunc)).collect();
     if args.quiet && args.format.is_none() {
         print(

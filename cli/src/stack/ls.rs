@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::failure::{Outcome, print};
 use crate::output::age::ago;
 use crate::output::format::{Columns, listing};
+use crate::output::order::natural;
 use crate::remote::Client;
 
 const COLUMNS: Columns = Columns {
@@ -43,7 +44,7 @@ pub(crate) fn list(args: &Args, context: &Context) -> Outcome {
         api::control(channel).list_stacks(request).await
     })?;
     let mut rows: Vec<Value> = reply.stacks.iter().map(row).collect();
-    rows.sort_by_cached_key(|row| row["Name"].as_str().unwrap_or_default().to_owned());
+    rows.sort_by_cached_key(|row| natural(row["Name"].as_str().unwrap_or_default()));
     if args.quiet {
         for row in rows {
             print(&format!("{}\n", row["Name"].as_str().unwrap_or_default()))?;

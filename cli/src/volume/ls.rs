@@ -13,6 +13,7 @@ use crate::failure::{Failure, Outcome, or_warn, print, warn};
 use crate::output::age::moment_of;
 use crate::output::filter;
 use crate::output::format::{Columns, listing};
+use crate::output::order::natural;
 use crate::output::{joined, one_line};
 use crate::remote::{self, Client};
 
@@ -88,6 +89,8 @@ pub(crate) fn list(args: Args, context: &Context) -> Outcome {
 
 /// Prints volumes of this host.
 pub(crate) fn show(volumes: &[Volume], quiet: bool, format: Option<&str>) -> Outcome {
+    let mut volumes = Vec::from_iter(volumes);
+    volumes.sort_by_cached_key(|volume| natural(&volume.name));
     if quiet && format.is_none() {
         print(
             &volumes
@@ -97,7 +100,7 @@ pub(crate) fn show(volumes: &[Volume], quiet: bool, format: Option<&str>) -> Out
         )?;
         return Ok(0);
     }
-    let rows: Vec<Value> = volumes.iter().map(row).collect();
+    let rows: Vec<Value> = volumes.into_iter().map(row).collect();
     print(&listing(&rows, &COLUMNS, format)?)?;
     Ok(0)
 }
@@ -145,7 +148,7 @@ fn show_cluster(mut volumes: Vec<VolumeSummary>, args: &Args, context: &Context)
         }
         report_problems(&engine)?;
     }
-    volumes.sort_by(|one, other| (&one.name, &one.node).cmp(&(&other.name, &other.node)));
+    volumes.sort_by_cached_key(|it| (natural(&it.name), natural(&it.node)));
     print(&listing(
         &Vec::from_iter(volumes.iter().map(cluster_row)),
         &IN_CLUSTER,

@@ -7,6 +7,7 @@ use crossterm::style::Color;
 use dashboard::{Objects, Phase, Subject};
 
 use super::line::{Column, Line, Target};
+use crate::output::order::natural;
 
 /// The maximum number of lines that a box has for its detail.
 const DETAIL_LINES: usize = 5;
@@ -23,12 +24,6 @@ fn symbol(phase: Phase) -> (&'static str, Color) {
         Phase::Stopped => ("■", Color::Reset),
         Phase::Unknown => ("?", Color::Reset),
     }
-}
-
-/// Sorts `web.2` before `web.10`.
-fn natural(name: &str) -> (&str, usize, &str) {
-    let stem = name.trim_end_matches(|it: char| it.is_ascii_digit());
-    (stem, name.len(), name)
 }
 
 fn matches(filter: &str, texts: &[&str]) -> bool {

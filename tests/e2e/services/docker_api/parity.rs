@@ -76,6 +76,9 @@ fn minictl_shows_what_docker_shows() {
     minictl("network create --label a=b own").ok();
     minictl("network create --internal unused").ok();
     minictl("volume create --label a=b unused").ok();
+    for name in ["160c", "3a53", "03a", "0f"] {
+        minictl(&format!("volume create {name}")).ok();
+    }
     let options = "--name plain --init --label a=b --network own -v data:/data -v /more -p 8081:80";
     minictl(&format!("run -d {options} {BUSYBOX} sleep 1000")).ok();
     minictl("commit -c 'LABEL a=b' plain copy:1").ok();
