@@ -62,6 +62,7 @@ use internal::InternalCommand;
 
 /// The program `minictl`.
 pub fn main() -> ExitCode {
+    sys::name_service::use_built_in_sources();
     sys::signals::reset_inherited();
     sys::process::make_streams_blocking();
     let code = run(std::env::args_os().collect());

@@ -10,6 +10,7 @@ pub mod files;
 pub mod lease;
 pub mod lock;
 pub mod mount;
+pub mod name_service;
 pub mod parallel;
 pub mod process;
 pub mod program;

@@ -12,6 +12,7 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    sys::name_service::use_built_in_sources();
     sys::signals::reset_inherited();
     let started_as = std::env::args_os().next().unwrap_or_default();
     match Path::new(&started_as).file_name().and_then(OsStr::to_str) {

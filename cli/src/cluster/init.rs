@@ -20,7 +20,7 @@ Examples:
   minictl cluster init
   minictl cluster init --advertise-addr 10.0.0.1
   minictl cluster init --autolock
-  minictl cluster init --ssh ssh://root@node1 --package mini_0.1.0_amd64.deb")]
+  minictl cluster init --ssh ssh://root@node1 --package mini_0.2.0_amd64.deb")]
 pub(crate) struct Args {
     #[command(flatten)]
     addresses: AddressArgs,

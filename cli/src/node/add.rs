@@ -20,7 +20,7 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  minictl node add ssh://root@node2 --package mini_0.1.0_amd64.deb
+  minictl node add ssh://root@node2 --package mini_0.2.0_amd64.deb
   minictl node add ssh://root@node3 --role manager --advertise-addr eth1
 
 If it is interrupted, run it again.")]

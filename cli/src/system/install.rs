@@ -8,7 +8,7 @@ use crate::provision::{Package, Server};
 /// Install or upgrade mini on a server that is in no cluster, over ssh
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Example: minictl system install ssh://root@prod --package mini_0.1.0_amd64.deb"
+    after_help = "Example: minictl system install ssh://root@prod --package mini_0.2.0_amd64.deb"
 )]
 pub(crate) struct Args {
     /// Install this Debian package of mini
