@@ -13,7 +13,6 @@ use api::metadata::LocalUser;
 use api::v1::host_server::HostServer;
 use engine::socket::SocketFile;
 use http::{Request, Response};
-use nix::unistd::User;
 use tokio::net::UnixListener;
 use tokio_stream::wrappers::UnixListenerStream;
 use tonic::body::Body;
@@ -121,7 +120,7 @@ async fn user_name(uid: u32) -> String {
     if uid == 0 {
         return "root".to_owned();
     }
-    match tokio::task::spawn_blocking(move || User::from_uid(uid.into())).await {
+    match tokio::task::spawn_blocking(move || sys::name_service::user(uid)).await {
         Ok(Ok(Some(user))) => user.name,
         _ => uid.to_string(),
     }

@@ -5,7 +5,7 @@ use std::os::unix::fs::{DirBuilderExt, FileTypeExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
-use nix::unistd::{Gid, Group, chown};
+use nix::unistd::{Gid, chown};
 
 use crate::error::{Error, Result};
 use crate::rootless;
@@ -70,10 +70,10 @@ fn find_group(named: Option<&str>) -> Result<Option<Gid>> {
         return Ok(None);
     }
     let name = named.unwrap_or(GROUP);
-    match Group::from_name(name).map_err(Error::errno("look up the group", name))? {
+    match sys::name_service::group(name).map_err(Error::io("look up the group", name))? {
         None if named.is_some() => Err(Error::Invalid(format!(
             "group {name} does not exist: create it with `groupadd --system {name}`"
         ))),
-        found => Ok(found.map(|group| group.gid)),
+        found => Ok(found),
     }
 }

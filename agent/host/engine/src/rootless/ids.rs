@@ -5,7 +5,7 @@ use std::fs;
 use std::io;
 use std::process::Command;
 
-use nix::unistd::{Gid, Uid, User};
+use nix::unistd::{Gid, Uid};
 
 use crate::error::{Error, Result};
 
@@ -26,7 +26,8 @@ impl Mappings {
     /// Reads the ranges of a user.
     pub(super) fn of(uid: Uid, gid: Gid) -> Result<Mappings> {
         let number = uid.to_string();
-        let user = User::from_uid(uid).ok().flatten();
+        let user = sys::name_service::user(uid.as_raw())
+            .map_err(Error::io("look up the user", &number))?;
         let name = user.map_or_else(|| number.clone(), |user| user.name);
         let read = |file: &str, own: u32| {
             let text = fs::read_to_string(file).unwrap_or_default();

@@ -9,7 +9,8 @@ use std::process::{self, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use nix::unistd::{Uid, User, geteuid};
+use nix::unistd::geteuid;
+use sys::name_service::{self, User};
 
 /// How long systemd may take to move this process.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -87,7 +88,7 @@ pub(super) fn ends_at_logout(uid: u32) -> bool {
 }
 
 fn user(uid: u32) -> Option<User> {
-    User::from_uid(Uid::from_raw(uid)).ok().flatten()
+    name_service::user(uid).ok().flatten()
 }
 
 /// The cgroup of the user's systemd, which is delegated to the user (user@.service(5)).
@@ -100,7 +101,7 @@ fn runtime_directory(uid: u32) -> PathBuf {
 }
 
 fn home(uid: u32) -> PathBuf {
-    let of_passwd = || user(uid).map(|user| user.dir);
+    let of_passwd = || user(uid).map(|user| user.home);
     variable("HOME")
         .or_else(of_passwd)
         .unwrap_or_else(|| "/".into())
