@@ -149,6 +149,9 @@ impl Needs<'_> {
             force: _,
         } = task;
         self.object("service", name, self.stack.has_service(name), labels);
+        for volume in self.stack.foreign_volumes_of(name) {
+            self.add("volume", volume);
+        }
         self.container(container);
         self.credentials(name, container);
         // It changes what Docker's clients read, and then write back with their own rights.

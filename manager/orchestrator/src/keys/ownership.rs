@@ -59,6 +59,23 @@ impl<'a> Owner<'a> {
             && !mounts.any(|it| may_be(&it.source) && !it.external)
     }
 
+    /// The anonymous volumes that an earlier service with this name has left, unless that was the
+    /// stack's own. A new service would mount them: see [`model::anonymous_volume`].
+    pub(super) fn foreign_volumes_of(&self, service: &str) -> Vec<&'a str> {
+        let deployments = self
+            .id
+            .into_iter()
+            .flat_map(|id| self.view.deployments_of(id));
+        let mut deployed = deployments.flat_map(|it| &it.spec.services);
+        if self.view.services().named(service).is_some() || deployed.any(|it| it.name == service) {
+            return Vec::new();
+        }
+        let names = self.view.volumes().iter().map(|it| it.name.as_str());
+        names
+            .filter(|name| name.rsplitn(3, '.').nth(2) == Some(service))
+            .collect()
+    }
+
     /// `stack up` names its images `cluster.local/STACK-SERVICE`. If that fits several stacks, such
     /// as `shop` and `shop-test`, the longest name wins. An image that others run is never its own.
     pub(super) fn has_image(&self, name: &str) -> bool {

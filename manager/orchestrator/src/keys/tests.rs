@@ -107,6 +107,9 @@ fn cluster() -> View {
             Change::create(Volume { has_options: name == "shop_nfs", ..with(|it: &mut Volume| (it.id, it.name, it.labels) = fields()) }),
         ]);
     }
+    for name in ["shop_api", "shop_eu_db"].map(|service| anonymous_volume(service, 1, "/data")) {
+        changes.push(Change::create(Volume { id: name.clone(), name, ..Default::default() }));
+    }
     let mut view = View::default();
     assert_eq!(view.apply(Transaction { changes, ..Default::default() }).reply.refusal, None);
     view
@@ -119,6 +122,7 @@ const CASES: &str = "\
     cap=cap_chown security=no-new-privileges ulimit=nofile=9 oom=5 ipc=private tmpfs=uid=1 ->
     image=cluster.local/shop-web:1@sha256:00 label=org.example port=0 network=none ->
     name=blog_db -> service=blog_db
+name=shop_eu_db -> volume=shop_eu_db.1.data-49f653fe
     name=shopping depends=shop_theirs -> service=shop_theirs service=shopping
     secret=shop_theirs config=shop_theirs -> config=shop_theirs secret=shop_theirs
     new-secret=a new-config=a new-network=ingress -> config=a network=ingress secret=a
