@@ -96,6 +96,7 @@ impl Upgrade<'_> {
     fn check(&self) -> Result<Vec<Node>, Failure> {
         let (views, services) = self.state()?;
         let nodes = plan::order(views);
+        nodes.iter().try_for_each(plan::check_label)?;
         let reply = self
             .client()?
             .call(GetClusterRequest {}, |channel, request| async move {

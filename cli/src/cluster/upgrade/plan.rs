@@ -47,6 +47,17 @@ pub(super) fn is_interrupted(node: &Node) -> bool {
     matches!(Reboot::of(node), Some(Reboot::Begun { .. }))
 }
 
+/// Fails if the label of a node can't be read: then its earlier availability is unknown.
+pub(super) fn check_label(node: &Node) -> Result<(), String> {
+    let name = &node.description.hostname;
+    match node.spec.labels.get(REBOOT_LABEL) {
+        Some(text) if Reboot::of(node).is_none() => Err(format!(
+            "node {name} has the invalid label {REBOOT_LABEL}={text}; check its availability, and run `minictl node update --label-rm {REBOOT_LABEL} {name}`"
+        )),
+        _ => Ok(()),
+    }
+}
+
 /// The nodes in the order of their upgrade: an interrupted one, workers, managers, the leader.
 pub(super) fn order(views: Vec<NodeView>) -> Vec<Node> {
     let mut nodes = Vec::from_iter(
@@ -219,6 +230,22 @@ mod tests {
                 is_refused,
                 "{count}"
             );
+        }
+    }
+
+    #[test]
+    fn a_label_that_no_upgrade_has_written_is_refused() {
+        for (label, is_valid) in [
+            ("rebooted", true),
+            ("active 1f", true),
+            ("yes", false),
+            ("busy 1f", false),
+        ] {
+            let mut node = Node::default();
+            node.spec
+                .labels
+                .insert(REBOOT_LABEL.to_owned(), label.to_owned());
+            assert_eq!(check_label(&node).is_ok(), is_valid, "{label}");
         }
     }
 }
