@@ -11,6 +11,10 @@ DEV_BIN    := $(abspath $(TARGET_DIR))/mini/debug
 QUICK_BIN  := $(abspath $(TARGET_DIR))/mini/quick
 DIST_BIN   := $(abspath $(TARGET_DIR))/mini/dist
 
+# The processor that `make optimised` compiles for, and the platforms of `make dist`.
+ARCH       := $(shell uname -m)
+PLATFORMS  := linux-x86_64 linux-aarch64 macos-x86_64 macos-aarch64
+
 # $(call collect,PROFILE,DIRECTORY,OTHERS): minid, mini-ingress and mini-docker-api are one file with three names.
 define collect
 	@install -D -C $(TARGET_DIR)/$(1)/mini $(2)/minid
@@ -21,7 +25,7 @@ endef
 
 BUILD_PACKAGES := gcc libc6-dev
 TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl iptables \
-                  acl attr btrfs-progs e2fsprogs libcap2-bin openssh-client procps prometheus restic rsyslog rsyslog-gnutls strace xfsprogs
+                  acl attr btrfs-progs e2fsprogs libcap2-bin openssh-client procps prometheus restic rpm rsyslog rsyslog-gnutls strace xfsprogs
 DEMO_PACKAGES  := mmdebstrap docker-registry iproute2 nftables curl openssl
 BENCH_PACKAGES := $(TEST_PACKAGES) python3
 
@@ -31,11 +35,11 @@ SUDO := $(if $(ROOT),,sudo)
 # The profile that `make deb` packages: dist, or debug, which builds much faster.
 PROFILE        ?= dist
 
-.PHONY: help build dist dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos chaos-volumes chaos-https differential soak soak-dashboard fuzz lint images install uninstall clean build-packages test-packages
+.PHONY: help build optimised dist test-arm dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos chaos-volumes chaos-https differential soak soak-dashboard fuzz lint images install uninstall clean build-packages test-packages
 
 help:
 	@echo 'make build      the programs, lightly optimised: $(QUICK_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
-	@echo 'make dist       the same, fully optimised, for packages and benchmarks: $(DIST_BIN)'
+	@echo 'make optimised  the same, fully optimised and statically linked, for packages and benchmarks: $(DIST_BIN)'
 	@echo 'make dev        the same, unoptimised, for tests: $(DEV_BIN)'
 	@echo 'make demo       runs two containers, a cluster that loses its leader, and a blog that is updated under load; leaves nothing behind'
 	@echo "make shell      opens a shell on the demo's host, to try things out; leaves nothing behind"
@@ -46,6 +50,7 @@ help:
 	@echo 'make stress     repeats tests on a busy machine (TESTS=NAME TIMES=20)'
 	@echo "make test-vm    tests a cluster of three virtual machines with Debian 12's kernel and systemd (part of make test-all)"
 	@echo 'make lab-test   the same, with power cuts, reboots, pulled cables, and the tests of single hosts on that kernel'
+	@echo 'make test-arm   installs the release on an emulated ARM machine, which then joins two x86 machines'
 	@echo 'make test-callers  runs podman, buildah, Docker and containerd with minirun and with runc, and compares (CALLERS=podman)'
 	@echo 'make lab-files  builds what the machines of vagrant/ need: the package and the images of the demo'
 	@echo "make clients    lets real clients of Docker's API do a job each: Compose, Traefik, Testcontainers and others (JOBS='compose traefik')"
@@ -60,6 +65,7 @@ help:
 	@echo 'make lint       checks format, code (clippy) and spelling'
 	@echo "make install    installs the programs and minid's systemd unit to \$$(DESTDIR)\$$(PREFIX), $(PREFIX) by default"
 	@echo "make deb        builds a Debian package: $(DIST_BIN)/mini_VERSION_ARCH.deb (PROFILE=debug: with the binaries of make dev)"
+	@echo 'make dist       builds all files of a release: $(TARGET_DIR)/mini/release (PLATFORMS=linux-x86_64 for fewer)'
 	@echo 'make docs       builds the documentation as a site, and checks its links: $(TARGET_DIR)/site/index.html'
 	@echo 'make clean      removes what make built here, but not the cached images (tests/images/build --print)'
 
@@ -73,9 +79,13 @@ build: build-packages
 	$(CARGO) build --profile quick --package cli --package mini --package runtime --package load
 	$(call collect,quick,$(QUICK_BIN),load)
 
-dist: build-packages
-	$(CARGO) build --profile dist --package cli --package mini --package runtime
-	$(call collect,dist,$(DIST_BIN))
+optimised: build-packages
+	CARGO='$(CARGO)' packaging/compile $(ARCH) --package cli --package mini --package runtime
+	$(call collect,$(ARCH)-unknown-linux-gnu/dist,$(DIST_BIN))
+
+dist: optimised
+	@tests/setup/packages 'the release' binutils rpm xz-utils
+	@CARGO='$(CARGO)' packaging/release $(PLATFORMS)
 
 # The same for tests: quick to build. `probe` is the program that tests run inside containers. All programs of the workspace are built at
 # once: tests are built with the same features of the same crates, which are then compiled once, not twice.
@@ -83,7 +93,7 @@ dev: build-packages
 	$(CARGO) build --workspace --bins
 	$(call collect,debug,$(DEV_BIN),probe load isolate)
 
-deb: $(if $(filter debug,$(PROFILE)),dev,dist)
+deb: $(if $(filter debug,$(PROFILE)),dev,optimised)
 	@packaging/build $(if $(filter debug,$(PROFILE)),$(DEV_BIN),$(DIST_BIN))
 
 docs: dev
@@ -151,6 +161,11 @@ test-vm lab-test:
 	@programs=$$($(CARGO) test --workspace --test host --test runtime --no-run 2>&1 | sed -n 's/.*Executable .*(\(.*\))$$/\1/p') && \
 	    $(SUDO) env MINI_BIN_DIR=$(VM_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_TEST_PROGRAMS="$$programs" tests/vm/run $(VM_EXTENT)
 
+test-arm: PLATFORMS := linux-x86_64 linux-aarch64
+test-arm: dist lab-tools
+	@tests/setup/packages 'the tests in virtual machines' $(TEST_PACKAGES) kmod
+	@$(SUDO) env MINI_BIN_DIR=$(DIST_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_RELEASE=$(abspath $(TARGET_DIR))/mini/release tests/vm/run arm
+
 test-callers: dev
 	@tests/setup/packages 'the tests with other engines' $(TEST_PACKAGES)
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' tests/compat/callers/run $(CALLERS)
@@ -192,9 +207,9 @@ test-tools: dev
 	@CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_DEBUG=false $(MAKE) --no-print-directory fuzz SECONDS=1
 
 # Extra tools for tests in a lab: a server and a load generator.
-lab-tools: dist
-	$(CARGO) build --profile dist --package load --package tests --bin load --bin probe --bin isolate
-	@install -C $(addprefix $(TARGET_DIR)/dist/,load probe isolate) $(DIST_BIN)
+lab-tools: optimised
+	$(CARGO) build --release --package load --package tests --bin load --bin probe --bin isolate
+	@install -C $(addprefix $(TARGET_DIR)/release/,load probe isolate) $(DIST_BIN)
 
 # Injects seeded random faults into a lab under constant load. Reports unexpected failures, delays and the seed. SEED=17 MINUTES=1
 # ONLY=drained. The program itself is not a release build, which would abort on a panic before it takes the lab down.
@@ -228,11 +243,11 @@ differential: dev
 SEEDS ?= 0..6000
 
 soak: build-packages
-	$(CARGO) build --profile dist --package simulation --bin soak --package world --bin chaos
+	$(CARGO) build --release --package simulation --bin soak --package world --bin chaos
 	@status=0; \
-	$(TARGET_DIR)/dist/soak --seeds $(SEEDS) || status=1; \
-	$(TARGET_DIR)/dist/chaos --seeds $(SEEDS) || status=1; \
-	PROPTEST_CASES=$(or $(CASES),20000) $(CARGO) test --profile dist --quiet --package world || status=1; exit $$status
+	$(TARGET_DIR)/release/soak --seeds $(SEEDS) || status=1; \
+	$(TARGET_DIR)/release/chaos --seeds $(SEEDS) || status=1; \
+	PROPTEST_CASES=$(or $(CASES),20000) $(CARGO) test --release --quiet --package world || status=1; exit $$status
 
 # One libFuzzer program for each parser of untrusted input. They are compiled as `cargo fuzz --sanitizer none` does it, which needs no nightly
 # compiler: each counts which code an input reaches.
@@ -251,27 +266,15 @@ fuzz: build-packages tests/fuzz/Cargo.lock
 tests/fuzz/Cargo.lock: Cargo.lock
 	@cp Cargo.lock $@
 
-SYSTEM_UNITS := minid.service mini-containers.service mini-alert.service mini-alert.timer mini-backup.service mini-backup.timer mini-docker.socket mini-docker.service
-# In packaging/, these are NAME.user.KIND.
-USER_UNITS   := mini-containers.service mini-alert.service mini-alert.timer mini-backup.service mini-backup.timer mini-docker.socket mini-docker.service
+install: optimised
+	packaging/stage $(DIST_BIN) $(DESTDIR)$(PREFIX) $(PREFIX)
 
-install: dist
-	install -D -m 755 -t $(DESTDIR)$(PREFIX)/bin $(addprefix $(DIST_BIN)/,minictl minid minirun)
-	ln -f $(DESTDIR)$(PREFIX)/bin/minid $(DESTDIR)$(PREFIX)/bin/mini-ingress
-	ln -f $(DESTDIR)$(PREFIX)/bin/minid $(DESTDIR)$(PREFIX)/bin/mini-docker-api
-	install -d $(DESTDIR)$(PREFIX)/lib/systemd/system
-	for unit in $(SYSTEM_UNITS); do \
-		sed 's|@BINDIR@|$(PREFIX)/bin|' packaging/$$unit >$(DESTDIR)$(PREFIX)/lib/systemd/system/$$unit; \
-	done
-	install -d $(DESTDIR)$(PREFIX)/lib/systemd/user
-	for unit in $(USER_UNITS); do \
-		sed 's|@BINDIR@|$(PREFIX)/bin|' packaging/$${unit%.*}.user.$${unit##*.} >$(DESTDIR)$(PREFIX)/lib/systemd/user/$$unit; \
-	done
+UNITS := minid.service mini-containers.* mini-alert.* mini-backup.* mini-docker.*
 
 uninstall:
-	rm -f $(addprefix $(DESTDIR)$(PREFIX)/bin/,minictl minid minirun mini-ingress mini-docker-api)
-	rm -f $(addprefix $(DESTDIR)$(PREFIX)/lib/systemd/system/,$(SYSTEM_UNITS))
-	rm -f $(addprefix $(DESTDIR)$(PREFIX)/lib/systemd/user/,$(USER_UNITS))
+	cd $(DESTDIR)$(PREFIX) && rm -rf $(foreach name,minictl minid minirun mini-ingress mini-docker-api,bin/$(name) share/man/man?/$(name).?.gz) \
+	    $(addprefix lib/systemd/*/,$(UNITS)) lib/modules-load.d/mini.conf lib/sysctl.d/60-mini.conf share/doc/mini share/man/man1/minictl-*.1.gz \
+	    share/bash-completion/completions/minictl share/zsh/site-functions/_minictl share/fish/vendor_completions.d/minictl.fish
 
 clean:
 	$(CARGO) clean

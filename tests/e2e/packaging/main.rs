@@ -1,6 +1,7 @@
-//! Tests of the Debian package, on a Debian without a running systemd. Behaviour that depends on
+//! Tests of the packages, on a Debian without a running systemd. Behaviour that depends on
 //! systemd is tested in virtual machines.
 
 mod contents;
 mod life;
 mod package;
+mod release;

@@ -41,9 +41,31 @@ impl Packages {
         let mut build = Command::new(images::repository().join("packaging/build"));
         build.arg(self.directory.path().join("bin")).arg(out);
         build
-            .env("MINI_DEB_LEVEL", "1")
+            .env("MINI_PACK_FAST", "1")
             .env("MINI_VERSION", version);
         PathBuf::from(run(build).ok().text())
+    }
+
+    /// Builds the packages of all formats and `install.sh`, and returns their directory.
+    #[track_caller]
+    pub(crate) fn release(&self) -> PathBuf {
+        let (place, scripts) = (
+            self.directory.path(),
+            images::repository().join("packaging"),
+        );
+        for step in [
+            "build bin release deb rpm",
+            "build bin release tar",
+            "checksums release",
+        ] {
+            sh(&format!(
+                "cd {}; MINI_PACK_FAST=1 {}/{step}",
+                place.display(),
+                scripts.display()
+            ))
+            .ok();
+        }
+        place.join("release")
     }
 
     /// Unpacks a package and returns the directory.
@@ -104,13 +126,13 @@ impl<'a> Debian<'a> {
         self.host.path("debian-stored").join(name)
     }
 
-    /// Copies a package into it and returns the path there.
+    /// Copies a file or a directory into it and returns the path there.
     #[track_caller]
     pub(crate) fn put(&self, package: &Path) -> String {
         let name = package.file_name().expect("a name").to_string_lossy();
         self.host
             .sh(&format!(
-                "cp {} {}/{name}",
+                "cp -r {} {}/{name}",
                 package.display(),
                 self.root.display()
             ))
