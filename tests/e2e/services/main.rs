@@ -8,6 +8,7 @@ mod contexts;
 mod data;
 mod docker_api;
 mod events;
+mod examples;
 mod files;
 mod jobs;
 mod keys;

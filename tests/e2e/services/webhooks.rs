@@ -1,4 +1,4 @@
-//! Alerts reach a webhook and Prometheus.
+//! Alerts reach a webhook.
 
 use std::process::Command;
 
@@ -171,51 +171,4 @@ fn a_host_reports_its_full_disk_once() {
     .ok();
     let alerts = expect(&hooks, &["firing this host", "test "]);
     assert_eq!(alerts[0]["problems"][0], "disk");
-}
-
-#[test]
-fn prometheus_finds_problems_with_the_rules_of_the_manual() {
-    let options = "--metrics-address 127.0.0.1:9323";
-    let Some(mut cluster) = Cluster::start_with_options(1, 0, "node1", options) else {
-        return;
-    };
-    cluster.registry(&["node1"]);
-    create(
-        &cluster,
-        "web",
-        "-d --constraint node.labels.gpu==yes",
-        &[BUSYBOX],
-    )
-    .ok();
-    cluster
-        .on("node1", ["run", "--name", "once", BUSYBOX, "false"])
-        .code(1);
-    let (host, manual) = (
-        cluster.host(),
-        include_str!("../../../docs/operations/alerts.md"),
-    );
-    let rules = manual.split("```").find_map(|it| it.strip_prefix("yaml"));
-    host.write_file("rules.yml", rules.unwrap());
-    let config = host.write_file(
-        "prometheus.yml",
-        "global: {scrape_interval: 1s, evaluation_interval: 1s}
-rule_files: [rules.yml]
-scrape_configs: [{job_name: mini, static_configs: [{targets: ['127.0.0.1:9323']}]}]",
-    );
-    let mut command = cluster.command("node1", "prometheus");
-    command
-        .arg("--config.file")
-        .arg(config)
-        .arg("--storage.tsdb.path")
-        .arg(host.path("tsdb"));
-    let _prometheus = Running::start(command);
-    cluster.eventually("only these two rules match", || {
-        let found = cluster
-            .sh("node1", "curl -s 127.0.0.1:9090/api/v1/alerts")
-            .stdout;
-        found.find("service web has a problem (tasks)")?;
-        found.find("once has a problem (failing)")?;
-        (found.matches("alertname").count() == 2).then_some(())
-    });
-    cluster.on("node1", "rm once").ok();
 }
