@@ -149,7 +149,11 @@ fn a_job_outside_the_cluster_deploys_with_a_key() {
     let shell = || cluster.command("node2", "sh");
     let example = Example::copy("deploy-from-ci", cluster.host(), &shell);
     let key = cluster.sh("node1", &example.block(0)).ok().text();
-    let deploy = format!("export MINI_KEY={key}; {}", example.block(1));
+    // The lab sets MINI_HOST to the socket of the node.
+    let deploy = format!(
+        "unset MINI_HOST; export MINI_KEY={key}; {}",
+        example.block(1)
+    );
     let page = || cluster.sh("node1", "curl -sSf 127.0.0.1:8080");
 
     example.run(&deploy).has("key ci");
