@@ -37,6 +37,7 @@ mod process;
 mod pull;
 mod push;
 mod registries;
+mod releases;
 mod remote;
 mod removal;
 mod restarts;

@@ -195,8 +195,12 @@ fn prune_removes_what_is_unused() {
 #[test]
 fn version_and_help_need_no_root_nor_state() {
     let host = tests::host!();
-    host.minictl(["version"]).ok().has(env!("CARGO_PKG_VERSION"));
-    host.minictl(["--version"]).ok().has(env!("CARGO_PKG_VERSION"));
+    host.minictl(["version"])
+        .ok()
+        .has(env!("CARGO_PKG_VERSION"));
+    host.minictl(["--version"])
+        .ok()
+        .has(env!("CARGO_PKG_VERSION"));
     host.minictl("version --format json").ok().json();
     host.minictl(["--help"]).ok().has("minictl run");
     for verb in [
