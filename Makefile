@@ -62,7 +62,9 @@ help:
 	@echo "make soak       simulates 6,000 clusters of managers with crashes and bad disks, and as many of services (SEEDS=0..6000; takes minutes)"
 	@echo "make soak-dashboard  leaves the dashboard's page open for a day, with a new leader twice a minute (MINUTES=60)"
 	@echo 'make fuzz       fuzzes all parsers of untrusted input, a minute each (TARGET=layer SECONDS=3600; INPUT=FILE repeats one input)'
-	@echo 'make lint       checks format, code (clippy) and spelling'
+	@echo 'make lint       checks format, code (clippy), spelling, workflows, and the licences and sources of dependencies'
+	@echo 'make audit      checks the dependencies for known vulnerabilities (needs the Internet)'
+	@echo 'make publish    uploads the files of make dist as a draft release: see docs/design/releasing.md'
 	@echo "make install    installs the programs and minid's systemd unit to \$$(DESTDIR)\$$(PREFIX), $(PREFIX) by default"
 	@echo "make deb        builds a Debian package: $(DIST_BIN)/mini_VERSION_ARCH.deb (PROFILE=debug: with the binaries of make dev)"
 	@echo 'make dist       builds all files of a release: $(TARGET_DIR)/mini/release (PLATFORMS=linux-x86_64 for fewer)'
@@ -121,6 +123,20 @@ lint: build-packages
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets --quiet -- -D warnings
 	@tests/setup/typos
+	tests/setup/linter actionlint .github/workflows/*.yml examples/*/.github/workflows/*.yml
+	tests/setup/linter cargo-deny --locked check licenses bans sources
+
+.PHONY: audit nextest publish
+
+audit: build-packages
+	tests/setup/linter cargo-deny --locked check advisories
+
+# For the workflows, whose machines lack it.
+nextest: build-packages
+	@$(CARGO) nextest --version >/dev/null 2>&1 || $(CARGO) install --locked --debug cargo-nextest@0.9.143
+
+publish:
+	@packaging/publish $(TARGET_DIR)/mini/release
 
 # The images of containers and machines are built while the compiler runs, because that is half waiting.
 test: TIER := gate

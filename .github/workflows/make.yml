@@ -1,0 +1,33 @@
+# The job of the other workflows: runs targets of the Makefile as root on Debian 12.
+name: Make
+on:
+  workflow_call:
+    inputs:
+      targets:
+        type: string
+        required: true
+jobs:
+  make:
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:1-bookworm
+      # The tests create namespaces, cgroups, loop devices and overlay mounts. The upper directory
+      # of an overlay can't be on the container's own overlay.
+      options: --privileged --init --cgroupns host
+      volumes: ["/dev:/dev", /tmp, /var/cache]
+    env:
+      CARGO_INCREMENTAL: "0"
+      CARGO_PROFILE_DEV_DEBUG: "false"
+      # The checkout belongs to the runner's user, not to root.
+      GIT_CONFIG_PARAMETERS: "'safe.directory=*'"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: make ${{ inputs.targets }}
+      - if: inputs.targets == 'dist'
+        uses: actions/upload-artifact@v4
+        with:
+          name: release
+          path: target/mini/release
+          if-no-files-found: error

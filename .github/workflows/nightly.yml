@@ -1,0 +1,16 @@
+name: Nightly
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        targets: [audit, nextest test-all, test-arm, chaos, soak, fuzz]
+    uses: ./.github/workflows/make.yml
+    with:
+      targets: ${{ matrix.targets }}
