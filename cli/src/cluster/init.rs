@@ -32,8 +32,8 @@ pub(crate) struct Args {
     /// Check this server, and make it the first manager instead: ssh://root@HOST[:PORT]
     #[arg(long, value_name = "URL", conflicts_with = "force_new_cluster")]
     ssh: Option<Server>,
-    /// Install this Debian package of mini on that server first
-    #[arg(long, value_name = "FILE", requires = "ssh")]
+    /// Install this Debian package of mini (or the right one in this folder) on that server first
+    #[arg(long, value_name = "PATH", requires = "ssh")]
     package: Option<PathBuf>,
 }
 

@@ -25,8 +25,8 @@ Examples:
 
 If it is interrupted, run it again.")]
 pub(crate) struct Args {
-    /// Install this Debian package of mini first
-    #[arg(long, value_name = "FILE")]
+    /// Install this Debian package of mini (or the right one in this folder) first
+    #[arg(long, value_name = "PATH")]
     package: Option<PathBuf>,
     /// Set the role of the node: worker or manager
     #[arg(long, value_name = "WORD", default_value = "worker", value_parser = super::update::role)]

@@ -55,6 +55,27 @@ impl Facts {
         self.value("package")
     }
 
+    /// The only Debian package among these file names that is for its processor.
+    pub(super) fn choose_package<'a>(&self, names: &'a [String]) -> Result<&'a str, String> {
+        let architecture = self.value("architecture");
+        let ending = format!("_{architecture}.deb");
+        match Vec::from_iter(
+            names
+                .iter()
+                .filter(|it| it.starts_with("mini_") && it.ends_with(&ending)),
+        )[..]
+        {
+            _ if architecture.is_empty() => Err(
+                "the server has no dpkg; run install.sh there, and leave out --package".to_owned(),
+            ),
+            [only] => Ok(only),
+            [] => Err(format!("it has no mini_VERSION{ending}")),
+            _ => Err(format!(
+                "it has several packages for {architecture}; keep only one version in it"
+            )),
+        }
+    }
+
     /// Why it can't run mini with these ports, and what to do.
     pub(super) fn problems(&self, ports: &[Port]) -> Vec<String> {
         let mut problems = Vec::new();
@@ -118,6 +139,29 @@ mod tests {
                 found.contains(expected) && found.is_empty() == expected.is_empty(),
                 "{to}: {found}"
             );
+        }
+    }
+
+    #[test]
+    fn a_server_gets_the_package_for_its_processor() {
+        let names = [
+            "mini_1_amd64.deb",
+            "mini_2_amd64.deb",
+            "mini_2_arm64.deb",
+            "other_1_arm64.deb",
+        ]
+        .map(String::from);
+        for (architecture, expected) in [
+            ("arm64", Some("mini_2_arm64.deb")),
+            ("amd64", None),
+            ("riscv64", None),
+            ("", None),
+        ] {
+            let facts = Facts {
+                lines: format!("architecture={architecture}"),
+                asked: 0..=0,
+            };
+            assert_eq!(facts.choose_package(&names).ok(), expected);
         }
     }
 }

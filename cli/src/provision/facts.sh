@@ -4,6 +4,7 @@ echo "user=$(id -u)"
 # An installation whose client has gone may still be running.
 [ ! -r /var/cache/mini/lock ] || flock --shared --wait 600 /var/cache/mini/lock true
 echo "kernel=$(uname -r)"
+echo "architecture=$(dpkg --print-architecture 2>/dev/null)"
 echo "boot=$(cat /proc/sys/kernel/random/boot_id)"
 # Sockets that listen (TCP), or are bound and not connected (UDP): see proc(5).
 for table in tcp tcp6 udp udp6; do

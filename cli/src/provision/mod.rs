@@ -36,14 +36,20 @@ pub(crate) struct Package {
 }
 
 impl Package {
-    pub(crate) fn open(path: &Path) -> io::Result<Package> {
-        let checksum = File::open(path)
+    /// `path` is the file, or the folder of a release, which has one for each processor.
+    pub(crate) fn open(path: &Path, server: &Facts) -> Result<Package, Failure> {
+        let mut path = path.to_owned();
+        if path.is_dir() {
+            let names = sys::files::names(&path).map_err(at(&path))?;
+            let name = server
+                .choose_package(&names)
+                .map_err(|why| format!("{}: {why}", path.display()))?;
+            path.push(name);
+        }
+        let checksum = File::open(&path)
             .and_then(|file| checksum(file, io::sink()))
-            .map_err(at(path))?;
-        Ok(Package {
-            path: path.to_owned(),
-            checksum,
-        })
+            .map_err(at(&path))?;
+        Ok(Package { path, checksum })
     }
 }
 
@@ -127,17 +133,16 @@ impl Server {
     pub(crate) fn prepare(
         &self,
         facts: &Facts,
-        package: Option<&Package>,
+        package: Option<&Path>,
         ports: &[Port],
     ) -> Result<(), Failure> {
         if !facts.node_id().is_empty() {
             return Err(format!("{self} is a node of a cluster already; for a new version, use `minictl cluster upgrade`").into());
         }
         self.check(facts, ports)?;
-        match package {
-            Some(package) if package.checksum != facts.package() => self.install(package),
+        match package.map(|path| Package::open(path, facts)).transpose()? { Some(package) if package.checksum != facts.package() => self.install(&package),
             None if !facts.has_mini() => Err(format!(
-                "mini is not installed on {self}; add --package FILE, which `make deb` builds"
+                "mini is not installed on {self}; add --package with the Debian package of a release"
             )
             .into()),
             _ => {
@@ -161,11 +166,7 @@ impl Server {
                 .is_empty()
                 .then_some((api::CLUSTER_PORT, "tcp")),
         );
-        self.prepare(
-            facts,
-            package.map(Package::open).transpose()?.as_ref(),
-            &ports,
-        )?;
+        self.prepare(facts, package, &ports)?;
         self.daemon()
     }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::failure::Outcome;
-use crate::provision::{Package, Server};
+use crate::provision::Server;
 
 /// Install or upgrade mini on a server that is in no cluster, over ssh
 #[derive(Debug, clap::Args)]
@@ -11,8 +11,8 @@ use crate::provision::{Package, Server};
     after_help = "Example: minictl system install ssh://root@prod --package mini_0.2.0_amd64.deb"
 )]
 pub(crate) struct Args {
-    /// Install this Debian package of mini
-    #[arg(long, value_name = "FILE")]
+    /// Install this Debian package of mini (or the right one in this folder)
+    #[arg(long, value_name = "PATH")]
     package: PathBuf,
     /// Server: ssh://root@HOST[:PORT]
     #[arg(value_name = "URL")]
@@ -20,7 +20,7 @@ pub(crate) struct Args {
 }
 
 pub(super) fn install(args: &Args) -> Outcome {
-    let (package, facts) = (Package::open(&args.package)?, args.server.facts()?);
-    args.server.prepare(&facts, Some(&package), &[])?;
+    let facts = args.server.facts()?;
+    args.server.prepare(&facts, Some(&args.package), &[])?;
     Ok(0)
 }

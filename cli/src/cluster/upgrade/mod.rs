@@ -28,8 +28,9 @@ Examples:
 Workers come first, and the leader last. It stops if a node or a service is not healthy; run it again to continue.
 It logs in to the URL in a node's label mini.ssh, which 'node add' sets, or else as root at the node's address.")]
 pub(crate) struct Args {
-    /// Install this Debian package of mini; containers keep running
-    #[arg(long, value_name = "FILE", required_unless_present = "reboot")]
+    /// Install this Debian package of mini (or the right one in this folder); containers keep
+    /// running
+    #[arg(long, value_name = "PATH", required_unless_present = "reboot")]
     package: Option<PathBuf>,
     /// Drain each node, reboot it, and take it back into use
     #[arg(long)]
@@ -40,12 +41,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn upgrade(args: &Args, context: &Context) -> Outcome {
-    let package = args.package.as_deref().map(Package::open).transpose()?;
-    let upgrade = Upgrade {
-        args,
-        context,
-        package,
-    };
+    let upgrade = Upgrade { args, context };
     let nodes = upgrade.check()?;
     for node in &nodes {
         upgrade.node(node).map_err(|failure| {
@@ -71,13 +67,20 @@ pub(crate) fn upgrade(args: &Args, context: &Context) -> Outcome {
 struct Upgrade<'a> {
     args: &'a Args,
     context: &'a Context,
-    package: Option<Package>,
 }
 
 impl Upgrade<'_> {
     /// A new connection each time, because its manager is restarted too.
     fn client(&self) -> Result<Client, Failure> {
         Client::of(self.context)
+    }
+
+    fn package_for(&self, server: &Facts) -> Result<Option<Package>, Failure> {
+        self.args
+            .package
+            .as_deref()
+            .map(|path| Package::open(path, server))
+            .transpose()
     }
 
     fn state(&self) -> Result<(Vec<NodeView>, Vec<ServiceView>), Failure> {
@@ -114,7 +117,7 @@ impl Upgrade<'_> {
         }
         for node in &nodes {
             match plan::is_interrupted(node) {
-                false => drop(log_in(node)?),
+                false => drop(self.package_for(&log_in(node)?)?),
                 true if self.args.reboot => {}
                 true => {
                     return Err(format!(
@@ -132,8 +135,7 @@ impl Upgrade<'_> {
         let (server, limit) = (Server::of(listed)?, self.args.timeout);
         let facts = wait(limit, || log_in(listed))?;
         let package = self
-            .package
-            .as_ref()
+            .package_for(&facts)?
             .filter(|it| it.checksum != facts.package());
         let reboots =
             self.args.reboot && (Reboot::of(listed) != Some(Reboot::Done) || package.is_some());
@@ -148,7 +150,7 @@ impl Upgrade<'_> {
             .then(|| self.drain(&server, listed, &facts))
             .transpose()?;
         if let Some(package) = package {
-            server.install(package)?;
+            server.install(&package)?;
         }
         if let Some((boot_id, _)) = &drained {
             server.report("rebooting");
