@@ -427,7 +427,7 @@ fn read(text: &str, current_dir: Option<&Path>) -> Result<MountKeys, MountError>
 pub struct VolumesFrom {
     /// Name or id.
     pub container: String,
-    /// Whether they are read-only; `None` to keep the mode of each.
+    /// Whether `ro` or `rw` was written. As in Docker, `rw` makes no read-only mount writable.
     pub read_only: Option<bool>,
 }
 

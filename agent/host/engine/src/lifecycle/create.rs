@@ -295,7 +295,7 @@ fn mounts(
                 reserved.push(lock.ok_or_else(|| missing_volume(name))?);
             }
             mounts.push(Mount {
-                read_only: from.read_only.unwrap_or(theirs.read_only),
+                read_only: theirs.read_only || from.read_only == Some(true),
                 ..theirs
             });
         }
