@@ -10,6 +10,7 @@
 //!   needs them, and gets only those that the first run has offered.
 
 mod answer;
+pub(crate) mod binds;
 pub(crate) mod build;
 mod link;
 pub(crate) mod tree;

@@ -29,10 +29,21 @@ pub(crate) struct Entry {
     pub(crate) modified: u64,
 }
 
-/// Owners and times differ between checkouts, so they are not a change.
+impl Entry {
+    /// What a reader can notice. Times and owners differ between checkouts, so the owner counts
+    /// only if others may not read the entry.
+    pub(crate) fn identity(&self) -> (&Content, u32, Option<(u32, u32)>) {
+        (
+            &self.content,
+            self.mode,
+            (self.mode & 0o004 == 0).then_some(self.owner),
+        )
+    }
+}
+
 impl PartialEq for Entry {
     fn eq(&self, other: &Entry) -> bool {
-        self.content == other.content && self.mode == other.mode
+        self.identity() == other.identity()
     }
 }
 

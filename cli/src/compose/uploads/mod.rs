@@ -10,6 +10,8 @@
 //! latest/CHECKSUM             the same by the checksum of its path, so that only changes are sent
 //! ```
 
+mod check;
+
 use std::cell::OnceCell;
 use std::fs::{self, File};
 use std::io;
@@ -18,14 +20,15 @@ use std::path::{Path, PathBuf};
 
 use compose::{Project, Service};
 use engine::Engine;
-use model::{MountKind, MountSpec};
-use project::{Event, Runner};
+use model::MountKind;
+use project::Event;
 use rustix::fs::{CWD, RenameFlags, renameat_with, syncfs};
 use sys::error::at;
 use sys::files::{self, Durable, beneath, if_there};
 use sys::lock::{self, Lock};
 
 use super::source::{ProjectArgs, report};
+use crate::caller::binds::{self, binds, is_relative, overlap};
 use crate::caller::tree::{self, Listing};
 use crate::caller::{self, FILES, Link, require_same_machine};
 use crate::container::inputs::inline_seccomp;
@@ -41,6 +44,8 @@ pub(super) struct Uploads {
     /// `uploads/PROJECT`.
     base: PathBuf,
     trees: Vec<Upload>,
+    /// The places on the server that the services of all profiles name, whether they exist or not.
+    places: Vec<PathBuf>,
     /// Keeps other commands from removing versions before this one has created its containers.
     in_use: OnceCell<Lock>,
 }
@@ -50,6 +55,8 @@ struct Upload {
     source: PathBuf,
     /// The path of its copy below the base.
     name: PathBuf,
+    /// That path for a copy that can be written to.
+    writable_name: PathBuf,
     /// Its place in [`LATEST`], if it is only read.
     latest: Option<PathBuf>,
     wanted: Listing,
@@ -68,6 +75,7 @@ impl Uploads {
         let mut uploads = Uploads {
             base,
             trees: Vec::new(),
+            places: Vec::new(),
             in_use: OnceCell::new(),
         };
         if !caller::is_remote() {
@@ -95,12 +103,21 @@ impl Uploads {
             }
         }
         let everything = args.with_all_profiles()?;
-        let writable = Vec::from_iter(
-            binds(&everything.services)
-                .filter(|it| !it.read_only)
-                .map(|it| &it.source)
-                .filter(|it| !is_absolute(&everything, it)),
-        );
+        binds::offer(&everything)?;
+        let (mut relative, mut writable) = (Vec::new(), Vec::new());
+        for mount in binds(&everything.services) {
+            let source = Path::new(&mount.source);
+            let name = copy_name(&project.directory, source)
+                .filter(|_| is_relative(&everything, &mount.source));
+            let place = name
+                .as_ref()
+                .map_or(source.into(), |it| uploads.base.join(it));
+            relative.extend(name.map(|name| (source, name)));
+            if place.starts_with(&uploads.base) {
+                writable.extend((!mount.read_only).then(|| place.clone()));
+                uploads.places.push(place);
+            }
+        }
         let mounts = project
             .services
             .iter_mut()
@@ -108,76 +125,43 @@ impl Uploads {
         for mount in mounts.filter(|it| it.kind() == MountKind::Bind) {
             if let Some(name) = name_of(&mount.source)? {
                 let source = Path::new(&mount.source);
-                let is_written = writable
-                    .iter()
-                    .any(|it| source.starts_with(it) || Path::new(it).starts_with(source));
-                mount.source = uploads
-                    .add(source, name, is_written || !mount.read_only)?
-                    .display()
-                    .to_string();
+                let mut copy = uploads.base.join(&name);
+                if !mount.read_only || writable.iter().any(|it| overlap(it, &copy)) {
+                    // What is inside another mount is sent as part of that.
+                    let outermost = relative.iter().filter(|(_, it)| name.starts_with(it)).min();
+                    let (source, name) = outermost.cloned().unwrap_or((source, name));
+                    uploads.add(source, name, true)?;
+                } else {
+                    copy = uploads.add(source, name, false)?;
+                }
+                mount.source = copy.display().to_string();
             }
         }
-        uploads
-            .trees
-            .sort_by(|one, other| one.name.cmp(&other.name));
         Ok(uploads)
     }
 
     /// Returns the path of the copy.
     fn add(&mut self, source: &Path, mut name: PathBuf, is_written: bool) -> io::Result<PathBuf> {
-        caller::offer(source, caller::Source::default());
         if let Some(known) = self.trees.iter().find(|it| it.source == source) {
             return Ok(self.base.join(&known.name));
         }
         let wanted =
             caller::link().map_or(Ok(Listing::new()), |link| link.list(source, Vec::new()))?;
-        let mut latest = None;
-        if !is_written && !wanted.is_empty() {
-            let content =
-                Vec::from_iter(wanted.iter().map(|(path, it)| (path, &it.content, it.mode)));
+        let (mut latest, writable_name) = (None, name.clone());
+        if !is_written {
+            let content = Vec::from_iter(wanted.iter().map(|(path, it)| (path, it.identity())));
             latest = Some(self.base.join(LATEST).join(checksum(&name)?));
-            name = Path::new(VERSIONS).join(checksum(&content)?);
+            name = Path::new(VERSIONS).join(checksum(&(&name, content))?);
         }
         let copy = self.base.join(&name);
         self.trees.push(Upload {
             source: source.to_owned(),
             name,
+            writable_name,
             latest,
             wanted,
         });
         Ok(copy)
-    }
-
-    /// Fails if these services can't get their files without losing sight of data.
-    pub(super) fn check(
-        &self,
-        engine: &Engine,
-        project: &Project,
-        services: &[&Service],
-    ) -> Result<(), Failure> {
-        if self.trees.is_empty() && !self.base.try_exists()? {
-            return Ok(());
-        }
-        self.refuse_moves(engine, project, services)?;
-        let sent = self.sent()?;
-        for upload in self.needed(services).filter(|it| it.latest.is_none()) {
-            let before = sent
-                .iter()
-                .filter_map(|(path, entry)| Some((path.strip_prefix(&upload.name).ok()?, entry)));
-            let copy = self.base.join(&upload.name);
-            if copy.try_exists()?
-                && before.ne(upload.wanted.iter().map(|(path, entry)| (&**path, entry)))
-            {
-                return Err(Failure::new(format!(
-                    "{} has changed, but its copy on the server is not replaced, because a container can write to it\n\
-                     If it is code or configuration, add :ro to its mounts, and to all mounts above and below it.\n\
-                     If it is data, write the source of the mount as {}.",
-                    upload.source.display(),
-                    copy.display()
-                )));
-            }
-        }
-        Ok(())
     }
 
     /// Creates the missing copies that these services mount.
@@ -201,7 +185,7 @@ impl Uploads {
         let shared = Lock::share(lock::open(&in_use)?)?;
         self.in_use.get_or_init(|| shared);
         for upload in self.needed(services) {
-            if !self.base.join(&upload.name).try_exists()? {
+            if !upload.wanted.is_empty() && !self.base.join(&upload.name).try_exists()? {
                 let name = &upload.source.to_string_lossy();
                 self.create(link, upload)
                     .map_err(|error| format!("send {name} to the server: {error}"))?;
@@ -217,9 +201,8 @@ impl Uploads {
 
     fn needed(&self, services: &[&Service]) -> impl Iterator<Item = &Upload> {
         self.trees.iter().filter(move |upload| {
-            !upload.wanted.is_empty()
-                && binds(services.iter().copied())
-                    .any(|it| self.base.join(&upload.name) == it.source)
+            let copy = self.base.join(&upload.name);
+            binds(services.iter().copied()).any(|it| Path::new(&it.source).starts_with(&copy))
         })
     }
 
@@ -307,56 +290,6 @@ impl Uploads {
         }
         Ok(files::remove_tree(&staging)?)
     }
-
-    /// A relative path means another place if the project was last started on the server itself, or
-    /// from another directory. Its container would find its data gone.
-    fn refuse_moves(
-        &self,
-        engine: &Engine,
-        project: &Project,
-        services: &[&Service],
-    ) -> Result<(), Failure> {
-        for container in Runner::new(engine, &project.name, &report).replicas(&[])? {
-            let name = project::labels::service(&container);
-            let new = binds(services.iter().copied().filter(|it| it.name == name));
-            for new in new.filter(|it| !it.read_only && !is_absolute(project, &it.source)) {
-                if let Some(old) = container
-                    .record
-                    .mounts
-                    .iter()
-                    .find(|it| it.target == new.target && !it.read_only)
-                    && let engine::MountKind::Bind { source, .. } = &old.kind
-                    && *source != new.source
-                    && (source.starts_with(&self.base)
-                        || Path::new(&new.source).starts_with(&self.base))
-                {
-                    return Err(Failure::new(format!(
-                        "service {name} has its data in {}, and would get {} instead; write the path that you want in the compose file",
-                        source.display(),
-                        new.source
-                    )));
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
-fn binds<'a>(
-    services: impl IntoIterator<Item = &'a Service>,
-) -> impl Iterator<Item = &'a MountSpec> {
-    services
-        .into_iter()
-        .flat_map(|it| &it.spec.task.container.mounts)
-        .filter(|it| it.kind() == MountKind::Bind)
-}
-
-/// Whether the files have written the source of a bind mount as an absolute path.
-fn is_absolute(project: &Project, source: &str) -> bool {
-    project
-        .bind_sources
-        .get(source)
-        .is_some_and(|it| it.starts_with('/'))
 }
 
 fn checksum(value: &impl serde::Serialize) -> io::Result<String> {
