@@ -35,7 +35,7 @@ SUDO := $(if $(ROOT),,sudo)
 # The profile that `make deb` packages: dist, or debug, which builds much faster.
 PROFILE        ?= dist
 
-.PHONY: help build optimised dist test-arm dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos chaos-volumes chaos-https differential soak soak-dashboard fuzz lint images install uninstall clean build-packages test-packages
+.PHONY: help build optimised dist test-arm test-optimised dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos chaos-volumes chaos-https differential soak soak-dashboard fuzz lint images install uninstall clean build-packages test-packages
 
 help:
 	@echo 'make build      the programs, lightly optimised: $(QUICK_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
@@ -51,6 +51,7 @@ help:
 	@echo "make test-vm    tests a cluster of three virtual machines with Debian 12's kernel and systemd (part of make test-all)"
 	@echo 'make lab-test   the same, with power cuts, reboots, pulled cables, and the tests of single hosts on that kernel'
 	@echo 'make test-arm   installs the release on an emulated ARM machine, which then joins two x86 machines'
+	@echo 'make test-optimised  runs the main tests with the programs as they are shipped'
 	@echo 'make test-callers  runs podman, buildah, Docker and containerd with minirun and with runc, and compares (CALLERS=podman)'
 	@echo 'make lab-files  builds what the machines of vagrant/ need: the package and the images of the demo'
 	@echo "make clients    lets real clients of Docker's API do a job each: Compose, Traefik, Testcontainers and others (JOBS='compose traefik')"
@@ -82,7 +83,7 @@ build: build-packages
 	$(call collect,quick,$(QUICK_BIN),load)
 
 optimised: build-packages
-	CARGO='$(CARGO)' packaging/compile $(ARCH) --package cli --package mini --package runtime
+	CARGO='$(CARGO)' packaging/compile $(ARCH)
 	$(call collect,$(ARCH)-unknown-linux-gnu/dist,$(DIST_BIN))
 
 dist: optimised
@@ -176,6 +177,11 @@ test-vm lab-test:
 	@tests/setup/packages 'the tests in virtual machines' $(TEST_PACKAGES)
 	@programs=$$($(CARGO) test --workspace --test host --test runtime --no-run 2>&1 | sed -n 's/.*Executable .*(\(.*\))$$/\1/p') && \
 	    $(SUDO) env MINI_BIN_DIR=$(VM_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_TEST_PROGRAMS="$$programs" tests/vm/run $(VM_EXTENT)
+
+# Static linking and link-time optimisation can break programs that work unoptimised.
+test-optimised: dev lab-tools test-packages
+	@install -C $(DEV_BIN)/minictl-client $(DIST_BIN)
+	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DIST_BIN) tests/run gate
 
 test-arm: PLATFORMS := linux-x86_64 linux-aarch64
 test-arm: dist lab-tools

@@ -10,7 +10,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        targets: [audit, nextest test-all, test-arm, dist, chaos, soak, fuzz]
+        targets: [audit, nextest test-all, nextest test-optimised, test-arm, dist, chaos, soak, fuzz]
     uses: ./.github/workflows/make.yml
     with:
       targets: ${{ matrix.targets }}

@@ -8,7 +8,7 @@ jobs:
   test:
     strategy:
       matrix:
-        targets: [audit, nextest test-all, test-arm]
+        targets: [audit, nextest test-all, nextest test-optimised, test-arm]
     uses: ./.github/workflows/make.yml
     with:
       targets: ${{ matrix.targets }}
