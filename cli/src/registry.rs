@@ -12,7 +12,7 @@ use sys::error::chain;
 use crate::cluster_images;
 use crate::context::Context;
 use crate::failure::{Failure, warn};
-use crate::remote::Client;
+use crate::remote::{Client, Endpoint};
 
 /// Flags of every verb that hands images to the cluster.
 #[derive(Debug, clap::Args)]
@@ -69,8 +69,14 @@ impl RegistryArgs {
                 _ if reference.digest().is_some() => {}
                 _ if reference.is_in_cluster() => {
                     if !pin_in_cluster(spec, &reference, context)? {
+                        let advice = match context.endpoint() {
+                            Endpoint::Key(_) => {
+                                " that this deploy key may use; push it, or create a key with `--allow image=NAME`"
+                            }
+                            _ => "; push it with `minictl push --cluster`",
+                        };
                         return Err(Failure::new(format!(
-                            "service {}: the cluster has no image {reference}; push it with `minictl push --cluster`",
+                            "service {}: the cluster has no image {reference}{advice}",
                             spec.name
                         )));
                     }

@@ -91,6 +91,12 @@ pub(crate) fn relay() -> Outcome {
             .join()
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
     }
+    if let Some(signal @ (Signal::SIGBUS | Signal::SIGILL | Signal::SIGKILL | Signal::SIGSEGV)) =
+        status.signal().and_then(|it| it.try_into().ok())
+    {
+        // A shell would report this for a local command.
+        crate::failure::print_error(&format!("the command was killed by {signal} on the server"));
+    }
     let code = status.code().or(status.signal().map(|signal| 128 + signal));
     sender.control(&Control::Exit(code.unwrap_or(1)));
     Ok(0)
