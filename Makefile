@@ -94,7 +94,7 @@ dist: optimised
 # once: tests are built with the same features of the same crates, which are then compiled once, not twice.
 dev: build-packages
 	$(CARGO) build --workspace --bins
-	$(call collect,debug,$(DEV_BIN),probe load isolate)
+	$(call collect,debug,$(DEV_BIN),minictl-client probe load isolate)
 
 deb: $(if $(filter debug,$(PROFILE)),dev,optimised)
 	@packaging/build $(if $(filter debug,$(PROFILE)),$(DEV_BIN),$(DIST_BIN))

@@ -2,7 +2,7 @@
 //! terminal.
 
 use std::fs::File;
-use std::io::{self, IsTerminal, Read, Write};
+use std::io::{self, IsTerminal, Read, Seek, Write};
 use std::os::fd::AsFd;
 use std::path::Path;
 
@@ -66,4 +66,17 @@ pub(crate) fn open(path: Option<&Path>, engine: &Engine) -> Result<Box<dyn Read 
         ));
     }
     engine::expand_xz_or_bzip2(file).map_err(failed)
+}
+
+/// Opens the archive on standard input. One from another machine is received completely first,
+/// because a lost connection kills this command, which would leave half a file in a container.
+pub(crate) fn complete_input(engine: &Engine) -> Result<Box<dyn Read + Send>, Failure> {
+    let mut input = open(None, engine)?;
+    if caller::link().is_none() {
+        return Ok(input);
+    }
+    let mut copy = tempfile::tempfile_in(engine.build_workspace()?.directory())?;
+    io::copy(&mut input, &mut copy).map_err(|error| format!("receive the archive: {error}"))?;
+    copy.rewind()?;
+    Ok(Box::new(copy))
 }

@@ -1,16 +1,20 @@
 //! Where the containers of this command line live: the global flags, and the engine opened from
 //! them when a verb needs it.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
+use api::v1::{CertificatesReply, CertificatesRequest};
 use clap::Args;
-use engine::{Config, CredentialSource, Engine};
-use nix::sys::stat::{Mode, umask};
+use compose::Project;
+use model::{Platform, StackSpec};
+use registries::auth::Credentials;
+use registries::digest::Digest;
+use registries::reference::Reference;
 
 use crate::caller;
-use crate::failure::{Failure, print_error};
+use crate::failure::Failure;
 use crate::remote::saved::DEFAULT;
 use crate::remote::{Endpoint, Target};
 
@@ -80,22 +84,74 @@ pub(crate) struct Global {
     pub(crate) context: Option<String>,
 }
 
+/// What the verbs of a cluster need from the engine and the registry client, which only Linux has.
+pub(crate) trait ThisHost: std::fmt::Debug + Sync {
+    /// Builds the images of a stack, and puts their IDs into it. For a plan, nothing is pushed.
+    fn build(
+        &self,
+        project: &Project,
+        stack: &mut StackSpec,
+        is_plan: bool,
+        context: &Context,
+    ) -> Result<(), Failure>;
+
+    /// Asks the registries for all of these images at once.
+    fn look_up(
+        &self,
+        images: &BTreeMap<String, Reference>,
+        context: &Context,
+    ) -> Result<Lookups, Failure>;
+
+    /// Fails unless a registry accepts these credentials.
+    fn check_login(
+        &self,
+        registry: &str,
+        credentials: &Credentials,
+        context: &Context,
+    ) -> Result<(), Failure>;
+
+    /// Whether a container is known to have this name.
+    fn has_container(&self, name: &str, context: &Context) -> bool;
+
+    fn sites(&self, context: &Context) -> Result<Box<dyn Sites>, Failure>;
+}
+
+/// The sites of one host, which answer the same request as the managers.
+pub(crate) trait Sites {
+    fn certificates(&self, request: CertificatesRequest) -> Result<CertificatesReply, Failure>;
+}
+
+/// For the name of each image, its digest and its platforms, or why they are not known.
+pub(crate) type Lookups = BTreeMap<String, Result<(Digest, Vec<Platform>), String>>;
+
 /// What a verb is given besides its own arguments.
 #[derive(Debug)]
 pub(crate) struct Context {
-    global: Global,
+    pub(crate) global: Global,
+    /// `None` in the [client](crate::client).
+    pub(crate) this_host: Option<&'static dyn ThisHost>,
     /// The daemon that was named, unless it is this host's.
     elsewhere: Option<Target>,
 }
 
 impl Context {
     /// A context of these flags, and of the daemon that was named; nothing is opened yet.
-    pub(crate) fn new(global: Global, target: Option<Target>) -> Self {
+    pub(crate) fn new(
+        global: Global,
+        target: Option<Target>,
+        this_host: Option<&'static dyn ThisHost>,
+    ) -> Self {
         let elsewhere = target.filter(|target| match &target.endpoint {
-            Endpoint::Unix(path) => !is_same_socket(path, &own_socket(&global)),
+            Endpoint::Unix(path) => {
+                this_host.is_none() || !is_same_socket(path, &own_socket(&global))
+            }
             Endpoint::Ssh(_) | Endpoint::Tcp { .. } | Endpoint::Key(_) => true,
         });
-        Context { global, elsewhere }
+        Context {
+            global,
+            this_host,
+            elsewhere,
+        }
     }
 
     /// The daemon that is asked about the cluster: the one that was named, or this host's.
@@ -152,6 +208,18 @@ impl Context {
         }
     }
 
+    /// Fails in the client if no host was named.
+    pub(crate) fn require_host(&self) -> Result<(), Failure> {
+        if self.this_host.is_some() || !self.is_local() {
+            return Ok(());
+        }
+        Err(Failure::new(
+            "this minictl only acts on other hosts, and none is named; add `-H ssh://USER@HOST`, or choose one for all commands:\n  \
+             minictl context create prod --endpoint ssh://USER@HOST\n  \
+             minictl context use prod",
+        ))
+    }
+
     /// Fails if another host was named.
     pub(crate) fn require_local(&self) -> Result<(), Failure> {
         let Some(Target { setting, undo, .. }) = &self.elsewhere else {
@@ -162,73 +230,13 @@ impl Context {
              Log in to that host and run it there. To act on this host, {undo}."
         )))
     }
-
-    /// This host's engine even if another host was named, for images that are sent to its cluster.
-    pub(crate) fn engine_for_upload(&self) -> Result<Engine, Failure> {
-        Context::new(self.global.clone(), None).engine()
-    }
-
-    /// The engine on the roots of the command line, after what a killed command or a reboot has
-    /// left was put in order. What resists is told, and no reason not to do what was asked for.
-    ///
-    /// It fails if another host was named, so that no verb can act on this one by mistake.
-    ///
-    /// Call it before starting threads: for an ordinary user, it enters a user namespace.
-    pub(crate) fn engine(&self) -> Result<Engine, Failure> {
-        let engine = self.engine_without_heal()?;
-        match engine.heal() {
-            Ok(report) => report
-                .problems
-                .iter()
-                .for_each(|problem| print_error(problem)),
-            Err(error) => print_error(&sys::error::chain(&error)),
-        }
-        Ok(engine)
-    }
-
-    /// The engine without that cleanup, for our own processes and for commands that only enter a
-    /// running container.
-    pub(crate) fn engine_without_heal(&self) -> Result<Engine, Failure> {
-        self.forward_if_remote()?;
-        self.require_local()?;
-        // What the engine keeps is the host's: a person's own umask would shut containers out of
-        // their volumes, or let others in.
-        umask(Mode::S_IWGRP | Mode::S_IWOTH);
-        let config = self.config()?;
-        engine::rootless::enter(&config)?;
-        let engine = Engine::open(config)?;
-        Ok(match caller::link() {
-            Some(link) => engine.with_credentials(CredentialSource::Provider(Arc::new(link))),
-            None => engine,
-        })
-    }
-
-    /// Whether this host was made a node, and its daemon should run.
-    pub(crate) fn is_member(&self) -> bool {
-        self.config()
-            .is_ok_and(|config| config.data_root.join("cluster/node.json").exists())
-    }
-
-    /// The engine's settings as the command line has them.
-    pub(crate) fn config(&self) -> Result<Config, Failure> {
-        let global = self.global.clone();
-        let defaults = Config::defaults()?;
-        let cgroup_parent = global.cgroup_parent.unwrap_or(defaults.cgroup_parent);
-        Ok(Config {
-            data_root: global.data_root.unwrap_or(defaults.data_root),
-            run_root: global.run_root.unwrap_or(defaults.run_root),
-            cgroup_parent: cgroup_parent.trim_matches('/').to_owned(),
-            insecure_registries: global.insecure_registries,
-            ..defaults
-        })
-    }
 }
 
 fn own_socket(global: &Global) -> PathBuf {
     // Also for an ordinary user: the daemon is root's.
     let run_root = global.run_root.as_deref();
     run_root
-        .unwrap_or(Config::RUN_ROOT.as_ref())
+        .unwrap_or(spec::RUN_ROOT.as_ref())
         .join("minid.sock")
 }
 

@@ -4,8 +4,8 @@
 use std::error::Error;
 use std::io::{self, IsTerminal};
 
-use engine::docker::moment::InvalidTime;
 use sys::error::chain;
+use times::moment::InvalidTime;
 
 /// Why a verb failed.
 #[derive(Debug)]
@@ -66,6 +66,12 @@ impl Failure {
         self
     }
 
+    /// Adds what to do to the message.
+    pub(crate) fn with_advice(self, advice: &str) -> Self {
+        let code = self.code;
+        Failure::new(format!("{}; {advice}", self.into_message())).with_code(code)
+    }
+
     /// The same, for an object that doesn't exist.
     pub(crate) fn with_not_found(mut self) -> Self {
         self.not_found = true;
@@ -95,6 +101,7 @@ impl Failure {
     }
 }
 
+#[cfg(target_os = "linux")]
 impl From<engine::Error> for Failure {
     fn from(error: engine::Error) -> Self {
         Failure::of(&error)
@@ -116,6 +123,12 @@ impl From<spec::filter::FilterError> for Failure {
     }
 }
 
+impl From<registries::config_file::Error> for Failure {
+    fn from(error: registries::config_file::Error) -> Self {
+        Failure::of(&error)
+    }
+}
+
 impl From<InvalidTime> for Failure {
     fn from(error: InvalidTime) -> Self {
         Failure::of(&error)
@@ -129,6 +142,7 @@ impl From<String> for Failure {
 }
 
 /// An engine's error in a verb that starts a process (`run`, `create`, `exec`): 125, 126 or 127.
+#[cfg(target_os = "linux")]
 pub(crate) fn from_start(error: engine::Error) -> Failure {
     let code = error.exit_code();
     Failure::from(error).with_code(code)

@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome};
 use crate::remote::{Client, manager, not_in_cluster};
-use crate::{config, container, image, network, node, secret, service, task, volume};
+use crate::{config, container, image, network, node, output, secret, service, task, volume};
 
 /// Show details of containers, images, networks, volumes, services and other objects
 #[derive(Debug, clap::Args)]
@@ -56,7 +56,7 @@ pub(crate) fn inspect(args: Args, context: &Context) -> Outcome {
     let format = args.format.as_deref();
     if let Some((_, find)) = IN_CLUSTER.iter().find(|(known, _)| Some(*known) == noun) {
         let client = Client::of(context)?;
-        return container::inspect::several(&args.names, format, |name| find(&client, name));
+        return output::inspect::several(&args.names, format, |name| find(&client, name));
     }
     let in_cluster = |name: &str| match noun {
         None => find_in_cluster(context, name),
@@ -65,12 +65,12 @@ pub(crate) fn inspect(args: Args, context: &Context) -> Outcome {
     };
     let what = noun.unwrap_or("object");
     if !context.is_local() && matches!(noun, None | Some("network")) {
-        return container::inspect::several(&args.names, format, |name| {
+        return output::inspect::several(&args.names, format, |name| {
             in_cluster(name)?.ok_or_else(|| not_in_cluster(what, name))
         });
     }
     let engine = context.engine()?;
-    container::inspect::several(&args.names, format, |name| {
+    output::inspect::several(&args.names, format, |name| {
         if let Some((kind, mut found)) = find_here(&engine, noun, name)? {
             if args.size && kind == "container" {
                 container::inspect::add_size(&engine, &mut found)?;

@@ -3,35 +3,59 @@
 //! Docker spells it. Containers of this host are `engine`'s, which does the work in this very
 //! process; a cluster is `minid`'s, which is asked over its socket. It decides nothing itself and
 //! keeps no state but names for daemons.
+//!
+//! On macOS, only the modules without an engine are compiled, and the program is [`client`].
 
+// Those modules also have items that only the others use. The build for Linux finds unused ones.
+#![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
+
+#[cfg(target_os = "linux")]
 mod alert;
+#[cfg(target_os = "linux")]
 mod archive_file;
 mod arguments;
+#[cfg(target_os = "linux")]
 mod build_cache;
 mod caller;
 mod certificate;
+pub mod client;
 mod cluster;
 mod cluster_images;
+mod cluster_volumes;
+#[cfg(target_os = "linux")]
 mod command;
+#[cfg(target_os = "linux")]
 mod completion;
+#[cfg(target_os = "linux")]
 mod compose;
 mod compose_files;
 mod config;
+#[cfg(target_os = "linux")]
 mod container;
 mod context;
 mod contexts;
+#[cfg(target_os = "linux")]
 mod docker_socket;
+#[cfg(target_os = "linux")]
 mod events;
 mod failure;
 mod forward;
+#[cfg(target_os = "linux")]
 mod image;
+#[cfg(target_os = "linux")]
 mod inspect;
+#[cfg(target_os = "linux")]
 mod internal;
 mod key;
+#[cfg(target_os = "linux")]
 mod lab;
+#[cfg(target_os = "linux")]
+mod linux;
 mod login;
 mod logout;
+#[cfg(target_os = "linux")]
 mod manifest;
+#[cfg(target_os = "linux")]
 mod network;
 mod node;
 mod output;
@@ -44,59 +68,17 @@ mod secret;
 mod service;
 mod stack;
 mod stored_file;
+#[cfg(target_os = "linux")]
 mod system;
 mod task;
 mod terminal;
+#[cfg(target_os = "linux")]
 mod ui;
+#[cfg(target_os = "linux")]
 mod volume;
 mod wait;
+#[cfg(target_os = "linux")]
 mod why;
 
-use std::ffi::OsString;
-use std::process::ExitCode;
-
-use command::{Command, CommandLine, Noun};
-use context::Context;
-use failure::{Failure, Outcome};
-use internal::InternalCommand;
-
-/// The program `minictl`.
-pub fn main() -> ExitCode {
-    sys::name_service::use_built_in_sources();
-    sys::signals::reset_inherited();
-    sys::process::make_streams_blocking();
-    let code = run(std::env::args_os().collect());
-    ExitCode::from(code as u8)
-}
-
-fn run(words: Vec<OsString>) -> i32 {
-    match arguments::parse(words) {
-        Ok(line) => perform(line).unwrap_or_else(Failure::report),
-        Err(error) => arguments::refuse(&error),
-    }
-}
-
-fn perform(line: CommandLine) -> Outcome {
-    if let Command::Internal(Noun {
-        verb: InternalCommand::Forwarded(args),
-    }) = &line.command
-    {
-        return Ok(run(args.receive()?));
-    }
-    if caller::link().is_some() {
-        // This is the host that the command line names.
-        return command::perform(line.command, &Context::new(line.global, None));
-    }
-    let context = reach::context_for(&line.verb, line.global)?;
-    let (Some(host), Some(forwarding)) = (context.ssh_host(), reach::forwarding(&line.verb)) else {
-        return command::perform(line.command, &context);
-    };
-    caller::record(forwarding.shares_logins);
-    if forwarding.runs_here_first {
-        match command::perform(line.command, &context) {
-            Err(failure) if failure.is_forward() => {}
-            finished => return finished,
-        }
-    }
-    forward::forward(host, &line.verb)
-}
+#[cfg(target_os = "linux")]
+pub use linux::main;

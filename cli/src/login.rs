@@ -2,11 +2,11 @@
 
 use std::io::{IsTerminal, Read, stdin};
 
-use engine::{CredentialLocation, Credentials, PullOptions, Reference};
+use registries::auth::{CredentialSource, Credentials};
+use registries::config_file::{self, CredentialLocation};
 
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print, print_error, print_stderr};
-use crate::registry::options;
 use crate::terminal::prompt;
 
 /// Log in to a registry
@@ -34,9 +34,9 @@ pub(crate) struct Args {
 
 /// Asks for what was not given, checks it and keeps it.
 pub(crate) fn login(args: &Args, context: &Context) -> Outcome {
-    let registry = engine::registry_of(&args.server).map_err(|error| Failure::of(&error))?;
-    let options = options(context)?;
-    if args.username.is_none() && args.password.is_none() && is_known(&registry, &options)? {
+    let registry = config_file::registry_of(&args.server)?;
+    let file = config_file::path_of(&CredentialSource::DockerConfig)?;
+    if args.username.is_none() && args.password.is_none() && is_known(&registry, context)? {
         return print("Login Succeeded\n").map(|()| 0);
     }
     if args.password.is_some() {
@@ -66,36 +66,47 @@ pub(crate) fn login(args: &Args, context: &Context) -> Outcome {
     if username.is_empty() || password.is_empty() {
         return Err(Failure::new("a user name and a password are required"));
     }
-    let kept = engine::log_in(&registry, &username, &password, &options);
-    if let CredentialLocation::File(path) = kept.map_err(|error| Failure::of(&error))? {
+    if let Some(host) = context.this_host {
+        let (username, password) = (username.clone(), password.clone());
+        host.check_login(
+            &registry,
+            &Credentials::Basic { username, password },
+            context,
+        )?;
+    }
+    if let CredentialLocation::File(path) =
+        config_file::store(&file, &registry, &username, &password)?
+    {
         print_error(&format!(
             "warning: the password is stored unencrypted in {}; a credential helper can store it safely",
             path.display()
         ));
     }
-    print("Login Succeeded\n")?;
+    print(match context.this_host {
+        Some(_) => "Login Succeeded\n",
+        None => {
+            "Stored the credentials without checking them; the next pull or push will use them\n"
+        }
+    })?;
     Ok(0)
 }
 
 /// Whether the registry still takes what was kept for it.
-fn is_known(registry: &str, options: &PullOptions) -> Result<bool, Failure> {
-    let image = format!("{registry}/image").parse::<Reference>();
-    let image = image.map_err(|error| Failure::of(&error))?;
-    let known = engine::credentials(&image, &options.credentials);
-    let Credentials::Basic { username, password } = known.map_err(|error| Failure::of(&error))?
-    else {
+fn is_known(registry: &str, context: &Context) -> Result<bool, Failure> {
+    let known = config_file::find(registry, &CredentialSource::DockerConfig)?;
+    let (Some(host), Credentials::Basic { username, .. }) = (context.this_host, &known) else {
         return Ok(false);
     };
     print_stderr(&format!(
         "Authenticating with the stored credentials of {username}\n"
     ));
-    match engine::log_in(registry, &username, &password, options) {
-        Ok(_) => Ok(true),
+    match host.check_login(registry, &known, context) {
+        Ok(()) => Ok(true),
         Err(error) if stdin().is_terminal() => {
-            print_error(&Failure::of(&error).into_message());
+            print_error(&error.into_message());
             Ok(false)
         }
-        Err(error) => Err(Failure::of(&error)),
+        Err(error) => Err(error),
     }
 }
 

@@ -1,8 +1,9 @@
 //! `minictl logout`: forgets a registry's user name and password.
 
-use crate::context::Context;
-use crate::failure::{Failure, Outcome, print};
-use crate::registry::options;
+use registries::auth::CredentialSource;
+use registries::config_file;
+
+use crate::failure::{Outcome, print};
 
 /// Log out from a registry
 #[derive(Debug, clap::Args)]
@@ -13,10 +14,9 @@ pub(crate) struct Args {
     server: String,
 }
 
-pub(crate) fn logout(args: &Args, context: &Context) -> Outcome {
-    let registry = engine::registry_of(&args.server).map_err(|error| Failure::of(&error))?;
-    let source = options(context)?.credentials;
-    let known = engine::log_out(&registry, &source).map_err(|error| Failure::of(&error))?;
+pub(crate) fn logout(args: &Args) -> Outcome {
+    let registry = config_file::registry_of(&args.server)?;
+    let known = config_file::log_out(&registry, &CredentialSource::DockerConfig)?;
     print(&match known {
         true => format!("Removed the login credentials for {registry}\n"),
         false => format!("Not logged in to {registry}\n"),

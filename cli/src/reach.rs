@@ -4,7 +4,7 @@
 //! Any other connection reaches only the cluster. A verb that is not listed for that is refused
 //! before it begins, and a listed one when it asks for this host's engine: see [`Context::engine`].
 
-use crate::context::{Context, Global};
+use crate::context::{Context, Global, ThisHost};
 use crate::failure::Failure;
 use crate::remote::Target;
 
@@ -23,7 +23,11 @@ enum Reach {
 }
 
 /// The context for a verb such as `volume rm`, unless it can't act on the host that was named.
-pub(crate) fn context_for(verb: &str, global: Global) -> Result<Context, Failure> {
+pub(crate) fn context_for(
+    verb: &str,
+    global: Global,
+    host_access: Option<&'static dyn ThisHost>,
+) -> Result<Context, Failure> {
     let reach = reach(verb);
     let (host, name) = (global.host.as_deref(), global.context.as_deref());
     let target = match reach {
@@ -31,17 +35,20 @@ pub(crate) fn context_for(verb: &str, global: Global) -> Result<Context, Failure
         Reach::ThisMachine => Target::of_options(host, name),
         Reach::NoHost => Ok(None),
     };
-    // The codes below 125 are those of the container.
-    let code = match verb.trim_start_matches("container ") {
-        "run" | "create" => 125,
-        _ => 1,
-    };
-    let failed = |failure: Failure| failure.with_code(code);
-    let context = Context::new(global, target.map_err(failed)?);
+    let failed = |failure: Failure| failure.with_code(failure_code(verb));
+    let context = Context::new(global, target.map_err(failed)?, host_access);
     if reach != Reach::Daemon && (context.ssh_host().is_none() || forwarding(verb).is_none()) {
         context.require_local().map_err(failed)?;
     }
     Ok(context)
+}
+
+/// The exit code of a verb that can't begin. Those below 125 may be the container's.
+pub(crate) fn failure_code(verb: &str) -> i32 {
+    match verb.trim_start_matches("container ") {
+        "run" | "create" => 125,
+        _ => 1,
+    }
 }
 
 /// How a verb is forwarded over ssh.

@@ -5,10 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use engine::{CredentialSource, Credentials, PullOptions, Reference, RemoteImage};
 use model::{Platform, RegistryAuth, ServiceSpec};
-use sys::error::chain;
+use registries::auth::Credentials;
+use registries::config_file;
+use registries::digest::Digest;
+use registries::reference::Reference;
 
+use crate::caller;
 use crate::cluster_images;
 use crate::context::Context;
 use crate::failure::{Failure, warn};
@@ -86,14 +89,23 @@ impl RegistryArgs {
                 }
             }
         }
-        let options = options(context)?;
-        let answers = look_up_all(&lookups, &options);
+        let answers = match (context.this_host, lookups.keys().next()) {
+            (_, None) => BTreeMap::new(),
+            (Some(host), _) => host.look_up(&lookups, context)?,
+            (None, Some(image)) => {
+                context.require_host()?;
+                context.forward_if_remote()?;
+                return Err(Failure::new(format!(
+                    "this minictl looks up images only through a host with ssh://; use one, or write {image} with its digest"
+                )));
+            }
+        };
         let mut warned = BTreeSet::new();
         for spec in specs {
             let image = spec.task.container.image.clone();
             match answers.get(&image) {
                 None => {}
-                Some(Ok(found)) => pin(spec, &image, found),
+                Some(Ok((digest, platforms))) => pin(spec, &image, digest, platforms),
                 Some(Err(why)) => {
                     let now = running.iter().find(|known| known.name == spec.name);
                     let is_pinned = |known: &&ServiceSpec| known.task.container.image.contains('@');
@@ -166,16 +178,12 @@ fn keep_image(spec: &mut ServiceSpec, known: &ServiceSpec) {
 }
 
 /// `redis` becomes `redis:latest@sha256:...`.
-pub(crate) fn pin(spec: &mut ServiceSpec, image: &str, found: &RemoteImage) {
-    spec.task.container.image = format!("{}@{}", tagged(image), found.digest);
+pub(crate) fn pin(spec: &mut ServiceSpec, image: &str, digest: &Digest, found: &[Platform]) {
+    spec.task.container.image = format!("{}@{digest}", tagged(image));
     let mut platforms: Vec<Platform> = Vec::new();
-    for platform in &found.platforms {
-        let platform = Platform {
-            os: platform.os.clone(),
-            architecture: platform.architecture.clone(),
-        };
-        if !platforms.contains(&platform) {
-            platforms.push(platform);
+    for platform in found {
+        if !platforms.contains(platform) {
+            platforms.push(platform.clone());
         }
     }
     spec.task.placement.platforms = platforms;
@@ -194,32 +202,13 @@ fn pin_in_cluster(
     let Ok(digest) = found.image_id().parse() else {
         return Ok(false);
     };
-    let Platform { os, architecture } = &found.platform;
-    let platforms = vec![engine::Platform::new(os, architecture, None)];
-    pin(spec, &name.to_string(), &RemoteImage { digest, platforms });
+    pin(spec, &name.to_string(), &digest, &[found.platform]);
     Ok(true)
-}
-
-/// Options for looking up an image. What is not found out now is found out by the nodes.
-pub(crate) fn options(context: &Context) -> Result<PullOptions, Failure> {
-    Ok(context.config()?.pull_options()?.impatient())
-}
-
-type LookupResults = BTreeMap<String, Result<RemoteImage, String>>;
-
-/// All at once.
-fn look_up_all(lookups: &BTreeMap<String, Reference>, options: &PullOptions) -> LookupResults {
-    let results = sys::parallel::in_parallel(lookups, |(image, reference)| {
-        let found = engine::look_up(reference, options).map_err(|error| chain(&error));
-        (image.clone(), found)
-    });
-    results.into_iter().collect()
 }
 
 /// What Docker's configuration has for the image's registry.
 fn credentials(reference: &Reference) -> Result<Option<RegistryAuth>, Failure> {
-    let found = engine::credentials(reference, &CredentialSource::DockerConfig)
-        .map_err(|error| Failure::of(&error))?;
+    let found = config_file::find(reference.registry(), &caller::logins())?;
     match encoded(&found) {
         Ok(auth) => Ok(auth),
         Err(kind) => {
@@ -259,14 +248,11 @@ mod tests {
         fn check(image: &str, expected: &str) {
             let mut spec = spec(image);
             let digest = format!("sha256:{}", "a".repeat(64));
-            let found = RemoteImage {
-                digest: digest.parse().unwrap(),
-                platforms: vec![
-                    "linux/arm64/v8".parse().unwrap(),
-                    "linux/amd64".parse().unwrap(),
-                ],
-            };
-            pin(&mut spec, image, &found);
+            let found = ["arm64", "arm64", "amd64"].map(|it| Platform {
+                os: "linux".to_owned(),
+                architecture: it.to_owned(),
+            });
+            pin(&mut spec, image, &digest.parse().unwrap(), &found);
             assert_eq!(spec.task.container.image, format!("{expected}@{digest}"));
             assert_eq!(names(&spec), expected);
             assert!(runs(&spec, image) && runs(&spec, expected));

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use crate::config_file;
 use crate::digest::{Digest, DigestError};
 use crate::platform::{Platform, PlatformError};
 use crate::reference::ReferenceError;
@@ -167,6 +168,12 @@ pub enum Error {
         /// Why.
         reason: String,
     },
+}
+
+impl From<config_file::Error> for Error {
+    fn from(config_file::Error { object, reason }: config_file::Error) -> Error {
+        Error::Configuration { object, reason }
+    }
 }
 
 /// A result of this crate.

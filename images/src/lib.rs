@@ -22,9 +22,6 @@
 
 mod archive;
 mod artifact;
-mod auth;
-mod config_file;
-mod digest;
 mod disk_usage;
 mod error;
 mod gc;
@@ -40,26 +37,27 @@ mod platform;
 mod progress;
 mod pull;
 mod push;
-mod reference;
 mod registry;
 mod snapshot;
 pub mod store;
 mod verify;
 
+use registries::{auth, config_file, digest, reference};
+
 pub use archive::{Layout, LayoutDirectory, LoadOptions, Loaded, load, save, save_without};
 pub use artifact::{Annotation, AnnotationLevel, Artifact, ImageDraft};
-pub use auth::Credentials;
-pub use config_file::CredentialLocation;
+pub use auth::{CredentialProvider, CredentialSource, Credentials};
+pub use config_file::{CredentialLocation, registry_of};
 pub use digest::{Digest, DigestError};
 pub use disk_usage::{DiskUsage, StoredObject};
 pub use error::{Error, ErrorKind, Result};
 pub use gc::{GcItem, GcKind, GcOptions, GcOutcome, GcReport, KeepImage, KeepReason};
 pub use layer::{Change, ChangeKind, LayerOptions};
 pub use local::LayerDraft;
-pub use login::{check_credentials, log_in, log_out, registry_of};
+pub use login::check_credentials;
 pub use manifest::Blob;
 pub use manifest_list::{ListEntry, ListPlatform, ManifestList, RemoteManifest, remote_manifest};
-pub use options::{CredentialProvider, CredentialSource, Peers, Policy, PullOptions};
+pub use options::{Peers, Policy, PullOptions};
 pub use origin::{OfferedImage, OfferedLayer, Origin};
 pub use platform::{Platform, PlatformError};
 pub use progress::{LayerState, NoProgress, Progress, PullEvent, PushEvent, UploadState};

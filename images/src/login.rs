@@ -1,62 +1,14 @@
-//! Login to registries, and logout.
-
-use std::path::PathBuf;
+//! Checks a login at its registry.
 
 use crate::auth::Credentials;
-use crate::config_file::{self, CredentialLocation};
-use crate::error::{Error, Result};
-use crate::options::{CredentialSource, PullOptions};
-use crate::reference::{DEFAULT_REGISTRY, Reference};
+use crate::error::Result;
+use crate::options::PullOptions;
 use crate::registry;
-
-/// Parses the registry argument of `login`: `docker.io` if it is empty or another name of Docker
-/// Hub, else a host with or without a port. `https://` and paths are ignored, because older tools
-/// need them.
-///
-/// # Errors
-/// [`Error::Configuration`] if it can't be the registry of an image name.
-pub fn registry_of(text: &str) -> Result<String> {
-    let host = config_file::host(text);
-    if text.is_empty() || config_file::is_default(host) {
-        return Ok(DEFAULT_REGISTRY.to_owned());
-    }
-    let image: Option<Reference> = format!("{host}/image").parse().ok();
-    match image {
-        Some(image) if image.registry() == host => Ok(host.to_owned()),
-        _ => Err(Error::Configuration {
-            object: format!("{text:?}"),
-            reason: "not a valid registry address; use one such as registry.example.com or localhost:5000"
-                .to_owned(),
-        }),
-    }
-}
-
-/// Checks a user name and a password at the registry, then stores them where
-/// [`credentials`](crate::credentials) finds them. Returns where they are stored.
-///
-/// Blocks until there is an answer, so don't call it from async code.
-///
-/// # Errors
-/// [`Error::Login`] if the registry refuses them. Then they are not stored.
-pub fn log_in(
-    registry: &str,
-    username: &str,
-    password: &str,
-    options: &PullOptions,
-) -> Result<CredentialLocation> {
-    let path = file(&options.credentials)?;
-    let credentials = Credentials::Basic {
-        username: username.to_owned(),
-        password: password.to_owned(),
-    };
-    check_credentials(registry, &credentials, options)?;
-    config_file::store(&path, registry, username, password)
-}
 
 /// Checks credentials at a registry, and stores nothing. Blocks until there is an answer.
 ///
 /// # Errors
-/// [`Error::Login`] if the registry refuses them.
+/// [`crate::Error::Login`] if the registry refuses them.
 pub fn check_credentials(
     registry: &str,
     credentials: &Credentials,
@@ -65,32 +17,15 @@ pub fn check_credentials(
     registry::block_on(registry::check(registry, options, credentials))?
 }
 
-/// Removes the stored credentials for a registry. Returns whether there were any.
-///
-/// # Errors
-/// [`Error::Configuration`] if the file can't be changed, or its helper program fails.
-pub fn log_out(registry: &str, source: &CredentialSource) -> Result<bool> {
-    config_file::erase(&file(source)?, registry)
-}
-
-fn file(source: &CredentialSource) -> Result<PathBuf> {
-    let path = match source {
-        CredentialSource::File(path) => Some(path.clone()),
-        _ => config_file::default_path(),
-    };
-    path.ok_or_else(|| Error::Configuration {
-        object: "the credentials file".to_owned(),
-        reason: "can't be located: neither HOME nor DOCKER_CONFIG is set".to_owned(),
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs;
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+    use crate::config_file::{self, CredentialLocation, log_out};
     use crate::registry::tests::{FakeRegistry, Request, Response, respond};
+    use crate::{CredentialSource, Error};
 
     /// `me:it`.
     const BASIC: &str = "Basic bWU6aXQ=";
@@ -124,10 +59,18 @@ mod tests {
                 credentials: CredentialSource::File(path.clone()),
                 ..PullOptions::default()
             };
-            let refused = log_in(&registry.address, "me", "wrong", &options).unwrap_err();
+            let check = |password: &str| {
+                let (username, password) = ("me".to_owned(), password.to_owned());
+                check_credentials(
+                    &registry.address,
+                    &Credentials::Basic { username, password },
+                    &options,
+                )
+            };
+            let refused = check("wrong").unwrap_err();
             assert!(matches!(refused, Error::Login { .. }), "{refused}");
-            assert!(!path.exists(), "nothing is kept of a wrong password");
-            let kept = log_in(&registry.address, "me", "it", &options).unwrap();
+            check("it").unwrap();
+            let kept = config_file::store(&path, &registry.address, "me", "it").unwrap();
             assert_eq!(kept, CredentialLocation::File(path.clone()));
             let mode = fs::metadata(&path).unwrap().permissions().mode();
             assert_eq!(mode & 0o777, 0o600);
@@ -142,28 +85,6 @@ mod tests {
                     .all(|request| !request.path.contains("scope")),
                 "a login asks for no repository: {token_requests:?}"
             );
-        }
-    }
-
-    #[test]
-    fn registries_are_written_as_in_image_names() {
-        for (text, expected) in [
-            ("", Some("docker.io")),
-            ("https://index.docker.io/v1/", Some("docker.io")),
-            ("registry-1.docker.io", Some("docker.io")),
-            ("localhost:5000", Some("localhost:5000")),
-            (
-                "https://registry.example.com/v2/",
-                Some("registry.example.com"),
-            ),
-            ("registry", None),
-            ("a b", None),
-            // They begin like an address that was left out.
-            ("/", None),
-            ("/x", None),
-            ("https://", None),
-        ] {
-            assert_eq!(registry_of(text).ok().as_deref(), expected, "{text}");
         }
     }
 }

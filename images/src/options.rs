@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 
-use crate::auth::Credentials;
+pub(crate) use crate::auth::CredentialSource;
 use crate::digest::Digest;
 use crate::layer::Limits;
 use crate::platform::Platform;
@@ -99,30 +99,4 @@ pub enum Policy {
     Missing,
     /// Never.
     Never,
-}
-
-/// Where credentials come from.
-#[derive(Debug, Clone, Default)]
-pub enum CredentialSource {
-    /// No credentials.
-    Anonymous,
-    /// These, for the registry of the image.
-    Given(Credentials),
-    /// Those of the image's registry, such as `docker.io` or `localhost:5000`; none for other
-    /// registries.
-    ByRegistry(BTreeMap<String, Credentials>),
-    /// Docker's configuration: `$DOCKER_CONFIG/config.json`, or else `~/.docker/config.json`. The
-    /// file may be missing.
-    #[default]
-    DockerConfig,
-    /// Asked for each registry when it is needed.
-    Provider(Arc<dyn CredentialProvider>),
-    /// Another file in the format of Docker's configuration.
-    File(PathBuf),
-}
-
-/// Keeps credentials elsewhere, such as in the client of a build.
-pub trait CredentialProvider: Debug + Send + Sync {
-    /// Those of a registry, such as `docker.io`. It may block.
-    fn credentials(&self, registry: &str) -> std::io::Result<Credentials>;
 }

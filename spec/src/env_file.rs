@@ -1,6 +1,8 @@
 //! Environment files as `docker run --env-file` reads them, and compose files with `format: raw`:
 //! one variable per line. The value is the rest of the line, including quotes.
 
+use std::path::Path;
+
 /// A line that names a variable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Variable<'text> {
@@ -50,6 +52,24 @@ pub fn variables(text: &str) -> Result<Vec<Variable<'_>>, Unreadable> {
         variables.push(Variable { name, value });
     }
     Ok(variables)
+}
+
+/// The [`variables`] in the notation of `--env`: `NAME=VALUE` or `NAME`.
+pub fn entries(text: &str) -> Result<Vec<String>, Unreadable> {
+    let written = variables(text)?
+        .into_iter()
+        .map(|variable| match variable.value {
+            Some(value) => format!("{}={value}", variable.name),
+            None => variable.name.to_owned(),
+        });
+    Ok(written.collect())
+}
+
+impl Unreadable {
+    /// The message, with the file and the line.
+    pub fn in_file(&self, path: &Path) -> String {
+        format!("{}:{}: {}", path.display(), self.line, self.message)
+    }
 }
 
 #[cfg(test)]

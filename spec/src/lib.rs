@@ -9,6 +9,7 @@
 
 pub mod backup;
 pub mod container;
+pub mod copy;
 pub mod detach;
 pub mod device;
 pub mod disk;
@@ -69,3 +70,6 @@ into_message!(
     shell_words::SplitError,
     volume::OptionsError
 );
+
+/// The default directory for the state of running containers, and for the socket of `minid`.
+pub const RUN_ROOT: &str = "/run/mini";

@@ -1,12 +1,13 @@
 //! Files that are replaced whole: readers see the old content or the new one.
 
-use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Read, Write};
 use std::ops::{Deref, DerefMut};
-use std::os::fd::{AsFd, AsRawFd};
+use std::os::fd::AsFd;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+#[cfg(target_os = "linux")]
+use std::{ffi::OsStr, os::fd::AsRawFd};
 
 use rustix::fs::{Mode, OFlags};
 
@@ -222,6 +223,7 @@ pub fn copy_content(from: &File, mut to: &File, size: u64) -> io::Result<u64> {
 
 /// Writes the dirty pages of a file out, and waits for that. It is cheaper than fdatasync(2), and
 /// promises nothing about a power cut (sync_file_range(2)).
+#[cfg(target_os = "linux")]
 pub fn write_out(file: &File) -> io::Result<()> {
     let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE
         | libc::SYNC_FILE_RANGE_WRITE
@@ -233,6 +235,7 @@ pub fn write_out(file: &File) -> io::Result<()> {
 
 /// The path by which this process reaches `name` in an open directory, whatever becomes of the
 /// directory's own path. It is the directory itself if `name` is empty.
+#[cfg(target_os = "linux")]
 pub fn beneath(directory: impl AsFd, name: impl AsRef<OsStr>) -> PathBuf {
     let directory = directory.as_fd().as_raw_fd();
     Path::new(&format!("/proc/self/fd/{directory}")).join(Path::new(&name))

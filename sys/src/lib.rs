@@ -1,19 +1,27 @@
 //! System functions that several crates need and the standard library lacks.
 //!
 //! Only this crate and `runtime` contain `unsafe` code. Nothing here knows containers, networks or
-//! clusters.
+//! clusters. The parts that `minictl` needs on macOS compile there too.
 
+#[cfg(target_os = "linux")]
 pub mod attributes;
+#[cfg(target_os = "linux")]
 pub mod background;
 pub mod error;
 pub mod files;
+#[cfg(target_os = "linux")]
 pub mod lease;
 pub mod lock;
+#[cfg(target_os = "linux")]
 pub mod mount;
+#[cfg(target_os = "linux")]
 pub mod name_service;
 pub mod parallel;
+#[cfg(target_os = "linux")]
 pub mod process;
 pub mod program;
 pub mod signals;
+pub mod streams;
 pub mod tree;
+#[cfg(target_os = "linux")]
 pub mod user_namespace;

@@ -12,7 +12,6 @@ use std::process::Command;
 
 use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
-use rustix::stdio;
 
 /// A descriptor of a process (pidfd_open(2)): it polls readable when the process has ended.
 ///
@@ -51,14 +50,6 @@ pub fn inherited() -> io::Result<Vec<OwnedFd>> {
         .into_iter()
         .map(|number| unsafe { OwnedFd::from_raw_fd(number) })
         .collect())
-}
-
-/// Makes the standard streams blocking. If the caller has left a pipe non-blocking, a slow reader
-/// or writer at its other end would look like an error.
-pub fn make_streams_blocking() {
-    for stream in [stdio::stdin(), stdio::stdout(), stdio::stderr()] {
-        let _ = rustix::io::ioctl_fionbio(stream, false);
-    }
 }
 
 /// Lets `command` inherit descriptors under their own numbers. FD_CLOEXEC is cleared only in the

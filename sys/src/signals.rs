@@ -8,8 +8,7 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use libc::c_int;
-use rustix::io::{Errno, read};
-use rustix::pipe::{PipeFlags, pipe_with};
+use rustix::io::{Errno, ioctl_fionbio, read};
 
 /// The end of the pipe that the handler writes to; -1 while no signals are caught.
 static WRITER: AtomicI32 = AtomicI32::new(-1);
@@ -31,7 +30,10 @@ impl Signals {
     /// Catches these signals. Ignored ones, like SIGHUP under nohup(1), stay ignored.
     pub fn catch(numbers: impl IntoIterator<Item = c_int>) -> io::Result<Signals> {
         let alone = CATCHING.lock().unwrap_or_else(PoisonError::into_inner);
-        let (reader, writer) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;
+        let (reader, writer) = io::pipe()?;
+        let (reader, writer) = (OwnedFd::from(reader), OwnedFd::from(writer));
+        ioctl_fionbio(&reader, true)?;
+        ioctl_fionbio(&writer, true)?;
         WRITER.store(writer.as_raw_fd(), Ordering::Relaxed);
         let mut signals = Signals {
             reader,
@@ -122,15 +124,14 @@ fn action(number: c_int, new: Option<&libc::sigaction>) -> io::Result<libc::siga
 /// (signal-safety(7)).
 extern "C" fn note(number: c_int) {
     let byte = u8::try_from(number).unwrap_or(0);
+    // errno is kept for the code that was interrupted.
+    let before = nix::errno::Errno::last_raw();
     // SAFETY: write(2) reads one byte from a live local; a full pipe or a closed descriptor makes
-    // it fail, which loses a signal that hundreds like it precede. errno belongs to this thread,
-    // and is kept for the code that was interrupted.
+    // it fail, which loses a signal that hundreds like it precede.
     unsafe {
-        let errno = libc::__errno_location();
-        let before = *errno;
         libc::write(WRITER.load(Ordering::Relaxed), (&raw const byte).cast(), 1);
-        *errno = before;
     }
+    nix::errno::Errno::set_raw(before);
 }
 
 #[cfg(test)]

@@ -9,13 +9,15 @@ use std::num::{IntErrorKind, ParseIntError};
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-use crate::command::CommandLine;
 use crate::failure::{Failure, print, print_error, print_stderr};
 
 /// Reads a command line. As in Docker, a switch may have a value: `--init=true`, `-d=false`.
-pub(crate) fn parse(mut words: Vec<OsString>) -> Result<CommandLine, clap::Error> {
+pub(crate) fn parse<T>(
+    mut words: Vec<OsString>,
+    read: impl Fn(&[OsString]) -> Result<T, clap::Error>,
+) -> Result<T, clap::Error> {
     loop {
-        match CommandLine::read(&words) {
+        match read(&words) {
             Err(error) if resolve_switch(&error, &mut words).is_some() => {}
             parsed => return parsed,
         }
@@ -46,7 +48,7 @@ fn resolve_switch(error: &clap::Error, words: &mut Vec<OsString>) -> Option<()> 
 /// Prints what is wrong with the command line, or the help that was asked for, and returns the exit
 /// code: 0 for help, 125 for what isn't understood, as Docker has it, 1 for what is missing (125 in
 /// the verbs that start a process).
-pub(crate) fn refuse(error: &clap::Error) -> i32 {
+pub(crate) fn refuse<'a>(error: &clap::Error, tree: impl FnOnce() -> &'a clap::Command) -> i32 {
     let text = without_global_options(&error.render().to_string());
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
@@ -62,7 +64,7 @@ pub(crate) fn refuse(error: &clap::Error) -> i32 {
         .skip(1)
         .map(|word| word.to_string_lossy().into_owned())
         .collect();
-    let (command, path) = command_of(error, &typed);
+    let (command, path) = command_of(tree(), error, &typed);
     print_error(&message(error, command, &path));
     code(error, &path)
 }
@@ -206,9 +208,12 @@ fn context(error: &clap::Error, kind: ContextKind) -> String {
 }
 
 /// The command that refused what was typed, and how it is called: `minictl network create`.
-fn command_of(error: &clap::Error, typed: &[String]) -> (&'static clap::Command, String) {
+fn command_of<'a>(
+    mut command: &'a clap::Command,
+    error: &clap::Error,
+    typed: &[String],
+) -> (&'a clap::Command, String) {
     let unknown = context(error, ContextKind::InvalidSubcommand);
-    let mut command = CommandLine::tree();
     let mut path = "minictl".to_owned();
     for word in typed {
         if !command.has_subcommands() || *word == unknown {
@@ -230,13 +235,16 @@ mod tests {
     use clap::Parser;
 
     use super::*;
+    use crate::command::CommandLine;
 
     #[test]
     fn switches_may_have_a_value() {
         fn check(line: &str, same_as: Option<&str>) {
             let parsed = |line: &str| {
                 let words = line.split_whitespace().map(OsString::from);
-                parse(words.collect()).ok().map(|line| format!("{line:?}"))
+                parse(words.collect(), CommandLine::read)
+                    .ok()
+                    .map(|line| format!("{line:?}"))
             };
             assert_eq!(
                 parsed(line),
@@ -272,7 +280,7 @@ mod tests {
         fn check(line: &str, expected: &str, expected_code: i32) {
             let error = CommandLine::try_parse_from(line.split_whitespace()).unwrap_err();
             let typed: Vec<String> = line.split_whitespace().skip(1).map(str::to_owned).collect();
-            let (command, path) = command_of(&error, &typed);
+            let (command, path) = command_of(CommandLine::tree(), &error, &typed);
             assert_eq!(
                 (
                     message(&error, command, &path).as_str(),

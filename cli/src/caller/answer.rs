@@ -8,11 +8,12 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
 use dockerfile::Ignore;
-use engine::{CopyOptions, Credentials};
+use registries::auth::Credentials;
 use serde_json::{Value, json};
 use sys::error::at;
 
 use super::tree::{self, Content, Listing};
+use super::unpack::unpack;
 use super::wire::{self, Ask, Invocation, Login, StreamReader};
 use crate::failure::{Failure, print_error};
 use crate::output::file;
@@ -33,7 +34,7 @@ pub(crate) enum Destination {
     /// A directory that gets the content of a tar archive.
     Directory,
     /// The target of `cp`, for a tar archive of this path of a container.
-    Copy(PathBuf, CopyOptions),
+    Copy { source: PathBuf, keep_owners: bool },
 }
 
 #[derive(Default)]
@@ -181,38 +182,35 @@ impl Offers {
     }
 
     /// Returns the bytes of a copy.
-    fn store(&mut self, path: &Path, mut content: impl Read + Send) -> Result<u64, Failure> {
+    fn store(&mut self, path: &Path, mut content: impl Read) -> Result<u64, Failure> {
         let (path, destination) = self
             .destinations
             .remove_entry(path)
             .ok_or_else(|| not_offered(path))?;
-        let (source, options) = match destination {
+        let (source, keep_owners) = match destination {
             Destination::File => {
                 return file::replace(&path, |out| {
                     Ok(io::copy(&mut content, out).map(drop).map_err(at(&path))?)
                 })
                 .map(|()| 0);
             }
-            Destination::Copy(source, options) => (source, options),
+            Destination::Copy {
+                source,
+                keep_owners,
+            } => (source, keep_owners),
             Destination::Directory => {
                 fs::create_dir_all(&path).map_err(at(&path))?;
-                (".".into(), CopyOptions::default())
+                (".".into(), false)
             }
         };
-        // Beside the target, because /tmp may be small.
-        let whole = std::path::absolute(&path)?;
-        let near = whole.ancestors().find(|it| it.is_dir()).unwrap_or(&whole);
-        let private = tempfile::tempdir_in(near).map_err(at(near))?.keep();
-        let staging = private.join("files");
-        let copied = fs::create_dir(&staging)
-            .map_err(Failure::from)
-            .and_then(|()| {
-                Ok(engine::copy_from_archive(
-                    content, &staging, &source, &path, &options,
-                )?)
-            });
-        sys::files::remove_tree(&private).map_err(at(&private))?;
-        copied
+        unpack(content, &source, &path, keep_owners).map_err(|error| {
+            format!(
+                "can't copy to {}: {}",
+                path.display(),
+                sys::error::chain(&error)
+            )
+            .into()
+        })
     }
 }
 

@@ -7,11 +7,12 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use builder::{CachePlace, DOCKERFILES, Dockerfile, IGNORE_FILES, Request, Secret, Source, Target};
-use dockerfile::Ignore;
+use builder::{CachePlace, Dockerfile, Request, Secret, Source, Target};
+use compose::BuildSecret;
+use dockerfile::{DOCKERFILES, Ignore};
 use sys::error::at;
-use sys::files::if_there;
 
+use super::build_inputs::{find_dockerfile, offer_context};
 use crate::caller::{self, Destination, FILES, Link, require_same_machine};
 use crate::failure::Failure;
 
@@ -21,8 +22,8 @@ pub(crate) fn adapt(mut request: Request) -> Result<Request, Failure> {
         return Ok(request);
     }
     refuse_unsupported(&request)?;
-    let ignore_file = read_dockerfile(&mut request)?;
-    adapt_context(&mut request.context, ignore_file)?;
+    let dockerfile = read_dockerfile(&mut request)?;
+    adapt_context(&mut request.context, dockerfile)?;
     for context in request.contexts.values_mut() {
         adapt_context(context, None)?;
     }
@@ -100,32 +101,29 @@ fn refuse_unsupported(request: &Request) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Puts the text of the Dockerfile into the request. Returns the path of its own ignore file.
+/// Puts the text of the Dockerfile into the request. Returns its path.
 fn read_dockerfile(request: &mut Request) -> Result<Option<PathBuf>, Failure> {
-    let candidates = match (&request.dockerfile, &request.context) {
+    let (path, text) = match (&request.dockerfile, &request.context) {
         (Dockerfile::Text(text), _) => {
             request.dockerfile = Dockerfile::Read(DOCKERFILES[0].to_owned(), text.clone());
             return Ok(None);
         }
         (_, Source::Path(context)) if !FILES.is_directory(context) => return Ok(None),
-        (Dockerfile::Default, Source::Path(context)) => {
-            DOCKERFILES.map(|name| context.join(name)).to_vec()
+        (Dockerfile::Default, Source::Path(context)) => find_dockerfile(context, None)?,
+        (Dockerfile::Path(path), Source::Path(context)) => find_dockerfile(context, Some(path))?,
+        (Dockerfile::Path(path), _) if path.is_absolute() => {
+            find_dockerfile(Path::new("/"), Some(path))?
         }
-        (Dockerfile::Path(path), Source::Path(context)) => vec![context.join(path)],
-        (Dockerfile::Path(path), _) if path.is_absolute() => vec![path.clone()],
         _ => return Ok(None),
-    };
-    let Some((path, text)) = read_first(candidates.clone())? else {
-        return Err(format!("the Dockerfile {} doesn't exist", candidates[0].display()).into());
     };
     request.dockerfile = Dockerfile::Read(
         path.file_name().unwrap_or_default().display().to_string(),
         text,
     );
-    Ok(Some(path.with_added_extension("dockerignore")))
+    Ok(Some(path))
 }
 
-fn adapt_context(context: &mut Source, ignore_file: Option<PathBuf>) -> Result<(), Failure> {
+fn adapt_context(context: &mut Source, dockerfile: Option<PathBuf>) -> Result<(), Failure> {
     let root = match &*context {
 Source::Path(path) if FILES.is_directory(path) => caller::directory()?.join(path),
 Source::Path(path) => return Err(format!("the build context {} is not a directory; for another host, give an archive as `- <FILE`", path.display()).into()),
@@ -134,18 +132,7 @@ Source::Git(url) if url.starts_with("file://") => return require_same_machine("a
 Source::Stdin => return Ok(caller::open_input(false)?),
 _ => return Ok(()),
 };
-    let candidates = ignore_file
-        .into_iter()
-        .chain(IGNORE_FILES.map(|name| root.join(name)));
-    let (path, text) = read_first(candidates)?.unwrap_or_default();
-    let ignore = Ignore::parse(&text).map_err(|why| format!("{}: {why}", path.display()))?;
-    caller::offer(
-        &root,
-        caller::Source {
-            ignore: ignore.clone(),
-            keep_link: false,
-        },
-    );
+    let ignore = offer_context(&root, dockerfile)?;
     *context = Source::Client(
         Arc::new(Files {
             ignore,
@@ -156,13 +143,13 @@ _ => return Ok(()),
     Ok(())
 }
 
-fn read_first(paths: impl IntoIterator<Item = PathBuf>) -> io::Result<Option<(PathBuf, String)>> {
-    for path in paths {
-        if let Some(bytes) = if_there(caller::read(&path)).map_err(at(&path))? {
-            return Ok(Some((path, String::from_utf8_lossy(&bytes).into_owned())));
-        }
+/// A secret and its ID, for a request.
+pub(crate) fn secret((id, secret): (String, BuildSecret)) -> (String, Secret) {
+    match secret {
+        BuildSecret::File(path) => (id, Secret::File(path)),
+        BuildSecret::Value(value) => (id, Secret::Value(value)),
+        BuildSecret::Variable(name) => (id, Secret::Env(name)),
     }
-    Ok(None)
 }
 
 fn read_secret(secret: &Secret) -> io::Result<Vec<u8>> {

@@ -7,7 +7,9 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use engine::{CredentialProvider, CredentialSource, Credentials, Reference};
+use registries::auth::{CredentialProvider, CredentialSource, Credentials};
+use registries::config_file;
+use registries::reference::Reference;
 use serde::de::DeserializeOwned;
 use sys::error::at;
 
@@ -122,6 +124,8 @@ pub(super) fn stored_credentials(registry: &str) -> Result<Credentials, Failure>
     let any_image: Reference = format!("{registry}/image")
         .parse()
         .map_err(|error| Failure::of(&error))?;
-    engine::credentials(&any_image, &CredentialSource::DockerConfig)
-        .map_err(|error| Failure::of(&error))
+    Ok(config_file::find(
+        any_image.registry(),
+        &CredentialSource::DockerConfig,
+    )?)
 }

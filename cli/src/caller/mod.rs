@@ -11,9 +11,14 @@
 
 mod answer;
 pub(crate) mod binds;
+#[cfg(target_os = "linux")]
 pub(crate) mod build;
+pub(crate) mod build_inputs;
+pub(crate) mod inputs;
 mod link;
+pub(crate) mod place;
 pub(crate) mod tree;
+mod unpack;
 pub(crate) mod wire;
 
 use std::collections::BTreeMap;
@@ -21,9 +26,10 @@ use std::ffi::OsString;
 use std::io::{self, Read};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use compose::{FileSystem, PathKind};
+use registries::auth::CredentialSource;
 
 use crate::failure::Failure;
 use answer::Offers;
@@ -87,6 +93,13 @@ pub(crate) fn link() -> Option<&'static Link> {
     FORWARDED.get().map(|(_, link)| link)
 }
 
+/// The credentials for registries.
+pub(crate) fn logins() -> CredentialSource {
+    link().map_or(CredentialSource::DockerConfig, |link| {
+        CredentialSource::Provider(Arc::new(link))
+    })
+}
+
 /// Whether the command acts on another machine than the one where it was typed.
 pub(crate) fn is_remote() -> bool {
     is_recording() || link().is_some()
@@ -126,6 +139,12 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
     recorded(path, || std::fs::read(path))
 }
 
+/// Sends a small file with the command. An error is recorded too, and the other host reports it if
+/// it needs the file.
+pub(crate) fn attach(path: &Path) {
+    let _ = read(path);
+}
+
 /// Reads all of standard input, which is a small text.
 pub(crate) fn read_input() -> io::Result<String> {
     let mut bytes = Vec::new();
@@ -149,10 +168,7 @@ fn recorded(path: &Path, read: impl FnOnce() -> io::Result<Vec<u8>>) -> io::Resu
     }
     let result = read();
     recording(|(invocation, _)| {
-        let copy = result
-            .as_ref()
-            .cloned()
-            .map_err(|error| error.raw_os_error().unwrap_or(libc::EIO));
+        let copy = result.as_ref().cloned().map_err(wire::error_number);
         invocation.files.insert(path.to_owned(), copy)
     });
     result

@@ -190,6 +190,7 @@ pub(crate) fn update(
 fn set_attributes(path: &Path, entry: &Entry) -> io::Result<()> {
     let file = File::open(path)?;
     // Without root, the user's own files are root's in a container, as on their own machine.
+    #[cfg(target_os = "linux")]
     if sys::user_namespace::ordinary_user().is_none() {
         fchown(&file, Some(entry.owner.0), Some(entry.owner.1))?;
     }

@@ -24,7 +24,7 @@ pub(super) struct Invocation {
     pub(super) words: Vec<OsString>,
     pub(super) directory: PathBuf,
     pub(super) variables: BTreeMap<String, String>,
-    /// The content of each file, or the error number.
+    /// The content of each file, or its [`error_number`].
     pub(super) files: BTreeMap<PathBuf, Result<Vec<u8>, i32>>,
     pub(super) kinds: BTreeMap<PathBuf, PathKind>,
 }
@@ -46,15 +46,26 @@ pub(super) enum Ask {
 
 /// The credentials for a registry, for serde.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Login(#[serde(with = "Credentials")] pub(super) engine::Credentials);
+pub(super) struct Login(#[serde(with = "Credentials")] pub(super) registries::auth::Credentials);
 
 #[derive(Serialize, Deserialize)]
-#[serde(remote = "engine::Credentials")]
+#[serde(remote = "registries::auth::Credentials")]
 enum Credentials {
     Anonymous,
     Basic { username: String, password: String },
     IdentityToken(String),
     RegistryToken(String),
+}
+
+/// The number that Linux has for an error of reading a file.
+pub(super) fn error_number(error: &io::Error) -> i32 {
+    match error.raw_os_error() {
+        Some(libc::ENAMETOOLONG) => 36,
+        Some(libc::ELOOP) => 40,
+        // Only these are the same on macOS.
+        Some(number @ (1..=10 | 12..=34)) => number,
+        _ => libc::EIO,
+    }
 }
 
 pub(crate) fn write_block(output: &mut impl Write, block: &[u8]) -> io::Result<()> {

@@ -3,12 +3,11 @@
 use std::time::{Duration, Instant};
 
 use api::v1::{CertificatesReply, CertificatesRequest};
-use engine::Engine;
 use jiff::Timestamp;
 use model::http::Site;
 use model::{CertificateSummary, ServiceSpec};
 
-use crate::context::Context;
+use crate::context::{Context, Sites};
 use crate::failure::{Failure, Outcome, print_error, print_stderr, warn};
 use crate::remote::{self, Client};
 
@@ -34,7 +33,13 @@ impl ScopeArgs {
             remote::manager(context)?
         } {
             Some(client) => work(Scope::Cluster(&client)),
-            None => work(Scope::Host(&context.engine()?)),
+            None => {
+                context.require_host()?;
+                let host = context.this_host.ok_or_else(|| {
+                    Failure::new("--local works only on the host itself; log in to it")
+                })?;
+                work(Scope::Host(&*host.sites(context)?))
+            }
         }
     }
 }
@@ -42,7 +47,7 @@ impl ScopeArgs {
 #[derive(Clone, Copy)]
 pub(crate) enum Scope<'a> {
     Cluster(&'a Client),
-    Host(&'a Engine),
+    Host(&'a dyn Sites),
 }
 
 /// The names for which services get automatic certificates.
@@ -60,19 +65,7 @@ impl Scope<'_> {
             Scope::Cluster(client) => client.call(request, |channel, request| async move {
                 api::control(channel).certificates(request).await
             }),
-            Scope::Host(engine) => {
-                let own = sites::Certificates(engine);
-                let shown = own
-                    .change(request.settings, &request.renew)
-                    .and_then(|()| own.show());
-                let (certificates, settings, root_pem) =
-                    shown.map_err(|error| Failure::of(&error))?;
-                Ok(CertificatesReply {
-                    certificates,
-                    settings: Some(settings),
-                    root_pem,
-                })
-            }
+            Scope::Host(sites) => sites.certificates(request),
         }
     }
 

@@ -306,7 +306,7 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Search(args) => return image::search::search(&args, context),
         Command::Manifest(Noun { verb }) => return manifest::perform(verb, context),
         Command::Login(args) => return login::login(&args, context),
-        Command::Logout(args) => return logout::logout(&args, context),
+        Command::Logout(args) => return logout::logout(&args),
         Command::Images(args) => return image::ls::list(args, context),
         Command::Rmi(args) => return image::rm::remove(args, context),
         Command::Image(Noun { verb }) => return image::perform(verb, context),

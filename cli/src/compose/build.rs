@@ -73,7 +73,7 @@ pub(super) fn build(args: &Args, source: &ProjectArgs, context: &Context) -> Out
                 None => (text.clone(), None),
             }));
     }
-    super::images::offer_contexts(&project);
+    crate::caller::build_inputs::offer_project(&project);
     context.forward_if_remote()?;
     let mut services = project::select(&project, &args.services, args.with_dependencies)?;
     services.retain(|service| service.host.build.is_some());

@@ -7,6 +7,7 @@ use engine::{Engine, Reference};
 use serde_json::{Value, json};
 
 use super::source::{ProjectArgs, load};
+use crate::caller;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
 use crate::output::format::{Columns, listing, pretty};
@@ -106,6 +107,7 @@ pub(super) fn config(args: &Args, source: &ProjectArgs, context: &Context) -> Ou
     } else if args.profiles {
         lines(document.profiles())
     } else if args.environment {
+        caller::require_same_machine("--environment", "use --variables")?;
         let variables = source.found()?.env.iter();
         lines(variables.map(|(name, value)| format!("{name}={value}")))
     } else if args.variables {
@@ -116,8 +118,7 @@ pub(super) fn config(args: &Args, source: &ProjectArgs, context: &Context) -> Ou
         document.to_yaml()
     };
     match &args.output {
-        Some(path) => std::fs::write(path, text)
-            .map_err(|error| format!("write {}: {error}", path.display()))?,
+        Some(path) => caller::write(path, text.as_bytes())?,
         None => print(&text)?,
     }
     Ok(0)

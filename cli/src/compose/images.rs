@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use builder::{Dockerfile, Secret, Source};
-use compose::{Build, BuildSecret, Project, Service};
+use builder::{Dockerfile, Source};
+use compose::{Build, Project, Service};
 use engine::Engine;
 use project::Event;
 use spec::mode::PullPolicy;
@@ -130,19 +130,9 @@ pub(super) fn load_to_run(
     context: &Context,
 ) -> Result<(Project, Uploads), Failure> {
     let mut project = source.load(services)?;
-    offer_contexts(&project);
+    caller::build_inputs::offer_project(&project);
     let uploads = Uploads::plan(&mut project, source, context)?;
     Ok((project, uploads))
-}
-
-/// Lets another host read what the builds of a project need.
-pub(super) fn offer_contexts(project: &Project) {
-    for service in project.services.iter().filter(|_| caller::is_recording()) {
-        if let Some(build) = &service.host.build {
-            // That host gets the same error if it has to build the image.
-            let _ = request(project, service, build, &BuildOptions::default());
-        }
-    }
 }
 
 /// For each `pre_start` hook with an image of its own: its service, as if that had this image.
@@ -265,11 +255,6 @@ fn request(
             None => Source::parse(text, &project.directory),
         }
     };
-    let secret = |(id, secret)| match secret {
-        BuildSecret::File(path) => (id, Secret::File(path)),
-        BuildSecret::Value(value) => (id, Secret::Value(value)),
-        BuildSecret::Variable(name) => (id, Secret::Env(name)),
-    };
     caller::build::adapt(builder::Request {
         context: source(&context),
         dockerfile: match (dockerfile, dockerfile_inline) {
@@ -291,7 +276,7 @@ fn request(
         labels,
         pull: pull || options.pull,
         no_cache: no_cache || options.no_cache,
-        secrets: secrets.into_iter().map(secret).collect(),
+        secrets: secrets.into_iter().map(caller::build::secret).collect(),
         ssh,
         allow_host_network: network == Some(NetworkAttach::Host),
         network,

@@ -135,7 +135,7 @@ pub(super) fn run(mut args: Args, source: &ProjectArgs, context: &Context) -> Ou
 impl Args {
     /// Checks the options. Returns the function that applies them to a container of the service.
     fn change(&self) -> Result<impl FnOnce(&mut RunSpec), Failure> {
-        let mounts = crate::container::inputs::mounts(|here| {
+        let mounts = crate::caller::inputs::mounts(|here| {
             let mounts = self
                 .volumes
                 .iter()

@@ -5,9 +5,9 @@ use docker_objects::file::File;
 use model::Config;
 use serde_json::Value;
 
-use crate::container::inspect::several;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, for_each, print};
+use crate::output::inspect::several;
 use crate::remote::Client;
 
 /// Show details of configs

@@ -34,7 +34,7 @@ pub(crate) fn attach(args: Args, context: &Context) -> Outcome {
             .map_err(explain(context, "attach", &args.container))?;
     let stdin = container.record.process.stdin && !args.no_stdin;
     if stdin && container.record.process.tty {
-        foreground::require_terminal()?;
+        crate::terminal::require_terminal()?;
     }
     let foreground = Foreground {
         stdin,

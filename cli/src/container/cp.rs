@@ -1,16 +1,16 @@
 //! `minictl cp`: copies files between a container and the host.
 
 use std::ffi::OsStr;
-use std::fmt;
 use std::io::{self, IsTerminal};
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use engine::{CopyOptions, Engine};
 use spec::units;
 
 use crate::archive_file;
-use crate::caller::{self, Destination, Source};
+use crate::caller;
+pub(crate) use crate::caller::place::Place;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print_stderr};
 
@@ -58,19 +58,7 @@ pub(crate) fn copy(args: Args, context: &Context) -> Outcome {
 impl CopyArgs {
     /// Names the path of the caller, for a copy to or from another host.
     pub(crate) fn announce(&self, source: Place<'_>, target: Place<'_>) {
-        match (source, target) {
-            (Place::Host(path), Place::Container(..)) => caller::offer(
-                path,
-                Source {
-                    keep_link: !self.follow_link,
-                    ..Source::default()
-                },
-            ),
-            (Place::Container(_, source), Place::Host(path)) => {
-                caller::expect(path, Destination::Copy(source.to_owned(), self.options()))
-            }
-            _ => {}
-        }
+        caller::place::announce(source, target, self.follow_link, self.archive);
     }
 
     fn options(&self) -> CopyOptions {
@@ -129,7 +117,7 @@ impl CopyArgs {
             }
             (Place::Stream, Place::Container(name, target)) => {
                 let files = engine.files(name)?;
-                files.extract(archive_file::open(None, engine)?, target, &options)?
+                files.extract(archive_file::complete_input(engine)?, target, &options)?
             }
             (Place::Container(name, source), Place::Stream) => {
                 let files = engine.files(name)?;
@@ -151,61 +139,5 @@ impl CopyArgs {
             print_stderr(&format!("Copied {} to {target}\n", units::decimal(copied)));
         }
         Ok(())
-    }
-}
-
-/// A source or a target.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place<'a> {
-    Host(&'a Path),
-    Container(&'a str, &'a Path),
-    /// `-`: a tar archive on standard input or output.
-    Stream,
-}
-
-impl Place<'_> {
-    /// A path on the host that contains a colon must start with `/` or `.`.
-    pub(crate) fn of(argument: &Path) -> Place<'_> {
-        let text = argument.as_os_str().as_bytes();
-        if text == b"-" {
-            return Place::Stream;
-        }
-        if let Some(colon) = text.iter().position(|byte| *byte == b':')
-            && !matches!(text[0], b'/' | b'.' | b':')
-            && let Ok(container) = str::from_utf8(&text[..colon])
-        {
-            return Place::Container(container, Path::new(OsStr::from_bytes(&text[colon + 1..])));
-        }
-        Place::Host(argument)
-    }
-}
-
-impl fmt::Display for Place<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Place::Host(path) => write!(f, "{}", path.display()),
-            Place::Container(name, path) => write!(f, "{name}:{}", path.display()),
-            Place::Stream => f.write_str("-"),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_colon_names_a_container_unless_the_path_is_explicit() {
-        let path = Path::new;
-        for (text, expected) in [
-            ("-", Place::Stream),
-            ("file", Place::Host(path("file"))),
-            ("web:/a:b", Place::Container("web", path("/a:b"))),
-            ("web:", Place::Container("web", path(""))),
-            ("./a:b", Place::Host(path("./a:b"))),
-            ("/a:b", Place::Host(path("/a:b"))),
-        ] {
-            assert_eq!(Place::of(path(text)), expected);
-        }
     }
 }

@@ -55,9 +55,9 @@ pub(crate) struct Args {
 /// Becomes the command; returns only when that fails.
 pub(crate) fn exec(mut args: Args, context: &Context) -> Outcome {
     if args.interactive && args.tty && !args.detach {
-        foreground::require_terminal()?;
+        crate::terminal::require_terminal()?;
     }
-    super::inputs::inline_variables(&mut args.env_files, &mut args.env)?;
+    crate::caller::inputs::inline_variables(&mut args.env_files, &mut args.env)?;
     let command = args.container_and_command.split_off(1);
     let spec = ExecSpec {
         command,

@@ -27,16 +27,6 @@ pub(crate) struct Foreground {
     pub(crate) proxy_signals: bool,
 }
 
-/// Refuses `-t` with `-i` if standard input is not a terminal.
-pub(crate) fn require_terminal() -> Result<(), Failure> {
-    if stdin_is_terminal() {
-        return Ok(());
-    }
-    Err(Failure::new(
-        "the input device is not a TTY; omit -t when the input comes from a pipe or a file",
-    ))
-}
-
 /// Starts a created container and attaches to it. Signals are caught and the terminal is raw before
 /// the start, so that no input is lost and no signal ends this process but not the container.
 pub(crate) fn start(engine: &Engine, id: &str, foreground: Foreground) -> Outcome {

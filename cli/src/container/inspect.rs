@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use crate::container::suggest::explain;
 use crate::context::Context;
-use crate::failure::{Failure, Outcome, print, print_error};
-use crate::output::format::inspection;
+use crate::failure::Outcome;
+use crate::output::inspect::several;
 
 /// Show details of containers
 #[derive(Debug, clap::Args)]
@@ -44,30 +44,6 @@ pub(crate) fn add_size(engine: &Engine, object: &mut Value) -> Result<(), engine
         object["SizeRootFs"] = json!(size.total);
     }
     Ok(())
-}
-
-/// Looks up every name, reports errors, and prints the objects that were found.
-pub(crate) fn several(
-    names: &[String],
-    format: Option<&str>,
-    find: impl Fn(&str) -> Result<Value, Failure>,
-) -> Outcome {
-    let mut objects = Vec::new();
-    let mut code = 0;
-    for name in names {
-        match find(name) {
-            Ok(object) => objects.push(object),
-            Err(failure) => code = failure.report(),
-        }
-    }
-    match inspection(&objects, format) {
-        Ok(text) => print(&text)?,
-        Err(error) => {
-            print_error(&error);
-            code = 1;
-        }
-    }
-    Ok(code)
 }
 
 /// The container of this name, as JSON.

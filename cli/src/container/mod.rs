@@ -9,7 +9,6 @@ mod each;
 pub(crate) mod exec;
 pub(crate) mod export;
 pub(crate) mod foreground;
-pub(crate) mod inputs;
 pub(crate) mod inspect;
 pub(crate) mod kill;
 pub(crate) mod logs;

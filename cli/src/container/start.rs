@@ -51,7 +51,7 @@ pub(crate) fn start(args: Args, context: &Context) -> Outcome {
         .map_err(explain(context, "start", name))?;
     let stdin = args.interactive && container.record.process.stdin;
     if stdin && container.record.process.tty {
-        foreground::require_terminal()?;
+        crate::terminal::require_terminal()?;
     }
     let foreground = Foreground {
         stdin,

@@ -112,33 +112,10 @@ pub(crate) fn explain<'a>(
         let is_absent = error.kind() == ErrorKind::NotFound;
         let failure = Failure::from(error);
         match is_absent.then(|| find(context, name)).flatten() {
-            Some(found) => with_advice(failure, &advice(&found, verb, name)),
+            Some(found) => failure.with_advice(&advice(&found, verb, name)),
             None => failure,
         }
     }
-}
-
-/// Adds a suggestion to the error of a service command if a container of this host has the name.
-/// `{}` in `instead` stands for the name.
-pub(crate) fn suggest_container_command<'a>(
-    context: &'a Context,
-    name: &'a str,
-    instead: &'static str,
-) -> impl FnOnce(Failure) -> Failure + 'a {
-    move |failure| {
-        let find = || context.engine_without_heal().ok()?.container(name).ok();
-        if failure.is_not_found() && find().is_some() {
-            let instead = instead.replace("{}", name);
-            let advice = format!("{name} is a container of this host: use `minictl {instead}`");
-            return with_advice(failure, &advice);
-        }
-        failure
-    }
-}
-
-fn with_advice(failure: Failure, advice: &str) -> Failure {
-    let code = failure.code();
-    Failure::new(format!("{}; {advice}", failure.into_message())).with_code(code)
 }
 
 fn advice(found: &ClusterObject, verb: &str, name: &str) -> String {

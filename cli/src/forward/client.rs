@@ -59,7 +59,11 @@ pub(crate) fn forward(host: &str, verb: &str) -> Outcome {
     let receiving = thread::spawn(move || {
         let _working = working;
         let ended = receive(frames, &requests, &taken);
-        requests.shutdown(std::net::Shutdown::Both).and(ended)
+        match requests.shutdown(std::net::Shutdown::Both) {
+            // macOS reports this if the other end is closed already.
+            Err(error) if error.kind() == io::ErrorKind::NotConnected => ended,
+            closed => closed.and(ended),
+        }
     });
     while let Some(signal) = next_signal(&mut signals, &finished) {
         match signal {

@@ -12,7 +12,9 @@
 
 mod client;
 mod frame;
+#[cfg(target_os = "linux")]
 mod server;
 
 pub(crate) use client::forward;
+#[cfg(target_os = "linux")]
 pub(crate) use server::relay;

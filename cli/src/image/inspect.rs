@@ -5,9 +5,9 @@ use engine::Engine;
 use engine::docker::image::{describe, find};
 use serde_json::{Value, json};
 
-use crate::container::inspect::several;
 use crate::context::Context;
 use crate::failure::Outcome;
+use crate::output::inspect::several;
 
 /// Show details of images
 #[derive(Debug, clap::Args)]

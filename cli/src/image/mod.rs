@@ -13,6 +13,7 @@ pub(crate) mod rm;
 pub(crate) mod save;
 pub(crate) mod search;
 pub(crate) mod tag;
+pub(crate) mod upload;
 mod verify;
 
 use clap::Subcommand;

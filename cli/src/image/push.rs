@@ -2,9 +2,9 @@
 
 use engine::{Engine, PushEvent, Pushed, Reference};
 
-use crate::cluster_images;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
+use crate::image::upload;
 use crate::progress::{Reporter, Target};
 
 /// Push images to a registry, or to the cluster
@@ -47,7 +47,7 @@ pub(crate) fn push(args: &Args, context: &Context) -> Outcome {
     }
     for reference in &references {
         match args.cluster {
-            true => cluster_images::push(&engine, reference, args.quiet, context)?,
+            true => upload::push(&engine, reference, args.quiet, context)?,
             false => send(&engine, reference, args.quiet, context)?,
         }
     }
@@ -62,7 +62,7 @@ pub(crate) fn send(
     context: &Context,
 ) -> Result<(), Failure> {
     match reference.is_in_cluster() {
-        true => cluster_images::push(engine, reference, quiet, context),
+        true => upload::push(engine, reference, quiet, context),
         false => upload(engine, reference, quiet),
     }
 }

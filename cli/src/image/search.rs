@@ -7,7 +7,6 @@ use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
 use crate::output::format::{Columns, listing};
 use crate::output::{ellipsis, filter, one_line};
-use crate::registry::options;
 
 /// Search a registry for images
 #[derive(Debug, clap::Args)]
@@ -62,7 +61,7 @@ pub(crate) fn search(args: &Args, context: &Context) -> Outcome {
             }
         }
     }
-    let found = engine::search(&args.term, args.limit.into(), &options(context)?);
+    let found = engine::search(&args.term, args.limit.into(), &context.registry_options()?);
     let rows: Vec<Value> = found
         .map_err(|error| Failure::of(&error))?
         .iter()

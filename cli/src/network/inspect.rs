@@ -5,10 +5,10 @@ use engine::docker::network::{describe, describe_predefined};
 use engine::{Engine, ErrorKind};
 use serde_json::{Value, json};
 
-use crate::container::inspect::several;
 use crate::context::Context;
 use crate::failure::Outcome;
 use crate::network::cluster;
+use crate::output::inspect::several;
 use crate::remote::not_in_cluster;
 
 /// Show details of networks

@@ -8,10 +8,10 @@ use model::{Availability, Node, OperationKind, Reason, Task, TaskState};
 use tokio::time::Instant;
 
 use super::requests::get;
+use crate::cluster_volumes;
 use crate::failure::{Failure, Outcome, warn};
 use crate::remote::Client;
 use crate::task::view::tasks;
-use crate::volume::cluster;
 use crate::wait::{ChangeWatcher, MAX_INTERVAL};
 
 /// The minimum time between two checks: each lists all tasks of several services.
@@ -53,7 +53,7 @@ pub(crate) fn move_volumes(client: &Client, node: &Node) -> Result<(), Failure> 
     let name = &node.description.hostname;
     let (mut handled, began) = (BTreeSet::new(), Instant::now());
     let volumes = loop {
-        let volumes = cluster::list(client)?;
+        let volumes = cluster_volumes::list(client)?;
         // A move that has reached its target may still come back.
         let is_leaving =
             |it: &&VolumeSummary| it.leaves_node_id == node.id && !handled.contains(&it.id);
@@ -61,15 +61,15 @@ pub(crate) fn move_volumes(client: &Client, node: &Node) -> Result<(), Failure> 
             break volumes;
         };
         let moved = if !next.relocation.is_empty() {
-            cluster::follow(client, &next.relocation)
+            cluster_volumes::follow(client, &next.relocation)
         } else if began.elapsed() < PLACEMENT_TIMEOUT {
             // The managers are about to begin it.
             std::thread::sleep(MIN_INTERVAL);
             continue;
         } else if node.spec.availability() == Availability::Drain {
-            cluster::run(
+            cluster_volumes::run(
                 client,
-                &cluster::request(OperationKind::Move, &next.name, Some(&node.id)),
+                &cluster_volumes::request(OperationKind::Move, &next.name, Some(&node.id)),
             )
         } else {
             Err(next.problems.join("; ").into())

@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use spec::units::binary;
 
 use super::requests::{get, membership};
-use crate::container::inspect::several;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, for_each, or_warn, print};
+use crate::output::inspect::several;
 use crate::output::table::Table;
 use crate::remote::Client;
 

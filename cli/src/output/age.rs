@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-pub(crate) use engine::docker::age::{ago, words};
-pub(crate) use engine::docker::moment::parse_moment;
 use jiff::Timestamp;
 use spec::duration::Span;
+pub(crate) use times::age::{ago, words};
+pub(crate) use times::moment::parse_moment;
 
 /// Milliseconds since 1970 as RFC 3339; empty for 0, which means never.
 pub(crate) fn moment_of(ms: i64) -> String {

@@ -1,6 +1,7 @@
 //! The progress of a pull or a push: live lines on a terminal, one line a finished layer elsewhere,
 //! or nothing.
 
+#[cfg(target_os = "linux")]
 mod events;
 mod rate;
 pub(crate) mod screen;

@@ -1,6 +1,7 @@
 //! Prepares servers over ssh: checks them, and installs the package. They need only a shell.
 
 mod facts;
+pub(crate) mod install;
 
 use std::fmt;
 use std::fs::File;

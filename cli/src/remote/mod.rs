@@ -37,6 +37,7 @@ pub(crate) struct Client {
 impl Client {
     /// The daemon that the command line names, or the context, or this host's.
     pub(crate) fn of(context: &Context) -> Result<Self, Failure> {
+        context.require_host()?;
         Client::to(context.endpoint())
     }
 

@@ -17,6 +17,7 @@ const MAX_DIRECTORY: usize = 40;
 /// the next command needs no login. A dead one is given up after 45 seconds.
 pub(crate) fn command(host: &str, line: &str) -> Command {
     let mut ssh = Command::new("ssh");
+    #[cfg(target_os = "linux")]
     sys::user_namespace::start_as_ordinary_user(&mut ssh);
     // Ctrl-C is for the command, not for its connection. So ssh can't ask questions either.
     ssh.process_group(0).args([

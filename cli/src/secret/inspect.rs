@@ -5,10 +5,10 @@ use docker_objects::file::File;
 use model::Secret;
 use serde_json::Value;
 
-use crate::container::inspect::several;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, for_each, print};
 use crate::output::age::moment_of;
+use crate::output::inspect::several;
 use crate::remote::Client;
 
 /// Show details of secrets, without their content

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use api::v1::CreateServiceRequest;
-use engine::read_env_file;
 
 use super::requests::{ChangedService, WaitArgs};
 use super::spec::{Lists, Settings, new};
+use crate::caller::inputs::read_env_file;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print_id, warn};
 use crate::registry::{RegistryArgs, Resolve};
@@ -66,7 +66,7 @@ pub(crate) fn create(args: &Args, context: &Context) -> Outcome {
     for path in &args.env_files {
         files.extend(read_env_file(path)?);
     }
-    let ours = |name: &str| std::env::var(name).ok();
+    let ours = crate::caller::variable;
     let (settings, lists) = (&args.settings, &args.lists);
     let mut spec = new(
         &name,

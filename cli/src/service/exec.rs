@@ -5,16 +5,16 @@ use std::os::fd::AsFd;
 use std::thread;
 
 use api::v1::{ExecInput, ExecOutput, ExecSpec, TerminalSize};
-use engine::read_env_file;
 use nix::sys::signal::Signal;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::container::foreground::require_terminal;
+use crate::caller::inputs::read_env_file;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome};
 use crate::remote::Client;
 use crate::terminal::raw::{RawMode, stdin_is_terminal};
+use crate::terminal::require_terminal;
 use crate::terminal::signals::{SignalStream, Signals};
 use crate::terminal::size;
 

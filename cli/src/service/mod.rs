@@ -15,6 +15,7 @@ mod rollback;
 mod scale;
 pub(crate) mod spec;
 mod stats;
+mod suggest;
 mod update;
 pub(crate) mod view;
 

@@ -1,10 +1,10 @@
 //! `minictl service ps`.
 
 use super::requests::get;
-use crate::container::suggest::suggest_container_command;
 use crate::context::Context;
 use crate::failure::{Outcome, warn};
 use crate::remote::Client;
+use crate::service::suggest::suggest_container_command;
 use crate::task::view::{ListingArgs, show_all, tasks};
 
 /// List the tasks of services

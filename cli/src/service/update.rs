@@ -48,7 +48,7 @@ pub(crate) fn update(args: &Args, context: &Context) -> Outcome {
     if args.rollback {
         return return_to_previous(&client, name, args.wait);
     }
-    let ours = |name: &str| std::env::var(name).ok();
+    let ours = crate::caller::variable;
     let refused = |why: String| Failure::new(why).with_code(125);
     // Ask the registries once, before the first change.
     let (service, _) = get(&client, name)?;

@@ -2,17 +2,17 @@
 //! cluster.
 
 use compose::{Project, Service};
-use engine::{Platform, Reference, RemoteImage};
+use engine::{Platform, Reference};
 use model::StackSpec;
 
-use crate::cluster_images;
 use crate::compose::images::{BuildOptions, build_all};
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::image::upload;
 use crate::registry::pin;
 
 /// Builds on this host, and puts the ID of each image into the spec. For a plan, nothing is pushed.
-pub(super) fn build(
+pub(crate) fn build(
     project: &Project,
     stack: &mut StackSpec,
     is_plan: bool,
@@ -22,9 +22,7 @@ pub(super) fn build(
     let built: Vec<&Service> = services
         .filter(|service| service.host.build.is_some())
         .collect();
-    if built.is_empty() {
-        return Ok(());
-    }
+
     let engine = context.engine_for_upload()?;
     build_all(&engine, project, &built, &BuildOptions::default())?;
     let is_built = |name: &str| built.iter().any(|service| service.spec.name == name);
@@ -37,13 +35,17 @@ pub(super) fn build(
         let image = engine.image(&name)?;
         if !is_plan {
             let reference: Reference = name.parse().map_err(|error| Failure::of(&error))?;
-            cluster_images::push(&engine, &reference, false, context)?;
+            upload::push(&engine, &reference, false, context)?;
         }
-        let found = RemoteImage {
-            platforms: vec![Platform::of_config(&image.config)],
-            digest: image.id,
-        };
-        pin(spec, &name, &found);
+        let Platform {
+            os, architecture, ..
+        } = Platform::of_config(&image.config);
+        pin(
+            spec,
+            &name,
+            &image.id,
+            &[model::Platform { os, architecture }],
+        );
     }
     Ok(())
 }

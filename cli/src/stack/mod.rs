@@ -1,6 +1,7 @@
 //! Stacks, services that are deployed together: one file per verb.
 
-mod build;
+#[cfg(target_os = "linux")]
+pub(crate) mod build;
 mod config;
 mod down;
 mod history;

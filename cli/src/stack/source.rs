@@ -7,7 +7,7 @@ use compose::Request;
 use model::{ServiceSpec, StackSpec};
 use tonic::Code;
 
-use super::build::build;
+use crate::caller;
 use crate::compose_files;
 use crate::context::Context;
 use crate::failure::{Failure, warn};
@@ -78,7 +78,7 @@ impl FileArgs {
 /// Loads a stack from its files and prints warnings.
 pub(super) fn load(request: &Request) -> Result<compose::Loaded, Failure> {
     let loaded = compose::load(request).map_err(|error| Failure::of(&error))?;
-    for warning in &loaded.warnings {
+    for warning in loaded.warnings.iter().filter(|_| !caller::is_recording()) {
         warn(&warning.to_string());
     }
     Ok(loaded)
@@ -95,7 +95,17 @@ impl DeployArgs {
     ) -> Result<StackSpec, Failure> {
         let loaded = load(&self.files.request()?)?;
         let mut spec = loaded.stack;
-        build(&loaded.sources, &mut spec, is_plan, context)?;
+        caller::build_inputs::offer_project(&loaded.sources);
+        context.forward_if_remote()?;
+        if let Some(built) = loaded
+            .sources
+            .services
+            .iter()
+            .find(|it| it.host.build.is_some())
+        {
+            let host = context.this_host.ok_or_else(|| format!("service {}: this minictl builds only on a host with ssh://; use one, or set `image`", built.name))?;
+            host.build(&loaded.sources, &mut spec, is_plan, context)?;
+        }
         spec.prune = self.prune;
         spec.allow_dip = self.allow_dip;
         let running = running(client, &spec.name)?;

@@ -5,7 +5,6 @@ pub(crate) mod df;
 pub(crate) mod dial_stdio;
 pub(crate) mod doctor;
 pub(crate) mod info;
-mod install;
 pub(crate) mod prune;
 pub(crate) mod start_containers;
 pub(crate) mod stop_containers;
@@ -16,6 +15,7 @@ use clap::Subcommand;
 use crate::context::Context;
 use crate::events;
 use crate::failure::Outcome;
+use crate::provision::install;
 
 /// Manage this installation
 #[derive(Debug, Subcommand)]

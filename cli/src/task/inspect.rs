@@ -6,10 +6,10 @@ use docker_objects::task::Entry;
 use model::Task;
 use serde_json::{Value, json};
 
-use crate::container::inspect::several;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, or_warn};
 use crate::output::age::moment_of;
+use crate::output::inspect::several;
 use crate::remote::Client;
 use crate::service::inspect::names;
 

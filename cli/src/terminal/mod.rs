@@ -1,10 +1,13 @@
 //! The person's terminal: raw mode, its size, the detach keys, and the loop that ties it to a
 //! container.
 
+#[cfg(target_os = "linux")]
 pub(crate) mod channel;
+#[cfg(target_os = "linux")]
 pub(crate) mod output;
 pub(crate) mod prompt;
 pub(crate) mod raw;
+#[cfg(target_os = "linux")]
 pub(crate) mod session;
 pub(crate) mod signals;
 pub(crate) mod size;
@@ -20,4 +23,14 @@ pub(crate) fn confirmed(warning: &str) -> Result<bool, Failure> {
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer)?;
     Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
+}
+
+/// Refuses `-t` with `-i` if standard input is not a terminal.
+pub(crate) fn require_terminal() -> Result<(), Failure> {
+    if raw::stdin_is_terminal() {
+        return Ok(());
+    }
+    Err(Failure::new(
+        "the input device is not a TTY; omit -t when the input comes from a pipe or a file",
+    ))
 }

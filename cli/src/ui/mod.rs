@@ -45,6 +45,9 @@ pub(crate) fn ui(args: Args, context: &Context) -> Outcome {
         }
         return token::perform(verb, &Client::of(context)?);
     }
+    if args.web {
+        crate::caller::require_same_machine("--web", "use `minictl ui`, or start minid with --ui")?;
+    }
     let is_local = context.is_local();
     // An ordinary user who may use the cluster needs no engine, and may be unable to open one.
     let needs_engine = is_local && remote::manager(context)?.is_none();

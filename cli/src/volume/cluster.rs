@@ -1,20 +1,11 @@
-//! Volumes of the cluster: whether a command is about one, and the operations on it.
+//! Decides whether a command is about a volume of the cluster.
 
-use std::thread::sleep;
-use std::time::{Duration, Instant};
-
-use api::v1::{ListVolumesRequest, OperationRequest, OperationView, VolumeSummary};
 use clap::builder::NonEmptyStringValueParser;
-use model::{OperationKind, VolumeOperation, VolumeRequest};
 
+pub(super) use crate::cluster_volumes::{list, request, run};
 use crate::context::Context;
-use crate::failure::{Failure, print_stderr, warn};
+use crate::failure::Failure;
 use crate::remote::{self, Client};
-
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// How long a node may take to report a volume that was just created.
-const REPORT_TIME: Duration = Duration::from_secs(3);
 
 /// Chooses among volumes with the same name.
 #[derive(Debug, clap::Args)]
@@ -69,113 +60,4 @@ impl Scope {
 pub(super) fn own_node(client: &Client, context: &Context) -> Result<Option<String>, Failure> {
     let can_read = context.is_local() && sys::user_namespace::ordinary_user().is_none();
     can_read.then(|| Ok(client.host()?.hostname)).transpose()
-}
-
-pub(crate) fn request(kind: OperationKind, volume: &str, on: Option<&String>) -> VolumeRequest {
-    VolumeRequest {
-        kind: kind.into(),
-        volume: volume.to_owned(),
-        on: on.cloned().unwrap_or_default(),
-        ..VolumeRequest::default()
-    }
-}
-
-pub(crate) fn list(client: &Client) -> Result<Vec<VolumeSummary>, Failure> {
-    let reply = client.call(ListVolumesRequest {}, |channel, request| async move {
-        api::control(channel).list_volumes(request).await
-    });
-    Ok(reply?.volumes)
-}
-
-/// An operation that has succeeded.
-pub(crate) struct Done {
-    pub(super) operation: VolumeOperation,
-    /// The names of its volumes.
-    pub(super) volumes: Vec<String>,
-    /// The name of the node that has done it.
-    pub(super) node: String,
-}
-
-/// Carries out an operation.
-pub(crate) fn run(client: &Client, request: &VolumeRequest) -> Result<Done, Failure> {
-    let began = Instant::now();
-    let operation = loop {
-        match client.call(request.clone(), |channel, request| async move {
-            api::control(channel).begin_operation(request).await
-        }) {
-            Err(failure) if failure.is_not_found() && began.elapsed() < REPORT_TIME => {
-                sleep(POLL_INTERVAL)
-            }
-            reply => break reply?.operation.unwrap_or_default(),
-        }
-    };
-    operation.warnings.iter().for_each(|warning| warn(warning));
-    follow(client, &operation.id)
-}
-
-/// Waits for the end of an operation. The progress of a relocation goes to standard error.
-pub(crate) fn follow(client: &Client, id: &str) -> Result<Done, Failure> {
-    let mut shown = String::new();
-    loop {
-        let request = OperationRequest { id: id.to_owned() };
-        let reply = client.call(request, |channel, request| async move {
-            api::control(channel).get_operation(request).await
-        });
-        let OperationView {
-            operation,
-            volumes,
-            to,
-            status,
-        } = reply.map_err(|failure| {
-            format!(
-                "{}\nThe operation may go on: see `minictl volume ls`.",
-                failure.into_message()
-            )
-        })?;
-        let (operation, names) = (operation.unwrap_or_default(), volumes.join(", "));
-        match (operation.has_ended(), operation.error.as_str()) {
-            (true, "") => {
-                return Ok(Done {
-                    operation,
-                    volumes,
-                    node: to,
-                });
-            }
-            (true, error) => {
-                return Err(format!(
-                    "volume {}: {error}{}",
-                    operation.request.volume,
-                    whereabouts(client, &operation)
-                )
-                .into());
-            }
-            _ if operation.kind().relocates() && status != shown => {
-                print_stderr(&format!("{names}: {status}\n"))
-            }
-            _ => {}
-        }
-        shown = status;
-        sleep(POLL_INTERVAL);
-    }
-}
-
-/// Where a relocation that has failed has left its volume.
-fn whereabouts(client: &Client, operation: &VolumeOperation) -> String {
-    let mut volumes = list(client)
-        .into_iter()
-        .flatten()
-        .filter(|_| operation.kind().relocates());
-    let Some(volume) = volumes.find(|it| operation.volume_ids.contains(&it.id)) else {
-        return String::new();
-    };
-    let is_replaced = operation.taken_ms > 0 && volume.rewound_to_ms == operation.taken_ms;
-    format!(
-        "\nThe volume is on {}{}.",
-        volume.node,
-        if is_replaced {
-            ", and its files have been replaced"
-        } else {
-            ""
-        }
-    )
 }

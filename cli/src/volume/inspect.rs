@@ -3,9 +3,9 @@
 use engine::Engine;
 use serde_json::{Value, json};
 
-use crate::container::inspect::several;
 use crate::context::Context;
 use crate::failure::Outcome;
+use crate::output::inspect::several;
 
 /// Show details of this host's volumes
 #[derive(Debug, clap::Args)]

@@ -3,7 +3,7 @@
 mod backup;
 mod backups;
 mod cancel;
-pub(crate) mod cluster;
+mod cluster;
 pub(crate) mod create;
 pub(crate) mod inspect;
 mod instant;

@@ -261,5 +261,5 @@ fn runs_on(image: &Image, wanted: &Platform) -> bool {
 /// [`Error::Configuration`] if the credentials file can't be read or parsed, or its helper program
 /// fails.
 pub fn credentials(reference: &Reference, source: &CredentialSource) -> Result<Credentials> {
-    config_file::find(reference.registry(), source)
+    Ok(config_file::find(reference.registry(), source)?)
 }

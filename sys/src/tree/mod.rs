@@ -2,7 +2,9 @@
 //! paths, descriptors and the stack, and can change at any time.
 
 mod removal;
+#[cfg(target_os = "linux")]
 mod usage;
 
 pub use removal::remove_at;
+#[cfg(target_os = "linux")]
 pub use usage::{Usage, usage};

@@ -10,6 +10,7 @@ use nix::fcntl::{OFlag, openat, renameat};
 use nix::sys::stat::{FchmodatFlags, Mode, fchmodat};
 use nix::unistd::{UnlinkatFlags, unlinkat};
 
+#[cfg(target_os = "linux")]
 use crate::attributes::clear_flags;
 
 /// How many directories are open at once. Deeper ones are moved up first.
@@ -124,6 +125,7 @@ fn open(above: BorrowedFd<'_>, name: &[u8]) -> Result<OwnedFd, Errno> {
         other => other?,
     };
     // Fails on file systems without such flags, where there is nothing to clear.
+    #[cfg(target_os = "linux")]
     let _ = clear_flags(opened.as_fd());
     Ok(opened)
 }
@@ -131,6 +133,7 @@ fn open(above: BorrowedFd<'_>, name: &[u8]) -> Result<OwnedFd, Errno> {
 fn unlink(directory: BorrowedFd<'_>, name: &[u8]) -> io::Result<()> {
     match unlinkat(directory, name, UnlinkatFlags::NoRemoveDir) {
         Ok(()) | Err(Errno::ENOENT) => Ok(()),
+        #[cfg(target_os = "linux")]
         Err(Errno::EPERM) => {
             let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
             let file = openat(directory, name, flags, Mode::empty())?;

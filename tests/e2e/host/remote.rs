@@ -4,18 +4,40 @@ use tests::registry::{PASSWORD, Registry, USER};
 use tests::sshd::Sshd;
 use tests::wait;
 
-fn on_laptop(script: &str) {
+/// Makes two tests of each function: for the complete program, and for the Linux build of the one
+/// for macOS.
+macro_rules! with_both_programs {
+    ($($name:ident),*) => {
+        mod complete { $(#[test] fn $name() { super::$name("minictl") })* }
+        mod client { $(#[test] fn $name() { super::$name("minictl-client") })* }
+    };
+}
+
+with_both_programs!(
+    streams_signals_and_exit_codes_cross_the_connection,
+    a_lost_connection_is_reported_and_stops_no_container,
+    files_that_a_command_names_are_those_of_the_laptop,
+    a_project_is_deployed_from_any_checkout_and_keeps_its_data,
+    the_server_uses_the_logins_of_the_laptop_without_storing_them
+);
+
+/// The start of a script in which `minictl` is this program.
+fn installed(program: &str) -> String {
+    format!("mkdir ~/bin; ln -s $(command -v {program}) ~/bin/minictl; PATH=~/bin:$PATH\n")
+}
+
+fn on_laptop(program: &str, script: &str) {
     let mut host = tests::host!();
     let image = host.busybox();
     Sshd::start(&host, "")
-        .laptop(&format!("IMAGE={image}\n{script}"))
+        .laptop(&format!("{}IMAGE={image}\n{script}", installed(program)))
         .wait_for(wait::timeout() * 4)
         .ok();
 }
 
-#[test]
-fn streams_signals_and_exit_codes_cross_the_connection() {
+fn streams_signals_and_exit_codes_cross_the_connection(program: &str) {
     on_laptop(
+        program,
         r#"
         code() { local status=0; "${@:2}" || status=$?; [ $status = $1 ]; }
         run='minictl run --rm --network none'
@@ -44,9 +66,9 @@ fn streams_signals_and_exit_codes_cross_the_connection() {
     );
 }
 
-#[test]
-fn a_lost_connection_is_reported_and_stops_no_container() {
+fn a_lost_connection_is_reported_and_stops_no_container(program: &str) {
     on_laptop(
+        program,
         r#"
         minictl run --name db --network none $IMAGE sh -c 'trap exit HUP; trap "echo stopping; until rm /go; do sleep 0.1; done; exit" TERM; echo ready; sleep 600 & wait' >log 2>err &
         eventually grep ready log; disconnect
@@ -58,14 +80,20 @@ fn a_lost_connection_is_reported_and_stops_no_container() {
         wait $! && exit 1
         minictl exec -d db touch /go
         eventually sh -c '[ $(minictl logs db | grep -c ready) = 2 ]'
+
+        # More is sent than all buffers hold, so the server has begun to read.
+        truncate -s 30M big; echo old >old; minictl exec db mkdir /in; minictl cp old db:/in/big
+        { tar c big | head -c 20M || true; disconnect; } | refuses 'was lost' minictl cp - db:/in
+        [ "$(minictl exec db ls -A /in)" = big ]; prints old minictl exec db cat /in/big
+        tar c old | minictl cp - db:/in; prints old minictl exec db cat /in/old
         minictl rm -f db
         refuses 'connection to prod:1 has failed' minictl -H ssh://prod:1 ps"#,
     );
 }
 
-#[test]
-fn files_that_a_command_names_are_those_of_the_laptop() {
+fn files_that_a_command_names_are_those_of_the_laptop(program: &str) {
     on_laptop(
+        program,
         r#"
         minictl create --name box $IMAGE
         mkdir -p site/sub; echo 1 >site/sub/a; ln -s sub/a site/link; chmod 750 site/sub/a
@@ -75,6 +103,9 @@ fn files_that_a_command_names_are_those_of_the_laptop() {
         minictl cp box:/file .; prints 1 cat file
         refuses nothing minictl cp nothing box:/; refuses nothing minictl cp box:/nothing file; prints 1 cat file
         refuses 'no such' minictl export -o file nothing; prints 1 cat file
+        long=$(printf 'a\n%0120d' 0); mkdir odd; echo 1 >"odd/$long"; ln "odd/$long" odd/same; mkfifo odd/pipe; chmod 0 odd/same odd
+        tar c odd | minictl cp - box:/; setpriv --bounding-set=-all minictl cp box:/odd into
+        prints '0 2 2' stat -c '%a %h %s' "into/odd/$long"; [ -p into/odd/pipe ]; prints d--------- ls -ld into/odd
         minictl export -o box.tar box; minictl import box.tar flat; minictl save -o flat.tar flat
         minictl rmi flat; prints flat minictl load -i flat.tar; prints flat minictl load <flat.tar
         minictl rm box; [ -z "$(ls -A | grep '^\.')" ]
@@ -90,9 +121,9 @@ fn files_that_a_command_names_are_those_of_the_laptop() {
     );
 }
 
-#[test]
-fn a_project_is_deployed_from_any_checkout_and_keeps_its_data() {
+fn a_project_is_deployed_from_any_checkout_and_keeps_its_data(program: &str) {
     on_laptop(
+        program,
         r#"
         cat >compose.yaml <<'END'
 services:
@@ -138,13 +169,35 @@ END
     );
 }
 
-#[test]
-fn the_server_uses_the_logins_of_the_laptop_without_storing_them() {
+fn the_server_uses_the_logins_of_the_laptop_without_storing_them(program: &str) {
     let mut host = tests::host!();
     let image = host.busybox();
     let _registry = Registry::start(host.namespaces(), &host.path("private"), 5001, Some(()));
     let script = format!("name=127.0.0.1:5001/app; minictl tag {image} $name; refuses denied minictl push $name
         minictl login -u {USER} -p '{PASSWORD}' 127.0.0.1:5001; minictl push $name; minictl pull $name");
-    Sshd::start(&host, "").laptop(&script).wait().ok();
+    Sshd::start(&host, "")
+        .laptop(&(installed(program) + &script))
+        .wait()
+        .ok();
     host.minictl("pull 127.0.0.1:5001/app").code(1);
+}
+
+#[test]
+fn the_client_says_what_it_needs() {
+    on_laptop(
+        "minictl-client",
+        r#"
+        unset MINI_HOST
+        for verb in ps 'node ls' 'cluster init'; do refuses 'minictl context use' minictl $verb; done
+        refuses 'only on Linux' minictl lab up; refuses 'only over ssh' minictl -H /run/other.sock ps
+        refuses 'no command "typo"' minictl typo; prints 'need a server' minictl --help
+        refuses missing.deb minictl system install ssh://prod --package missing.deb
+        prints --detach minictl run -H ssh://prod --help
+        minictl context create prod --endpoint ssh://prod; minictl context use prod
+        echo 'services: {web: {image: $NAME}}' >compose.yaml; NAME=shop minictl compose config -o all; prints 'image: shop' cat all
+        refuses --web minictl ui --web
+        { eventually grep -F '[?1049h' screen; printf q; eventually grep ended screen; } |
+            TERM=xterm script -qc 'stty rows 40 cols 132; minictl ui; echo $? ended' /dev/null >screen
+        prints '0 ended' cat screen"#,
+    );
 }

@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use dockerfile::{CacheSharing, GitSource, Ignore, Lines};
+use dockerfile::{DOCKERFILES, IGNORE_FILES};
 use engine::{BuildWorkspace, Engine};
 use images::layer::Owner;
 use sys::files::if_there;
@@ -18,11 +19,6 @@ use crate::files::{Checksums, Tree};
 use crate::progress::Running;
 use crate::request::{Dockerfile, Source};
 use crate::{cache_directory, remote};
-
-/// The default names of a Dockerfile. The first that exists is used.
-pub const DOCKERFILES: [&str; 3] = ["Dockerfile", "dockerfile", "Containerfile"];
-/// The names of a context's ignore file, likewise.
-pub const IGNORE_FILES: [&str; 2] = [".dockerignore", ".containerignore"];
 
 /// The files of a context. A directory of the host is read where it is.
 pub(crate) struct Context<'a> {

@@ -47,7 +47,6 @@ mod stage;
 pub use build::{build, solve};
 pub use built::Built;
 pub use client::Client;
-pub use context::{DOCKERFILES, IGNORE_FILES};
 pub use error::{Error, Result};
 pub use exporter::{CachePlace, ExternalCache, Output, Target};
 pub use files::is_image_attribute;

@@ -37,7 +37,7 @@ struct Registries {
 
 impl Config {
     /// The usual run root of root, which also has the socket of `minid`.
-    pub const RUN_ROOT: &str = "/run/mini";
+    pub const RUN_ROOT: &str = spec::RUN_ROOT;
 
     /// How this host reaches registries: from `registries.toml` and `certs.d` in `/etc/mini`, or in
     /// `$MINI_CONFIG_DIR`. They are read each time, so no program has to be restarted.

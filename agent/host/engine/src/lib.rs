@@ -123,7 +123,6 @@ mod volume;
 
 pub use config::Config;
 pub use container::attach::AttachClient;
-pub use container::env_file::{parse_env_file, read_env_file};
 pub use container::exec::TrackedExec;
 pub use container::health::{Health, HealthLog, HealthStatus};
 pub use container::id::random_id;
@@ -140,7 +139,7 @@ pub use error::{Error, ErrorKind, Result};
 pub use events::{Event, EventKind, EventReader};
 pub use files::in_root::resolve as resolve_in_root;
 pub use files::writable_layer::ContainerSize;
-pub use files::{ContainerFiles, CopyOptions, FileInfo, archive_directory, copy_from_archive};
+pub use files::{ContainerFiles, CopyOptions, FileInfo, archive_directory};
 pub use host::disk::Disk;
 pub use host::socket;
 pub use host::system;
@@ -156,8 +155,8 @@ pub use images::{
     Change, ChangeKind, CredentialLocation, CredentialProvider, CredentialSource, Credentials,
     Damage, Digest, DiskUsage, GcKind, Image, ImageSummary, KeepReason, LayerState, ListEntry,
     Loaded, ManifestList, Peers, Platform, Progress, PullEvent, PullOptions, PushEvent, Pushed,
-    Reference, Remedy, RemoteImage, Removed, Repository, StoredObject, UploadState, credentials,
-    log_in, log_out, look_up, registry_of, remote_manifest, search,
+    Reference, Remedy, RemoteImage, Removed, Repository, StoredObject, UploadState,
+    check_credentials, credentials, look_up, registry_of, remote_manifest, search,
 };
 pub use isolation::apparmor::apparmor_problem;
 pub use lifecycle::heal::HealReport;

@@ -70,7 +70,10 @@ fn parsed(verb: &str, option: &str) -> String {
         _ => "web",
     };
     let line = format!("minictl compose {verb} {option} {arguments}");
-    let parsed = parse(line.split_whitespace().map(Into::into).collect());
+    let parsed = parse(
+        line.split_whitespace().map(Into::into).collect(),
+        CommandLine::read,
+    );
     format!(
         "{:?}",
         parsed.unwrap_or_else(|error| panic!("{line}: {error}"))

@@ -200,7 +200,7 @@ fn try_option(verb: &str, (long, letter): &Name) -> (&'static str, String) {
 fn outcome(verb: &str, options: &[&str]) -> Result<String, String> {
     let words = [&["minictl", verb], options, &["alpine", "true"]].concat();
     let line = CommandLine::try_parse_from(&words).map_err(|error| {
-        let (command, path) = command_of(&error, &[verb.to_owned()]);
+        let (command, path) = command_of(CommandLine::tree(), &error, &[verb.to_owned()]);
         message(&error, command, &path)
     })?;
     let read = |options| request::read(options).map_err(crate::failure::Failure::into_message);

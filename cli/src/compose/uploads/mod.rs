@@ -29,9 +29,9 @@ use sys::lock::{self, Lock};
 
 use super::source::{ProjectArgs, report};
 use crate::caller::binds::{self, binds, is_relative, overlap};
+use crate::caller::inputs::inline_seccomp;
 use crate::caller::tree::{self, Listing};
 use crate::caller::{self, FILES, Link, require_same_machine};
-use crate::container::inputs::inline_seccomp;
 use crate::context::Context;
 use crate::failure::Failure;
 

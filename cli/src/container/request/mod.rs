@@ -14,7 +14,7 @@ use spec::mount::MountSpec;
 use spec::resources::Resources;
 use spec::{ContainerConfig, ParseError, environment};
 
-use crate::container::inputs;
+use crate::caller::inputs;
 use crate::container::options::{
     ChangeableLimits, HealthOptions, LimitOptions, Options, StorageOptions,
 };

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
-use builder::{Dockerfile, ExternalCache, Output, Request, Secret, Source, Target};
+use builder::{Dockerfile, ExternalCache, Output, Request, Source, Target};
 use clap::ValueEnum;
-use spec::fields::{fields, needed};
 use spec::limit::Ulimit;
 use spec::network::{ExtraHost, NetworkAttach};
 use spec::size::ByteSize;
@@ -142,7 +141,8 @@ impl Args {
         let args = spec::environment::resolve(&given, &caller::variable).map_err(String::from)?;
         let context = Source::parse(&self.path, Path::new(""));
         let secret = |text: &String| {
-            secret(text, |name| caller::variable(name).is_some())
+            caller::build_inputs::secret(text, |name| caller::variable(name).is_some())
+                .map(caller::build::secret)
                 .map_err(|why| format!("invalid --secret {text}: {why}"))
         };
         let request = Request {
@@ -276,52 +276,5 @@ fn agent(text: &str) -> (String, Option<PathBuf>) {
     match text.split_once('=') {
         Some((id, socket)) => (id.to_owned(), Some(socket.into())),
         None => (text.to_owned(), None),
-    }
-}
-
-/// With only an ID, the secret is the variable of that name if it `is_set`, and else the file.
-fn secret(text: &str, is_set: impl Fn(&str) -> bool) -> Result<(String, Secret), String> {
-    let (mut id, mut kind, mut source, mut env) = (None, None, None, None);
-    for (key, value) in fields(text)? {
-        let field = match key.as_str() {
-            "id" => &mut id,
-            "type" => &mut kind,
-            "src" | "source" => &mut source,
-            "env" => &mut env,
-            _ => return Err(format!("unknown option {key}; use id, src or env")),
-        };
-        *field = Some(needed(&key, value)?);
-    }
-    let id = id.ok_or("it has no ID; add id=NAME")?;
-    let secret = match (kind.as_deref(), source, env) {
-        (None | Some("env"), None, Some(name)) => Secret::Env(name),
-        (Some("env"), name, None) => Secret::Env(name.unwrap_or(id.clone())),
-        (None, None, None) if is_set(&id) => Secret::Env(id.clone()),
-        (None | Some("file"), path, None) => Secret::File(path.unwrap_or(id.clone()).into()),
-        _ => return Err("use either src=FILE or env=NAME".to_owned()),
-    };
-    Ok((id, secret))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn secrets_are_files_or_variables() {
-        let file = |path: &str| Some(Secret::File(path.into()));
-        let variable = |name: &str| Some(Secret::Env(name.to_owned()));
-        for (text, expected) in [
-            ("id=a,src=f", file("f")),
-            ("id=a", file("a")),
-            ("id=SET", variable("SET")),
-            ("id=a,env=B", variable("B")),
-            ("type=env,id=a,src=B", variable("B")),
-            ("src=f", None),
-            ("id=a,src=f,env=B", None),
-        ] {
-            let parsed = secret(text, |name| name == "SET");
-            assert_eq!(parsed.ok().map(|(_, secret)| secret), expected, "{text}");
-        }
     }
 }

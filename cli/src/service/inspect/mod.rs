@@ -10,11 +10,11 @@ use docker_objects::names::Names;
 use serde_json::Value;
 
 use super::requests::get_reply;
-use crate::container::inspect::several;
-use crate::container::suggest::suggest_container_command;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, for_each, or_warn, print};
+use crate::output::inspect::several;
 use crate::remote::Client;
+use crate::service::suggest::suggest_container_command;
 
 /// Show details of services
 #[derive(Debug, clap::Args)]

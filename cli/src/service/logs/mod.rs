@@ -8,11 +8,11 @@ use api::v1::{LogsReply, LogsRequest};
 use jiff::Timestamp;
 use tonic::{Code, Status};
 
-use crate::container::suggest::suggest_container_command;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, warn};
 use crate::output::age::parse_moment;
 use crate::remote::Client;
+use crate::service::suggest::suggest_container_command;
 use crate::task::view::tasks;
 use lines::{LineJoiner, Style};
 

@@ -76,6 +76,7 @@ async fn interact(
     let signals = Signals::watch()?;
     let mut signals = signals.stream()?;
     let mut display = Display::enter()?;
+    crate::caller::open_input(true)?;
     let keyboard = dashboard::register(io::stdin().as_fd().try_clone_to_owned()?)?;
     let mut next_frame = Instant::now();
     loop {

@@ -36,3 +36,9 @@ pub use step::{Action, Copy, ImageName, Input, Network, Plan, Run, Script, Sourc
 pub use url::{GitSource, GitUrlError, is_git_url, without_password};
 
 spec::into_message!(ChmodError, GitUrlError, PatternError);
+
+/// The default names of a Dockerfile. The first that exists is used.
+pub const DOCKERFILES: [&str; 3] = ["Dockerfile", "dockerfile", "Containerfile"];
+
+/// The names of a context's ignore file, likewise.
+pub const IGNORE_FILES: [&str; 2] = [".dockerignore", ".containerignore"];

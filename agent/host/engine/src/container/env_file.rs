@@ -8,22 +8,9 @@ use crate::error::{Error, Result};
 
 /// Reads a file of variables or labels as Docker's `--env-file` has them: `NAME=VALUE` or `NAME` a
 /// line, nothing of it interpreted.
-pub fn read_env_file(path: &Path) -> Result<Vec<String>> {
+pub(crate) fn read_env_file(path: &Path) -> Result<Vec<String>> {
     let text = std::fs::read_to_string(path).map_err(Error::io("read", path))?;
-    parse_env_file(path, &text)
-}
-
-/// The same for a file that has been read. `path` is for errors.
-pub fn parse_env_file(path: &Path, text: &str) -> Result<Vec<String>> {
-    let variables = env_file::variables(text).map_err(|error| {
-        let (line, why) = (error.line, error.message);
-        Error::Invalid(format!("{}:{line}: {why}", path.display()))
-    })?;
-    let written = variables.iter().map(|variable| match variable.value {
-        Some(value) => format!("{}={value}", variable.name),
-        None => variable.name.to_owned(),
-    });
-    Ok(written.collect())
+    env_file::entries(&text).map_err(|error| Error::Invalid(error.in_file(path)))
 }
 
 #[cfg(test)]

@@ -1,15 +1,15 @@
 //! The objects of a host in Docker's words and shapes, for `minictl` and for the Docker Engine API.
 
-pub mod age;
 pub mod event;
 pub mod filter;
 mod host_config;
 pub mod image;
 pub mod inspect;
-pub mod moment;
 pub mod network;
 pub mod status;
 pub mod volume;
+
+pub use times::{age, moment};
 
 /// The label with which Compose names the container that a new one replaces.
 pub const REPLACES_LABEL: &str = "com.docker.compose.replace";

@@ -7,7 +7,6 @@
 
 pub(crate) mod in_root;
 pub(crate) mod mount_points;
-mod plan;
 pub(crate) mod private_mounts;
 pub(crate) mod rootfs;
 pub(crate) mod users;
@@ -23,6 +22,7 @@ use std::path::{Path, PathBuf};
 use images::layer::{Extractor, IdShift, Owner, write_tar_of};
 use nix::fcntl::OFlag;
 use nix::sys::statvfs::{FsFlags, fstatvfs};
+use spec::copy::{self, Ending, Existing, Placement};
 use sys::files::{beneath, if_there};
 
 use crate::container::records;
@@ -31,7 +31,6 @@ use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::oci::run;
 use crate::volume::mounted::on_own_thread;
-use plan::{Ending, Existing, Placement};
 use view::View;
 
 /// How files are copied. These are the options of `docker cp`.
@@ -268,30 +267,6 @@ pub fn archive_directory(path: &Path, out: impl Write) -> Result<()> {
     Ok(write_tar_of(directory.as_fd(), here, here, None, out)?)
 }
 
-/// Like [`ContainerFiles::copy_out`], for the archive that [`ContainerFiles::write_archive`] has
-/// made of `source`. It is extracted to the empty directory `staging` first, so `target` stays as
-/// it is if the archive is incomplete. The archive is not trusted.
-///
-/// # Errors
-/// As [`ContainerFiles::copy_out`], or the archive is damaged.
-pub fn copy_from_archive(
-    mut archive: impl Read + Send,
-    staging: &Path,
-    source: &Path,
-    target: &Path,
-    options: &CopyOptions,
-) -> Result<u64> {
-    let root = OwnedFd::from(File::open(staging).map_err(Error::io("open", staging))?);
-    Extractor::new(root.as_fd(), Path::new("/"), options.owner_on_host()).extract(&mut archive)?;
-    io::copy(&mut archive, &mut io::sink()).map_err(Error::io("read", "the archive"))?;
-    let name = source
-        .file_name()
-        .filter(|_| Ending::of(source) != Ending::Dot);
-    let source =
-        Side::host(&root).source(&Path::new("/").join(name.unwrap_or(OsStr::new("."))), false)?;
-    copy_to_host(&source, target, options, None)
-}
-
 fn copy_to_host(
     source: &Source,
     target: &Path,
@@ -375,12 +350,15 @@ impl<'a> Side<'a> {
             let resolved = in_root::resolve(self.root, &self.absolute(given)?)?;
             let existing = match if_there(in_root::open(self.root, &resolved, OFlag::O_PATH))? {
                 None => Existing::Nothing,
-                Some(found) => Existing::of(File::from(found).metadata()?.file_type()),
+                Some(found) => {
+                    let found = File::from(found).metadata()?;
+                    Existing::of(found.is_dir(), found.is_file())
+                }
             };
             Ok((resolved, existing))
         };
         let (resolved, existing) = find().map_err(self.failed("copy to", given))?;
-        let placement = plan::place(source.is_directory, existing, Ending::of(given))
+        let placement = copy::place(source.is_directory, existing, Ending::of(given))
             .map_err(|why| Error::Invalid(format!("can't copy to {}: {why}", self.show(given))))?;
         Ok(match (placement, resolved.parent(), resolved.file_name()) {
             (Placement::AsTarget, Some(parent), Some(name)) => (parent.into(), name.into()),

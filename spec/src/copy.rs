@@ -1,12 +1,12 @@
-//! Where a copy goes: the rules of `docker cp`. Pure.
+//! Where a copy goes: the rules of `docker cp`.
 
-use std::fs::FileType;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 /// How a path ends, as it was typed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Ending {
+pub enum Ending {
+    /// With a name.
     Name,
     /// `dir/`: it must be a directory.
     Slash,
@@ -15,7 +15,8 @@ pub(super) enum Ending {
 }
 
 impl Ending {
-    pub(super) fn of(path: &Path) -> Ending {
+    /// The ending of a path.
+    pub fn of(path: &Path) -> Ending {
         let path = path.as_os_str().as_bytes();
         let mut parts = path.rsplit(|byte| *byte == b'/');
         match parts.find(|part| !part.is_empty()) {
@@ -28,17 +29,21 @@ impl Ending {
 
 /// What is at the target, after symlinks were followed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Existing {
+pub enum Existing {
+    /// The path does not exist.
     Nothing,
+    /// A regular file.
     File,
+    /// A directory.
     Directory,
     /// A device, a FIFO or a socket.
     Special,
 }
 
 impl Existing {
-    pub(super) fn of(kind: FileType) -> Existing {
-        match (kind.is_dir(), kind.is_file()) {
+    /// Classifies a path that exists.
+    pub fn of(is_directory: bool, is_file: bool) -> Existing {
+        match (is_directory, is_file) {
             (true, _) => Existing::Directory,
             (_, true) => Existing::File,
             _ => Existing::Special,
@@ -48,7 +53,7 @@ impl Existing {
 
 /// Where the copy is created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Placement {
+pub enum Placement {
     /// In the target directory, with the name of the source.
     InTarget,
     /// With the path of the target.
@@ -56,7 +61,7 @@ pub(super) enum Placement {
 }
 
 /// Decides where the copy is created, or says why there is no such place.
-pub(super) fn place(
+pub fn place(
     source_is_directory: bool,
     target: Existing,
     ending: Ending,

@@ -19,7 +19,7 @@ pub(crate) struct Args {
     server: Server,
 }
 
-pub(super) fn install(args: &Args) -> Outcome {
+pub(crate) fn install(args: &Args) -> Outcome {
     let facts = args.server.facts()?;
     args.server.prepare(&facts, Some(&args.package), &[])?;
     Ok(0)

@@ -93,6 +93,7 @@ fn run(name: &str, action: &str, input: &str) -> Result<HelperOutput, HelperErro
     }
     let run = || -> io::Result<std::process::Output> {
         let mut command = Command::new(&program);
+        #[cfg(target_os = "linux")]
         sys::user_namespace::start_as_ordinary_user(&mut command);
         let mut child = command
             .arg(action)

@@ -15,10 +15,20 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use sys::files::{Draft, Durable};
 
-use crate::auth::Credentials;
-use crate::error::{Error, Result};
-use crate::options::CredentialSource;
-use crate::reference::DEFAULT_REGISTRY;
+use crate::auth::{CredentialSource, Credentials};
+use crate::reference::{DEFAULT_REGISTRY, Reference};
+
+/// A credentials file, a helper program or the name of a registry can't be used.
+#[derive(Debug, thiserror::Error)]
+#[error("{object}: {reason}")]
+pub struct Error {
+    /// The file or setting.
+    pub object: String,
+    /// What is wrong with it.
+    pub reason: String,
+}
+
+type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// Docker's key for `docker.io`.
 const DEFAULT_REGISTRY_KEY: &str = "https://index.docker.io/v1/";
@@ -49,7 +59,7 @@ impl std::fmt::Debug for Entry {
 }
 
 /// The default path of the file: `$DOCKER_CONFIG/config.json`, or else `~/.docker/config.json`.
-pub(crate) fn default_path() -> Option<PathBuf> {
+fn default_path() -> Option<PathBuf> {
     let set = |name| std::env::var_os(name).filter(|value| !value.is_empty());
     let directory = set("DOCKER_CONFIG")
         .map(PathBuf::from)
@@ -79,7 +89,7 @@ pub enum CredentialLocation {
 }
 
 /// The credentials for `registry` from a source.
-pub(crate) fn find(registry: &str, source: &CredentialSource) -> Result<Credentials> {
+pub fn find(registry: &str, source: &CredentialSource) -> Result<Credentials> {
     let path = match source {
         CredentialSource::Anonymous => return Ok(Credentials::Anonymous),
         CredentialSource::Given(credentials) => return Ok(credentials.clone()),
@@ -87,12 +97,10 @@ pub(crate) fn find(registry: &str, source: &CredentialSource) -> Result<Credenti
             return Ok(all.get(registry).cloned().unwrap_or(Credentials::Anonymous));
         }
         CredentialSource::Provider(provider) => {
-            return provider
-                .credentials(registry)
-                .map_err(|error| Error::Configuration {
-                    object: format!("credentials for {registry}"),
-                    reason: error.to_string(),
-                });
+            return provider.credentials(registry).map_err(|error| Error {
+                object: format!("credentials for {registry}"),
+                reason: error.to_string(),
+            });
         }
         CredentialSource::DockerConfig => default_path(),
         CredentialSource::File(path) => Some(path.clone()),
@@ -104,8 +112,8 @@ pub(crate) fn find(registry: &str, source: &CredentialSource) -> Result<Credenti
 /// file at `path` or its helper.
 ///
 /// # Errors
-/// [`Error::Configuration`] if the file can't be read or parsed, or its helper program fails.
-pub(crate) fn load(path: &Path, registry: &str) -> Result<Credentials> {
+/// [`Error`] if the file can't be read or parsed, or its helper program fails.
+pub fn load(path: &Path, registry: &str) -> Result<Credentials> {
     let fail = |reason| configuration_error(path, reason);
     let config = parse_file(path)?;
     if let Some(helper) = config.helper_for(registry) {
@@ -127,8 +135,8 @@ pub(crate) fn load(path: &Path, registry: &str) -> Result<Credentials> {
 /// names.
 ///
 /// # Errors
-/// [`Error::Configuration`] if the file can't be changed, or its helper program fails.
-pub(crate) fn store(
+/// [`Error`] if the file can't be changed, or its helper program fails.
+pub fn store(
     path: &Path,
     registry: &str,
     username: &str,
@@ -171,8 +179,8 @@ pub(crate) fn store(
 /// Removes the credentials for the registry. Returns whether there were any.
 ///
 /// # Errors
-/// [`Error::Configuration`] if the file can't be changed, or its helper program fails.
-pub(crate) fn erase(path: &Path, registry: &str) -> Result<bool> {
+/// [`Error`] if the file can't be changed, or its helper program fails.
+fn erase(path: &Path, registry: &str) -> Result<bool> {
     let config = parse_file(path)?;
     let mut known = config
         .auths
@@ -196,7 +204,7 @@ pub(crate) fn erase(path: &Path, registry: &str) -> Result<bool> {
 }
 
 fn configuration_error(path: &Path, reason: impl ToString) -> Error {
-    Error::Configuration {
+    Error {
         object: format!("credentials file {}", path.display()),
         reason: reason.to_string(),
     }
@@ -285,7 +293,7 @@ fn replace(path: &Path, config: &Map<String, Value>) -> io::Result<()> {
 }
 
 /// The host in a key of the file. Old keys are URLs.
-pub(crate) fn host(key: &str) -> &str {
+fn host(key: &str) -> &str {
     let host = key
         .trim_start_matches("https://")
         .trim_start_matches("http://");
@@ -293,7 +301,7 @@ pub(crate) fn host(key: &str) -> &str {
 }
 
 /// Whether a host is Docker Hub under one of its names.
-pub(crate) fn is_default(host: &str) -> bool {
+fn is_default(host: &str) -> bool {
     matches!(
         host,
         "docker.io" | "index.docker.io" | "registry-1.docker.io"
@@ -343,6 +351,48 @@ fn credentials(entry: &Entry) -> Result<Credentials, String> {
     Ok(Credentials::Basic {
         username: username.to_owned(),
         password: password.trim_end_matches('\0').to_owned(),
+    })
+}
+
+/// Parses the registry argument of `login`: `docker.io` if it is empty or another name of Docker
+/// Hub, else a host with or without a port. `https://` and paths are ignored, because older tools
+/// need them.
+///
+/// # Errors
+/// [`Error`] if it can't be the registry of an image name.
+pub fn registry_of(text: &str) -> Result<String> {
+    let host = host(text);
+    if text.is_empty() || is_default(host) {
+        return Ok(DEFAULT_REGISTRY.to_owned());
+    }
+    let image: Option<Reference> = format!("{host}/image").parse().ok();
+    match image {
+        Some(image) if image.registry() == host => Ok(host.to_owned()),
+        _ => Err(Error {
+            object: format!("{text:?}"),
+            reason: "not a valid registry address; use one such as registry.example.com or localhost:5000"
+                .to_owned(),
+        }),
+    }
+}
+
+/// Removes the stored credentials for a registry. Returns whether there were any.
+///
+/// # Errors
+/// [`Error`] if the file can't be changed, or its helper program fails.
+pub fn log_out(registry: &str, source: &CredentialSource) -> Result<bool> {
+    erase(&path_of(source)?, registry)
+}
+
+/// The file in which `login` stores credentials.
+pub fn path_of(source: &CredentialSource) -> Result<PathBuf> {
+    let path = match source {
+        CredentialSource::File(path) => Some(path.clone()),
+        _ => default_path(),
+    };
+    path.ok_or_else(|| Error {
+        object: "the credentials file".to_owned(),
+        reason: "can't be located: neither HOME nor DOCKER_CONFIG is set".to_owned(),
     })
 }
 
@@ -500,5 +550,27 @@ mod tests {
     fn a_missing_file_is_not_an_error() {
         let nowhere = Path::new("/nonexistent/config.json");
         assert_eq!(load(nowhere, "a.com").unwrap(), Credentials::Anonymous);
+    }
+
+    #[test]
+    fn registries_are_written_as_in_image_names() {
+        for (text, expected) in [
+            ("", Some("docker.io")),
+            ("https://index.docker.io/v1/", Some("docker.io")),
+            ("registry-1.docker.io", Some("docker.io")),
+            ("localhost:5000", Some("localhost:5000")),
+            (
+                "https://registry.example.com/v2/",
+                Some("registry.example.com"),
+            ),
+            ("registry", None),
+            ("a b", None),
+            // They begin like an address that was left out.
+            ("/", None),
+            ("/x", None),
+            ("https://", None),
+        ] {
+            assert_eq!(registry_of(text).ok().as_deref(), expected, "{text}");
+        }
     }
 }

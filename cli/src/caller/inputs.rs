@@ -17,8 +17,7 @@ pub(crate) fn inline_files(
 ) -> Result<(), Failure> {
     if caller::is_remote() {
         for path in files.drain(..).rev() {
-            let text = FILES.read_to_string(&path).map_err(at(&path))?;
-            lines.splice(..0, engine::parse_env_file(&path, &text)?);
+            lines.splice(..0, read_env_file(&path)?);
         }
     }
     Ok(())
@@ -62,4 +61,12 @@ pub(crate) fn mounts(
         )?;
     }
     Ok(mounts)
+}
+
+/// Reads a file of variables or labels: `NAME=VALUE` or `NAME` on each line.
+pub(crate) fn read_env_file(path: &Path) -> Result<Vec<String>, Failure> {
+    let text = FILES
+        .read_to_string(path)
+        .map_err(|error| format!("read {}: {}", path.display(), sys::error::chain(&error)))?;
+    Ok(spec::env_file::entries(&text).map_err(|error| error.in_file(path))?)
 }

@@ -39,7 +39,7 @@ enum NameError {
 /// The default registry.
 pub const DEFAULT_REGISTRY: &str = "docker.io";
 /// What stands in place of a registry in the names of images that a cluster keeps itself.
-pub(crate) const CLUSTER: &str = "cluster.local";
+pub const CLUSTER: &str = "cluster.local";
 /// The prefix of official images at the default registry.
 const OFFICIAL: &str = "library/";
 /// The tag if a name has neither tag nor digest.
@@ -212,7 +212,7 @@ fn parse(text: &str) -> Result<Reference, NameError> {
 }
 
 /// The part before the first slash is a registry if it can't be part of a repository's name.
-pub(crate) fn split_registry(name: &str) -> (&str, &str) {
+pub fn split_registry(name: &str) -> (&str, &str) {
     match name.split_once('/') {
         Some(("index.docker.io", rest)) => (DEFAULT_REGISTRY, rest),
         Some((first, rest))

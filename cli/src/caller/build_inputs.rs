@@ -1,0 +1,158 @@
+//! Finds the caller's files that a build on another host may read.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use compose::{BuildSecret, Project};
+use dockerfile::{DOCKERFILES, IGNORE_FILES, Ignore};
+use spec::fields::{fields, needed};
+use sys::error::at;
+use sys::files::if_there;
+
+use crate::caller::{self, FILES};
+use crate::failure::Failure;
+
+/// Lets another host read what the builds of a project need.
+pub(crate) fn offer_project(project: &Project) {
+    let builds = project.services.iter().flat_map(|it| &it.host.build);
+    for build in builds.filter(|_| caller::is_recording()) {
+        let inputs = Inputs {
+            context: project.directory.join(&build.context),
+            dockerfile: build.dockerfile.clone(),
+            is_inline: build.dockerfile.is_none() && build.dockerfile_inline.is_some(),
+            contexts: build
+                .contexts
+                .values()
+                .map(|it| project.directory.join(it))
+                .collect(),
+            secrets: build.secrets.values().cloned().collect(),
+        };
+        // That host gets the same error if it has to build the image.
+        let _ = inputs.offer();
+    }
+}
+
+/// The paths that a build names. Contexts that are no directories, such as URLs, are skipped.
+pub(crate) struct Inputs {
+    pub(crate) context: PathBuf,
+    /// Absolute, or relative to the context.
+    pub(crate) dockerfile: Option<PathBuf>,
+    /// The Dockerfile was given as a text.
+    pub(crate) is_inline: bool,
+    pub(crate) contexts: Vec<PathBuf>,
+    pub(crate) secrets: Vec<BuildSecret>,
+}
+
+impl Inputs {
+    pub(crate) fn offer(&self) -> Result<(), Failure> {
+        let named = self.dockerfile.as_deref();
+        let is_here = FILES.is_directory(&self.context) || named.is_some_and(Path::is_absolute);
+        let mut dockerfile = match is_here && !self.is_inline {
+            true => Some(find_dockerfile(&self.context, named)?.0),
+            false => None,
+        };
+        for context in [&self.context].into_iter().chain(&self.contexts) {
+            // Its ignore file applies only to the main context.
+            let dockerfile = dockerfile.take();
+            if FILES.is_directory(context) {
+                offer_context(&caller::directory()?.join(context), dockerfile)?;
+            }
+        }
+        for secret in &self.secrets {
+            if let BuildSecret::File(path) = secret {
+                caller::attach(path);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The path and the text of the Dockerfile that was named, or of the default one.
+pub(super) fn find_dockerfile(
+    context: &Path,
+    named: Option<&Path>,
+) -> Result<(PathBuf, String), Failure> {
+    let candidates = match named {
+        Some(path) => vec![context.join(path)],
+        None => DOCKERFILES.map(|name| context.join(name)).to_vec(),
+    };
+    read_first(candidates.clone())?
+        .ok_or_else(|| format!("the Dockerfile {} doesn't exist", candidates[0].display()).into())
+}
+
+/// Offers a directory without what its ignore file, or that of the Dockerfile, excludes.
+pub(super) fn offer_context(root: &Path, dockerfile: Option<PathBuf>) -> Result<Ignore, Failure> {
+    let candidates = dockerfile
+        .map(|it| it.with_added_extension("dockerignore"))
+        .into_iter()
+        .chain(IGNORE_FILES.map(|name| root.join(name)));
+    let (path, text) = read_first(candidates)?.unwrap_or_default();
+    let ignore = Ignore::parse(&text).map_err(|why| format!("{}: {why}", path.display()))?;
+    caller::offer(
+        root,
+        caller::Source {
+            ignore: ignore.clone(),
+            keep_link: false,
+        },
+    );
+    Ok(ignore)
+}
+
+fn read_first(paths: impl IntoIterator<Item = PathBuf>) -> io::Result<Option<(PathBuf, String)>> {
+    for path in paths {
+        if let Some(bytes) = if_there(caller::read(&path)).map_err(at(&path))? {
+            return Ok(Some((path, String::from_utf8_lossy(&bytes).into_owned())));
+        }
+    }
+    Ok(None)
+}
+
+/// With only an ID, the secret is the variable of that name if it `is_set`, and else the file.
+pub(crate) fn secret(
+    text: &str,
+    is_set: impl Fn(&str) -> bool,
+) -> Result<(String, BuildSecret), String> {
+    let (mut id, mut kind, mut source, mut env) = (None, None, None, None);
+    for (key, value) in fields(text)? {
+        let field = match key.as_str() {
+            "id" => &mut id,
+            "type" => &mut kind,
+            "src" | "source" => &mut source,
+            "env" => &mut env,
+            _ => return Err(format!("unknown option {key}; use id, src or env")),
+        };
+        *field = Some(needed(&key, value)?);
+    }
+    let id = id.ok_or("it has no ID; add id=NAME")?;
+    let secret = match (kind.as_deref(), source, env) {
+        (None | Some("env"), None, Some(name)) => BuildSecret::Variable(name),
+        (Some("env"), name, None) => BuildSecret::Variable(name.unwrap_or(id.clone())),
+        (None, None, None) if is_set(&id) => BuildSecret::Variable(id.clone()),
+        (None | Some("file"), path, None) => BuildSecret::File(path.unwrap_or(id.clone()).into()),
+        _ => return Err("use either src=FILE or env=NAME".to_owned()),
+    };
+    Ok((id, secret))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_files_or_variables() {
+        let file = |path: &str| Some(BuildSecret::File(path.into()));
+        let variable = |name: &str| Some(BuildSecret::Variable(name.to_owned()));
+        for (text, expected) in [
+            ("id=a,src=f", file("f")),
+            ("id=a", file("a")),
+            ("id=SET", variable("SET")),
+            ("id=a,env=B", variable("B")),
+            ("type=env,id=a,src=B", variable("B")),
+            ("src=f", None),
+            ("id=a,src=f,env=B", None),
+        ] {
+            let parsed = secret(text, |name| name == "SET");
+            assert_eq!(parsed.ok().map(|(_, secret)| secret), expected, "{text}");
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Opens the engine of this host for a command.
+
+use std::collections::BTreeMap;
+
+use api::v1::{CertificatesReply, CertificatesRequest};
+use compose::Project;
+use engine::{Config, Credentials, Engine, PullOptions, Reference};
+use model::{Platform, StackSpec};
+use nix::sys::stat::{Mode, umask};
+
+use crate::context::{Context, Lookups, Sites, ThisHost};
+use crate::failure::{Failure, print_error};
+use crate::{caller, stack};
+
+impl Context {
+    /// This host's engine even if another host was named, for images that are sent to its cluster.
+    pub(crate) fn engine_for_upload(&self) -> Result<Engine, Failure> {
+        Context::new(self.global.clone(), None, self.this_host).engine()
+    }
+
+    /// The engine on the roots of the command line, after what a killed command or a reboot has
+    /// left was put in order. What resists is told, and no reason not to do what was asked for.
+    ///
+    /// It fails if another host was named, so that no verb can act on this one by mistake.
+    ///
+    /// Call it before starting threads: for an ordinary user, it enters a user namespace.
+    pub(crate) fn engine(&self) -> Result<Engine, Failure> {
+        let engine = self.engine_without_heal()?;
+        match engine.heal() {
+            Ok(report) => report
+                .problems
+                .iter()
+                .for_each(|problem| print_error(problem)),
+            Err(error) => print_error(&sys::error::chain(&error)),
+        }
+        Ok(engine)
+    }
+
+    /// The engine without that cleanup, for our own processes and for commands that only enter a
+    /// running container.
+    pub(crate) fn engine_without_heal(&self) -> Result<Engine, Failure> {
+        self.forward_if_remote()?;
+        self.require_local()?;
+        // What the engine keeps is the host's: a person's own umask would shut containers out of
+        // their volumes, or let others in.
+        umask(Mode::S_IWGRP | Mode::S_IWOTH);
+        let config = self.config()?;
+        engine::rootless::enter(&config)?;
+        let engine = Engine::open(config)?;
+        Ok(match caller::link() {
+            Some(_) => engine.with_credentials(caller::logins()),
+            None => engine,
+        })
+    }
+
+    /// Whether this host was made a node, and its daemon should run.
+    pub(crate) fn is_member(&self) -> bool {
+        self.config()
+            .is_ok_and(|config| config.data_root.join("cluster/node.json").exists())
+    }
+
+    /// The engine's settings as the command line has them.
+    pub(crate) fn config(&self) -> Result<Config, Failure> {
+        let global = self.global.clone();
+        let defaults = Config::defaults()?;
+        let cgroup_parent = global.cgroup_parent.unwrap_or(defaults.cgroup_parent);
+        Ok(Config {
+            data_root: global.data_root.unwrap_or(defaults.data_root),
+            run_root: global.run_root.unwrap_or(defaults.run_root),
+            cgroup_parent: cgroup_parent.trim_matches('/').to_owned(),
+            insecure_registries: global.insecure_registries,
+            ..defaults
+        })
+    }
+
+    /// Options for a short request to a registry.
+    pub(crate) fn registry_options(&self) -> Result<PullOptions, Failure> {
+        Ok(PullOptions {
+            credentials: caller::logins(),
+            ..self.config()?.pull_options()?.impatient()
+        })
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Linux;
+
+impl ThisHost for Linux {
+    fn build(
+        &self,
+        project: &Project,
+        stack: &mut StackSpec,
+        is_plan: bool,
+        context: &Context,
+    ) -> Result<(), Failure> {
+        stack::build::build(project, stack, is_plan, context)
+    }
+
+    fn look_up(
+        &self,
+        images: &BTreeMap<String, Reference>,
+        context: &Context,
+    ) -> Result<Lookups, Failure> {
+        let options = context.registry_options()?;
+        let platform = |engine::Platform {
+                            os, architecture, ..
+                        }| Platform { os, architecture };
+        let results = sys::parallel::in_parallel(images, |(image, reference)| {
+            let found = engine::look_up(reference, &options)
+                .map(|it| (it.digest, it.platforms.into_iter().map(platform).collect()))
+                .map_err(|error| sys::error::chain(&error));
+            (image.clone(), found)
+        });
+        Ok(results.into_iter().collect())
+    }
+
+    fn check_login(
+        &self,
+        registry: &str,
+        credentials: &Credentials,
+        context: &Context,
+    ) -> Result<(), Failure> {
+        engine::check_credentials(registry, credentials, &context.registry_options()?)
+            .map_err(|error| Failure::of(&error))
+    }
+
+    fn has_container(&self, name: &str, context: &Context) -> bool {
+        context
+            .engine_without_heal()
+            .is_ok_and(|engine| engine.container(name).is_ok())
+    }
+
+    fn sites(&self, context: &Context) -> Result<Box<dyn Sites>, Failure> {
+        Ok(Box::new(context.engine()?))
+    }
+}
+
+impl Sites for Engine {
+    fn certificates(&self, request: CertificatesRequest) -> Result<CertificatesReply, Failure> {
+        let own = sites::Certificates(self);
+        let shown = own
+            .change(request.settings, &request.renew)
+            .and_then(|()| own.show());
+        let (certificates, settings, root_pem) = shown.map_err(|error| Failure::of(&error))?;
+        Ok(CertificatesReply {
+            certificates,
+            settings: Some(settings),
+            root_pem,
+        })
+    }
+}
