@@ -9,7 +9,7 @@ use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt, lchown, symlink};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Component, Path, PathBuf};
 
 use nix::fcntl::AT_FDCWD;
@@ -165,6 +165,14 @@ impl Staged {
     }
 
     fn publish(&self, root: &Path) -> io::Result<()> {
+        let inode = |path: &Path| path.symlink_metadata().map(|it| (it.dev(), it.ino()));
+        let collision = |path: &Path| {
+            io::Error::other(format!(
+                "this file system can't tell {} from another name in the source; copy to a tar archive instead",
+                path.display()
+            ))
+        };
+        let mut placed = BTreeSet::new();
         for name in self.directories.keys() {
             let path = below(root, name);
             let created = match if_there(path.symlink_metadata()).map_err(at(&path))? {
@@ -173,10 +181,17 @@ impl Staged {
                 Some(_) => Err(io::Error::other("a directory can't replace a file")),
             };
             created.map_err(at(&path))?;
+            if !placed.insert(inode(&path)?) {
+                return Err(collision(&path));
+            }
         }
         for (name, staged) in &self.files {
             let path = below(root, name);
+            if if_there(inode(&path))?.is_some_and(|it| placed.contains(&it)) {
+                return Err(collision(&path));
+            }
             fs::rename(staged, &path).map_err(at(&path))?;
+            placed.insert(inode(&path)?);
         }
         // Children come first, because the mode of a directory may shut its owner out.
         for (name, attributes) in self.directories.iter().rev() {
@@ -322,5 +337,22 @@ mod tests {
             assert_eq!(result.is_ok(), is_accepted, "{entries:?}: {result:?}");
             assert_eq!(fs::read(key).unwrap(), b"mine");
         }
+    }
+
+    #[test]
+    fn two_names_for_one_path_are_an_error() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path();
+        // These are one path, as README and readme are on a Mac.
+        let files = [("a", "1"), ("./a", "2")].map(|(name, number)| {
+            fs::write(root.join(number), number).unwrap();
+            (name.into(), root.join(number))
+        });
+        let staged = Staged {
+            files: files.into(),
+            ..Staged::default()
+        };
+        let error = staged.publish(root).unwrap_err().to_string();
+        assert!(error.contains("another name"), "{error}");
     }
 }

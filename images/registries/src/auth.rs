@@ -1,5 +1,6 @@
 //! Credentials for registries.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -41,6 +41,39 @@ fn commands_for_another_host_see_its_cluster_and_nothing_of_this_host() {
     run("images --cluster").ok().has("shop-web");
     run("stack down shop").ok();
 
+    // The program for macOS lets the server build and look up images.
+    let client = |line: &str| {
+        laptop.sh(&format!(
+            "cd; PATH=$HOME:$PATH V=mine {} {line}",
+            program("minictl-client")
+        ))
+    };
+    client("node ls").ok().has("node1");
+    client("stack up -d mac").ok();
+    client("images --cluster").ok().has("mac-web");
+    client("service create -d --name far --replicas 0 -e V 127.0.0.1:1/web").ok();
+    client("service inspect far").ok().has("V=mine");
+    let key = client("key create ci --stack mac").ok().text();
+    let with_key = |line: &str| {
+        cluster.sh(
+            "node1",
+            &format!(
+                "cd {}; env -u MINI_HOST MINI_KEY={key} {} {line}",
+                laptop.path("home").display(),
+                program("minictl-client")
+            ),
+        )
+    };
+    with_key("stack services mac").ok().has("web");
+    with_key("stack up -d mac").refused(1, &["ssh://"]);
+    laptop.write_file(
+        "home/compose.yaml",
+        stack.replace("build: .", "image: '127.0.0.1:1/web'"),
+    );
+    with_key("stack up -d mac").refused(1, &["digest"]);
+    with_key("stack up -d --resolve-image never mac").ok();
+    client("stack down mac").ok();
+
     run("context use default").ok();
     run("network rm both").ok();
 }
