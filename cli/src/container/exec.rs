@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use clap::ArgAction;
 use engine::{Engine, ExecSpec};
 
-use crate::container::foreground;
 use crate::container::suggest::explain;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome};
