@@ -10,6 +10,7 @@
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
 
 #[cfg(target_os = "linux")]
+mod adopt;
 mod alert;
 #[cfg(target_os = "linux")]
 mod archive_file;

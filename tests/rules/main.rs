@@ -57,6 +57,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &["api", "connections", "engine", "model", "spec"],
     ),
     ("lab", &["network"]),
+    (
+        "adopt",
+        &["docker-api", "engine", "mirror", "model", "network", "spec"],
+    ),
     ("model", &["spec"]),
     ("wal", &[]),
     ("acme", &["identity", "model"]),
@@ -150,7 +154,15 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     (
         "mini",
-        &["api", "docker-api", "identity", "ingress", "minid", "model"],
+        &[
+            "adopt",
+            "api",
+            "docker-api",
+            "identity",
+            "ingress",
+            "minid",
+            "model",
+        ],
     ),
     ("testkit", &[]),
     ("tests", &["testkit"]),

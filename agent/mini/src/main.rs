@@ -1,6 +1,7 @@
 #![forbid(unsafe_code)]
 //! The servers `minid`, `mini-ingress` and `mini-docker-api` in one file with three names (hard
 //! links). They share most of their code, which is then linked and installed once.
+//! `minictl adopt` executes it under a fourth name, which needs no link.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -16,6 +17,7 @@ fn main() -> ExitCode {
     sys::signals::reset_inherited();
     let started_as = std::env::args_os().next().unwrap_or_default();
     match Path::new(&started_as).file_name().and_then(OsStr::to_str) {
+        Some("mini-adopt") => adopt::main(),
         Some("mini-ingress") => ingress::command::main(),
         Some("mini-docker-api") => docker_api::command::main(),
         _ => minid::main(),

@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 
 use clap::{ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use crate::adopt;
 use crate::alert::{self, AlertCommand};
 use crate::build_cache::{self, BuilderCommand};
 use crate::certificate::{self, CertificateCommand};
@@ -114,6 +115,7 @@ Diagnosis and installation:
   doctor      Check this host and its cluster
   version     Show version information
   completion  Generate the autocompletion script for a shell
+  adopt       Move the containers of Docker, or the stacks of a Swarm, to mini
   docker-socket  Serve Docker's API, for tools that need a Docker socket
 
 Options:
@@ -249,6 +251,7 @@ pub(crate) enum Command {
     Info(system::info::Args),
     Doctor(system::doctor::Args),
     Version(system::version::Args),
+    Adopt(adopt::Args),
     DockerSocket(docker_socket::Args),
     Completion(completion::Args),
     #[command(hide = true)]
@@ -316,6 +319,7 @@ pub(crate) fn perform(command: Command, context: &Context) -> Outcome {
         Command::Info(args) => return system::info::info(args, context),
         Command::Doctor(args) => return system::doctor::doctor(&args, context),
         Command::Version(args) => return system::version::version(args, context),
+        Command::Adopt(args) => return adopt::adopt(&args, context),
         Command::DockerSocket(args) => return docker_socket::serve(args, context),
         Command::Completion(args) => return completion::completion(&args),
         Command::Cluster(Noun { verb }) => return cluster::perform(verb, context),

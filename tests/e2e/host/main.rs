@@ -2,6 +2,7 @@
 //!
 //! Every test has its own host and fails if it leaves anything behind.
 
+mod adopt;
 mod build;
 mod caller;
 mod commit;

@@ -2,6 +2,7 @@
 //!
 //! Every test has its own lab and fails if it leaves anything behind.
 
+mod adopt;
 mod alerts;
 mod bad_nodes;
 mod contexts;

@@ -129,11 +129,9 @@ fn address(socket: &Path) -> String {
 }
 
 /// The directory that Docker's packages were unpacked in.
-fn installation() -> PathBuf {
+pub fn installation() -> PathBuf {
     let directory = std::env::var_os("MINI_DOCKER").filter(|directory| !directory.is_empty());
-    directory
-        .expect("MINI_DOCKER is what tests/setup/docker prints")
-        .into()
+    directory.map_or_else(|| crate::databases::set_up("docker").into(), PathBuf::from)
 }
 
 /// A program of that installation, which finds the others before those of the machine.

@@ -14,7 +14,7 @@ pub(crate) type Result<T, E = ApiError> = std::result::Result<T, E>;
 /// A request that has failed. The client gets `{"message": …}`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub(crate) struct ApiError {
+pub struct ApiError {
     pub(crate) status: StatusCode,
     pub(crate) message: String,
 }

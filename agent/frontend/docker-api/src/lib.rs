@@ -49,6 +49,20 @@ mod tls;
 mod version;
 mod volume;
 
+pub use error::ApiError;
+
+/// The container that a body of `POST /containers/create` asks for, and warnings about options that
+/// have no effect. Networks must be given by name.
+///
+/// # Errors
+/// An option is invalid or not supported.
+pub fn translate_container(
+    body: &serde_json::Value,
+) -> Result<(engine::RunSpec, Vec<String>), ApiError> {
+    let fields = serde_json::from_value(body.clone()).map_err(ApiError::invalid)?;
+    containers::request::create(fields::Fields::new(fields), &str::to_owned)
+}
+
 /// Locks a mutex. A panic in one request must not fail all later ones, and no update of the shared
 /// state takes several steps.
 fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {

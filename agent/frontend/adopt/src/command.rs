@@ -1,0 +1,198 @@
+//! The program: prints plans, and carries out or undoes one group after another.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::ExitCode;
+
+use rustix::fs::Mode;
+use sys::error::chain;
+use sys::lock::Lock;
+
+use crate::error::{Error, Result, fail};
+use crate::host::Host;
+use crate::journal::{Journal, Phase};
+use crate::mover::{Context, Mover, Options};
+use crate::plan::{Plan, list};
+use crate::say;
+use crate::swarm::{self, Swarm};
+
+/// The program `mini-adopt`. Its only argument is the options of `minictl adopt`, as JSON.
+pub fn main() -> ExitCode {
+    match run() {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("minictl: {}", chain(&error));
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run() -> Result<()> {
+    if sys::user_namespace::ordinary_user().is_some() {
+        fail!("adopt reads Docker's volumes; run it as root");
+    }
+    // The caller's umask would shut containers out of their files, or let others in.
+    rustix::process::umask(Mode::WGRP | Mode::WOTH);
+    let context = Context::open(serde_json::from_str(
+        &std::env::args().nth(1).unwrap_or_default(),
+    )?)?;
+    let (options, directory) = (&context.options, context.directory());
+    if options.node {
+        return swarm::serve(&context);
+    }
+    let _lock = (options.apply || options.undo)
+        .then(|| lock(&directory))
+        .transpose()?;
+    match options.swarm {
+        true => drive(&Swarm::open(&context)?, options, &directory.join("swarm")),
+        false => drive(&Host::open(&context)?, options, &directory.join("host")),
+    }
+}
+
+fn lock(directory: &Path) -> Result<Lock> {
+    let attempt = sys::files::create_private_directory(directory)
+        .and_then(|()| Lock::attempt(sys::lock::open(&directory.join("lock"))?));
+    match attempt.map_err(Error::io("lock", directory.display()))? {
+        Some(lock) => Ok(lock),
+        None => fail!("another `minictl adopt` is running; wait until it has ended"),
+    }
+}
+
+fn drive<M: Mover>(mover: &M, options: &Options, directory: &Path) -> Result<()> {
+    let is_selected =
+        |names: &BTreeSet<String>| options.names.is_empty() || !options.names.is_disjoint(names);
+    let mut journals = Journal::<M::Group>::all(directory)?;
+    // An interrupted group may be down, so it comes before anything else that could fail.
+    if let Some(journal) = journals
+        .first_mut()
+        .filter(|it| !it.is_finished() && (options.apply || options.undo))
+    {
+        let names = list(&journal.names);
+        if options.apply && journal.is_undoing {
+            fail!("going back with {names} was interrupted; finish that with --undo");
+        } else if !is_selected(&journal.names) {
+            fail!("the move of {names} was interrupted; first finish it with --apply or --undo");
+        } else if options.apply {
+            apply(mover, journal)?;
+        }
+    }
+    let mut plans = if options.undo {
+        Vec::new()
+    } else {
+        mover.plan(&journals)?
+    };
+    let known = BTreeSet::from_iter(
+        journals
+            .iter()
+            .flat_map(|it| &it.names)
+            .chain(plans.iter().flat_map(|it| &it.names)),
+    );
+    if known.is_empty() {
+        fail!(
+            "there is nothing to {}",
+            if options.undo { "undo" } else { "move" }
+        );
+    } else if let Some(name) = options.names.iter().find(|name| !known.contains(name)) {
+        fail!("{name} is not one of {}", list(known));
+    }
+    for journal in journals.iter_mut().filter(|it| is_selected(&it.names)) {
+        let names = list(&journal.names);
+        if options.undo {
+            undo(mover, journal)?;
+        } else if journal.is_finished() {
+            mover.check_stopped(journal)?;
+            say(format!("{names}: already moved"));
+        } else {
+            say(format!(
+                "{names}: unfinished; continue with --apply, or go back with --undo"
+            ));
+        }
+    }
+    plans.retain(|it| is_selected(&it.names));
+    for plan in plans.extract_if(.., |it| it.is_idle && options.names.is_empty()) {
+        say(format!(
+            "{}: not running; it only moves if you name it",
+            list(plan.names)
+        ));
+    }
+    for plan in &plans {
+        say(format!("{}\n{}", list(&plan.names), plan.report));
+    }
+    if options.apply {
+        plans.iter().try_for_each(|plan| check(plan, options))?;
+        for plan in plans {
+            apply(
+                mover,
+                &mut Journal::begin(directory, plan.names, plan.group)?,
+            )?;
+        }
+    } else if !plans.is_empty() {
+        say("Nothing was changed. Add --apply to carry out this plan.");
+    }
+    Ok(())
+}
+
+fn check<G>(plan: &Plan<G>, options: &Options) -> Result<()> {
+    let names = list(&plan.names);
+    if let Some(obstacle) = plan.report.obstacles.first() {
+        fail!("{names} can't move: {obstacle}");
+    }
+    let losses = BTreeSet::from_iter(plan.report.losses.iter().map(|it| it.0));
+    if !losses.is_subset(&options.accept) {
+        let words = list(losses).replace(' ', "");
+        fail!(
+            "not all of {names} can be carried over; read the plan, then add --accept {words}, or name only the others"
+        );
+    }
+    Ok(())
+}
+
+fn apply<M: Mover>(mover: &M, journal: &mut Journal<M::Group>) -> Result<()> {
+    let names = list(&journal.names);
+    say(format!("Moving {names}"));
+    let may_have_served = journal.phase == Phase::Starting;
+    let Err(error) = mover.apply(journal) else {
+        journal.enter(Phase::Done)?;
+        say(format!("Moved {names}"));
+        return Ok(());
+    };
+    let error = chain(&error);
+    if may_have_served {
+        // Days may have passed, and going back would hide all that was written in them.
+        fail!(
+            "move {names}: {error}\nmini may have newer data than Docker; correct this and use --apply, or go back with --undo"
+        );
+    }
+    match undo(mover, journal) {
+        Ok(()) => fail!("{names} stays with Docker: {error}"),
+        Err(second) => fail!(
+            "move {names}: {error}\ngoing back has failed too, so correct this and use --undo: {}",
+            chain(&second)
+        ),
+    }
+}
+
+fn undo<M: Mover>(mover: &M, journal: &mut Journal<M::Group>) -> Result<()> {
+    let names = list(&journal.names);
+    if journal.phase > Phase::Preparing
+        && let Some(missing) = mover.missing(journal)?
+    {
+        fail!(
+            "{names} can't go back, because Docker no longer has {missing}; to forget this move, remove {}",
+            journal.path.display()
+        );
+    }
+    say(format!("Going back with {names}"));
+    journal.is_undoing = true;
+    // A full disk must not keep Docker's side down. Until the copies are complete, a journal
+    // without this mark does no harm.
+    if let Err(error) = journal.save()
+        && journal.phase >= Phase::Starting
+    {
+        return Err(error);
+    }
+    mover.undo(journal)?;
+    journal.remove()?;
+    say(format!("Docker has {names} again"));
+    Ok(())
+}

@@ -1,0 +1,235 @@
+//! Creates, starts and watches the containers of a group in mini.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use engine::{Container, Engine, HealthStatus, Listeners, LogOptions, NetworkSpec, RunSpec, Stdio};
+use spec::network::{DEFAULT_NETWORK, NetworkAttach};
+use spec::restart::RestartPolicy;
+use sys::parallel::in_parallel;
+
+use super::plan::{Group, Member};
+use crate::docker::{Docker, Json, load_image};
+use crate::error::{Result, fail};
+use crate::journal::Journal;
+use crate::mover::{SETTLING, wait};
+use crate::volumes::is_from;
+use crate::{LABEL, say};
+
+/// The end of the names of stand-ins and their networks.
+pub(super) const STAND_IN: &str = "-stand-in";
+/// A container may exit because another one is not ready yet. It is started again this often, each
+/// time a second later.
+const RESTARTS: u32 = 10;
+/// Docker's default for the time before the first health check.
+const HEALTH_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The final containers of a group, or its stand-ins: a second set with networks of its own.
+pub(super) struct Containers<'a> {
+    pub(super) engine: &'a Engine,
+    pub(super) journal: &'a Journal<Group>,
+    /// Empty, or [`STAND_IN`].
+    pub(super) suffix: &'static str,
+}
+
+impl Containers<'_> {
+    /// Creates the images, networks and containers that are missing.
+    pub(super) fn create(&self, docker: &Docker) -> Result<()> {
+        let Journal { id, group, .. } = self.journal;
+        let existing = self.engine.networks()?;
+        for network in &group.networks {
+            let name = format!("{}{}", network.name, self.suffix);
+            if !existing
+                .iter()
+                .any(|it| it.name == name && is_from(&it.labels, id))
+            {
+                self.engine.create_network(&NetworkSpec {
+                    name,
+                    internal: network.internal,
+                    ipv6: network.ipv6,
+                    labels: self.labels(&network.labels),
+                    options: network.options.clone(),
+                    ..NetworkSpec::default()
+                })?;
+            }
+        }
+        for member in group.waves().concat() {
+            if (self.suffix.is_empty() || member.was_running()) && self.find(member)?.is_none() {
+                self.engine
+                    .create(&self.spec(member, self.image(member, docker)?))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Copies the image, and returns its name. A name that mini has for another image is left alone.
+    fn image(&self, member: &Member, docker: &Docker) -> Result<String> {
+        let theirs = member.inspect["Image"].text();
+        let id = load_image(self.engine, theirs, || docker.save(theirs))?;
+        match &member.tag {
+            Some(tag) if self.engine.image_id(tag)?.is_none_or(|it| it == id) => {
+                self.engine.tag_image(&id, tag)?;
+                Ok(tag.clone())
+            }
+            _ => Ok(id),
+        }
+    }
+
+    /// Stand-ins have no labels by which `minictl up` or a proxy would find them.
+    fn labels(&self, given: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+        let mut labels = if self.suffix.is_empty() {
+            given.clone()
+        } else {
+            BTreeMap::new()
+        };
+        labels.insert(LABEL.to_owned(), self.journal.id.clone());
+        labels
+    }
+
+    fn spec(&self, member: &Member, image: String) -> RunSpec {
+        let mut spec = member.spec.clone();
+        spec.name = Some(format!("{}{}", member.name, self.suffix));
+        spec.container.image = image;
+        spec.container.labels = self.labels(&spec.container.labels);
+        // A reboot must not start it before the move is complete.
+        spec.restart = RestartPolicy::No;
+        if self.suffix == STAND_IN {
+            spec.ports.clear();
+            for attachment in &mut spec.networks {
+                if let NetworkAttach::Network(endpoint) = attachment
+                    && endpoint.network != DEFAULT_NETWORK
+                {
+                    endpoint.network += STAND_IN;
+                    endpoint.aliases.push(member.name.clone());
+                }
+            }
+        }
+        spec
+    }
+
+    /// The container that this attempt has created for a member.
+    pub(super) fn find(&self, member: &Member) -> Result<Option<Container>> {
+        // The engine would also take a name such as `db` for the beginning of an ID.
+        let name = format!("{}{}", member.name, self.suffix);
+        let mut all = self.engine.containers(true)?.into_iter();
+        Ok(all.find(|it| it.name() == name && is_from(&it.record.labels, &self.journal.id)))
+    }
+
+    pub(super) fn get(&self, member: &Member) -> Result<Container> {
+        match self.find(member)? {
+            Some(container) => Ok(container),
+            None => fail!(
+                "mini's container {}{} was removed or replaced",
+                member.name,
+                self.suffix
+            ),
+        }
+    }
+
+    /// Starts those that ran in Docker, and waits until they are as ready as they were there.
+    pub(super) fn start(&self, timeout: Duration) -> Result<()> {
+        let (group, mut restarts) = (&self.journal.group, BTreeMap::new());
+        for mut wave in group.waves() {
+            wave.retain(|it| it.was_running());
+            let is_awaited = |other: &&Member| {
+                wave.iter()
+                    .any(|it| it.needs.get(&other.name) == Some(&true))
+            };
+            // The first health check may be half a minute away, which would lengthen the pause.
+            wait(timeout, Duration::ZERO, || {
+                self.pending(group.running().filter(is_awaited), false, &mut restarts)
+            })?;
+            let started = in_parallel(wave, |member| self.start_one(&self.get(member)?));
+            started.into_iter().collect::<Result<()>>()?;
+        }
+        say("  waiting until they are ready");
+        let checks = group.running().flat_map(|it| &it.spec.container.health);
+        let first_check = checks
+            .map(|it| it.interval.unwrap_or(HEALTH_INTERVAL))
+            .max();
+        wait(timeout + first_check.unwrap_or_default(), SETTLING, || {
+            self.pending(group.running(), true, &mut restarts)
+        })
+    }
+
+    fn start_one(&self, container: &Container) -> Result<()> {
+        if !container.is_active() {
+            self.engine.start(container.id(), Stdio::Detached)?;
+        }
+        Ok(())
+    }
+
+    /// Says why one of these members is not ready yet, and starts those again that have exited.
+    fn pending<'m>(
+        &self,
+        members: impl Iterator<Item = &'m Member>,
+        with_health: bool,
+        restarts: &mut BTreeMap<String, u32>,
+    ) -> Result<Option<String>> {
+        let mut pending = None;
+        for member in members {
+            let (name, container) = (&member.name, self.get(member)?);
+            let state = &container.state;
+            let needs_health = with_health
+                && ["healthy", "starting"]
+                    .contains(&member.inspect["State"]["Health"]["Status"].text());
+            let health = state.health.as_ref().map(|it| it.status);
+            let listens = state
+                .pid
+                .map(Listeners::of_process)
+                .unwrap_or_default()
+                .ports;
+            if !container.is_alive() {
+                let why = format!("{name} exits with code {}", state.exit_code.unwrap_or(-1));
+                let count = restarts.entry(name.clone()).or_default();
+                *count += 1;
+                if *count > RESTARTS {
+                    fail!("{why}{}", self.last_lines(&container)?);
+                }
+                std::thread::sleep(Duration::from_secs(1));
+                self.start_one(&container)?;
+                pending = Some(why);
+            } else if needs_health && health == Some(HealthStatus::Unhealthy) {
+                fail!("{name} is unhealthy{}", self.last_lines(&container)?);
+            } else if needs_health && health != Some(HealthStatus::Healthy) {
+                pending = Some(format!("{name} is not healthy"));
+            } else if let Some(port) = member.listens.difference(&listens).next() {
+                pending = Some(format!("{name} does not listen on port {port}"));
+            }
+        }
+        Ok(pending)
+    }
+
+    fn last_lines(&self, container: &Container) -> Result<String> {
+        let (options, mut text) = (
+            LogOptions {
+                tail: Some(10),
+                ..LogOptions::default()
+            },
+            String::new(),
+        );
+        self.engine.logs(container.id(), &options, &mut |entry| {
+            text += &format!("\n  | {}", String::from_utf8_lossy(entry.bytes).trim_end());
+            true
+        })?;
+        Ok(text)
+    }
+
+    /// Removes the networks of this set, unless a container still has them.
+    pub(super) fn remove_networks(&self) -> Result<()> {
+        let containers = self.engine.containers(true)?;
+        for network in self.engine.networks()? {
+            if !is_from(&network.labels, &self.journal.id) || !network.name.ends_with(self.suffix) {
+                continue;
+            }
+            let mut attachments = containers.iter().flat_map(|it| &it.record.spec.networks);
+            match attachments
+                .any(|it| matches!(it, NetworkAttach::Network(on) if on.network == network.name))
+            {
+                true => say(format!("  mini keeps its network {}", network.name)),
+                false => self.engine.remove_network(&network.name)?,
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,500 @@
+//! Moves the containers of one host.
+//!
+//! A container of mini can only start when Docker has released its ports. So a group without data
+//! is first started as *stand-ins*, which get the new connections until the final containers are
+//! ready.
+
+mod containers;
+mod plan;
+mod redirect;
+mod request;
+#[cfg(test)]
+mod tests;
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use engine::{COMPOSE_PROJECT_LABEL, Container, Listeners};
+use serde_json::{Value, json};
+use spec::resources::Resources;
+use spec::restart::RestartPolicy;
+use sys::files::if_there;
+use sys::parallel::in_parallel;
+
+use self::containers::{Containers, STAND_IN};
+use self::plan::{Group, Member, Observed, Survey};
+use crate::docker::Json;
+use crate::error::{Error, Result, fail};
+use crate::journal::{Journal, Phase};
+use crate::mover::{Context, Mover, wait};
+use crate::plan::{Plan, list, own_files, sample};
+use crate::volumes::{self, Copies, is_from, writes_to};
+use crate::{HOLDER_SUFFIX, LABEL, say};
+
+/// How long open connections may last before their container stops.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(crate) struct Host<'a>(&'a Context);
+
+impl Mover for Host<'_> {
+    type Group = Group;
+
+    fn plan(&self, begun: &[Journal<Group>]) -> Result<Vec<Plan<Group>>> {
+        let survey = self.survey(begun)?;
+        let plans = survey.plans(self.0.options.stop_first);
+        let groups = plans
+            .iter()
+            .map(|it| &it.group)
+            .chain(begun.iter().map(|it| &it.group));
+        let mut others = survey.volumes;
+        for volume in groups.flat_map(|it| &it.volumes) {
+            others.remove(&volume.name);
+        }
+        if !others.is_empty() {
+            say(format!(
+                "These volumes belong to no container below, and stay with Docker: {}",
+                list(others.keys())
+            ));
+        }
+        if self.0.docker.info["Swarm"]["LocalNodeState"] == "active" {
+            say("This host is in a Swarm. To move its services, use --swarm on a manager.");
+        }
+        Ok(plans)
+    }
+
+    fn apply(&self, journal: &mut Journal<Group>) -> Result<()> {
+        let Context {
+            docker,
+            engine,
+            options,
+        } = self.0;
+        if journal.phase < Phase::Starting {
+            say("  copying volumes and images");
+            // The volumes must exist before the containers, but a slow image would outdate them.
+            let mut copies = Copies::create(engine, &journal.id, &journal.group.volumes)?;
+            self.containers(journal, "").create(docker)?;
+            copies.fill(engine)?;
+            if journal.group.overlaps {
+                say("  starting stand-ins");
+                copies.complete(engine, docker)?;
+                self.containers(journal, STAND_IN).create(docker)?;
+                self.containers(journal, STAND_IN)
+                    .start(options.wait_timeout)?;
+            }
+            self.check_unchanged(journal)?;
+            journal.enter(Phase::Stopping)?;
+            if journal.group.overlaps {
+                self.redirect(journal)?;
+            }
+            self.stop_docker(journal)?;
+            journal.group.completed = Some(copies.complete(engine, docker)?);
+            journal.enter(Phase::Starting)?;
+        }
+        self.check_unchanged(journal)?;
+        self.check_stopped(journal)?;
+        say("  starting mini's containers");
+        let containers = self.containers(journal, "");
+        containers.start(options.wait_timeout)?;
+        // Something like a systemd unit may have started them again meanwhile.
+        self.check_stopped(journal)?;
+        for member in &journal.group.members {
+            engine.update(
+                containers.get(member)?.id(),
+                &Resources::default(),
+                Some(member.spec.restart),
+            )?;
+        }
+        self.remove_stand_ins(journal)
+    }
+
+    fn check_stopped(&self, journal: &Journal<Group>) -> Result<()> {
+        for running in self.0.docker.get("/containers/json")?.items() {
+            for member @ Member { name, .. } in &journal.group.members {
+                if running["Id"] == member.id()
+                    || running["Names"]
+                        .items()
+                        .any(|it| *it == member.inspect["Name"])
+                {
+                    fail!(
+                        "{name} was started again in Docker; it must not run on both sides, so turn off what starts it there"
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn missing(&self, journal: &Journal<Group>) -> Result<Option<String>> {
+        for member in journal.group.running() {
+            if self.0.docker.container(member.id())?.is_none()
+                && self.holder(journal, member)?.is_none()
+            {
+                return Ok(Some(format!("the container {}", member.name)));
+            }
+        }
+        Ok(None)
+    }
+
+    fn undo(&self, journal: &Journal<Group>) -> Result<()> {
+        let engine = &self.0.engine;
+        let successors = self.successors(journal)?;
+        for container in successors
+            .iter()
+            .filter(|it| it.record.spec.restart != RestartPolicy::No)
+        {
+            engine.update(
+                container.id(),
+                &Resources::default(),
+                Some(RestartPolicy::No),
+            )?;
+        }
+        for container in successors.iter().filter(|it| it.is_active()) {
+            engine.stop(container.id(), None)?;
+        }
+        if journal.phase > Phase::Preparing {
+            // One that fails must not keep the others down.
+            let members = journal.group.waves().concat();
+            let started = Vec::from_iter(members.iter().map(|it| self.start_docker(journal, it)));
+            started.into_iter().collect::<Result<()>>()?;
+        }
+        self.remove_stand_ins(journal)?;
+        for container in self.successors(journal)? {
+            let name = container.name();
+            let changes = Vec::from_iter(
+                engine
+                    .changes(container.id())?
+                    .into_iter()
+                    .map(|it| it.path),
+            );
+            let files = own_files(
+                &changes,
+                &Vec::from_iter(container.record.mounts.iter().map(|it| it.target.clone())),
+            );
+            // If it ran too early, it is the evidence that its volumes must be kept.
+            let ran_early = journal.phase < Phase::Starting && container.state.started_at.is_some();
+            if !files.is_empty() {
+                say(format!(
+                    "  mini keeps its stopped container {name}, which has written {}",
+                    sample(&files)
+                ));
+            } else if ran_early || !is_from(&container.record.labels, &journal.id) {
+                say(format!("  mini keeps its stopped container {name}"));
+            } else {
+                engine.remove(container.id(), false, false)?;
+            }
+        }
+        self.containers(journal, "").remove_networks()?;
+        for line in volumes::release(engine, &journal.id, journal.group.completed)? {
+            say(format!("  {line}"));
+        }
+        Ok(())
+    }
+}
+
+impl<'a> Host<'a> {
+    pub(crate) fn open(context: &'a Context) -> Result<Self> {
+        context.engine.heal()?.problems.into_iter().for_each(say);
+        Ok(Host(context))
+    }
+
+    fn containers(&self, journal: &'a Journal<Group>, suffix: &'static str) -> Containers<'a> {
+        Containers {
+            engine: &self.0.engine,
+            journal,
+            suffix,
+        }
+    }
+
+    fn survey(&self, begun: &[Journal<Group>]) -> Result<Survey> {
+        let Context { docker, engine, .. } = self.0;
+        let mut survey = Survey {
+            docker: self.0.docker_paths(),
+            ..Survey::default()
+        };
+        for listed in docker.get("/containers/json?all=1")?.items() {
+            let id = listed["Id"].text();
+            let is_begun = begun
+                .iter()
+                .flat_map(|it| &it.group.members)
+                .any(|it| it.id() == id);
+            if !is_begun
+                && !listed["Names"][0].text().ends_with(HOLDER_SUFFIX)
+                && let Some(inspect) = docker.container(id)?
+            {
+                survey.containers.insert(0, self.observe(inspect)?);
+            }
+        }
+        for network in docker.get("/networks")?.items() {
+            if !["bridge", "host", "none"].contains(&network["Name"].text()) {
+                survey
+                    .networks
+                    .insert(network["Name"].string(), network.clone());
+            }
+        }
+        survey.volumes = volumes::survey(docker, engine)?;
+        let mounts = survey
+            .containers
+            .iter()
+            .flat_map(|it| it.inspect["Mounts"].items());
+        let devices = survey
+            .volumes
+            .values()
+            .filter_map(|it| it.options.get("device").cloned());
+        for path in mounts
+            .map(|it| it["Source"].string())
+            .chain(devices)
+            .filter(|it| !model::is_system_path(it.as_ref()))
+        {
+            let real =
+                if_there(std::fs::canonicalize(&path)).map_err(Error::io("resolve", &path))?;
+            survey.real_paths.extend(real.map(|real| (path, real)));
+        }
+        for container in engine.containers(true)? {
+            survey
+                .taken
+                .insert(("container", container.name().to_owned()));
+            survey
+                .taken
+                .extend(project_of(&container.record.spec).map(|it| ("project", it.clone())));
+        }
+        survey.taken.extend(
+            engine
+                .networks()?
+                .into_iter()
+                .map(|it| ("network", it.name)),
+        );
+        Ok(survey)
+    }
+
+    fn observe(&self, inspect: Value) -> Result<Observed> {
+        let (docker, name) = (&self.0.docker, inspect["Config"]["Image"].string());
+        let is_tag = !name.contains('@')
+            && !inspect["Image"]
+                .text()
+                .trim_start_matches("sha256:")
+                .starts_with(name.trim_start_matches("sha256:"));
+        let is_current = is_tag
+            && docker
+                .find(&format!("/images/{name}/json"))?
+                .is_some_and(|it| it["Id"] == inspect["Image"]);
+        let mode = inspect["HostConfig"]["NetworkMode"].text();
+        let pid = pid_of(&inspect).filter(|_| mode != "host" && !mode.starts_with("container:"));
+        Ok(Observed {
+            changes: docker.changes(inspect["Id"].text())?,
+            listens: pid.map(Listeners::of_process).unwrap_or_default().ports,
+            tag: is_current.then_some(name),
+            inspect,
+        })
+    }
+
+    /// Fails if the plan, or a completed copy, may be out of date.
+    fn check_unchanged(&self, journal: &Journal<Group>) -> Result<()> {
+        let is_untouched = journal.phase == Phase::Preparing;
+        for member in &journal.group.members {
+            let is_same = self
+                .0
+                .docker
+                .container(member.id())?
+                .map_or(!is_untouched, |now| {
+                    let same = |field: &str| now["State"][field] == member.inspect["State"][field];
+                    same("StartedAt") && (same("Running") || !is_untouched)
+                });
+            if !is_same {
+                fail!(
+                    "{} was started or stopped in Docker after the plan was made; try again",
+                    member.name
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn redirect(&self, journal: &Journal<Group>) -> Result<()> {
+        let mut targets = Vec::new();
+        let publishers = || {
+            journal
+                .group
+                .running()
+                .filter(|it| !it.spec.ports.is_empty())
+        };
+        for member in publishers() {
+            let stand_in = self.containers(journal, STAND_IN).get(member)?;
+            let Some(endpoint) = stand_in
+                .endpoints
+                .iter()
+                .filter(|it| !it.internal)
+                .min_by_key(|it| it.connected)
+            else {
+                fail!("{} has ended", stand_in.name());
+            };
+            targets.extend(member.spec.ports.iter().map(|port| (port, endpoint.ip)));
+        }
+        redirect::install(&targets)?;
+        drain(&Vec::from_iter(
+            publishers().filter_map(|it| pid_of(&it.inspect)),
+        ));
+        Ok(())
+    }
+
+    fn remove_stand_ins(&self, journal: &Journal<Group>) -> Result<()> {
+        if !journal.group.overlaps {
+            return Ok(());
+        }
+        redirect::remove(journal.group.running().flat_map(|it| &it.spec.ports))?;
+        let stand_ins = self.containers(journal, STAND_IN);
+        let mut members = journal.group.waves().concat();
+        // Those with ports end first, because their last requests may need the others.
+        members.sort_by_key(|it| !it.spec.ports.is_empty());
+        for member in members.iter().rev() {
+            if let Some(stand_in) = stand_ins.find(member)? {
+                drain(
+                    stand_in
+                        .state
+                        .pid
+                        .filter(|_| !member.spec.ports.is_empty())
+                        .as_slice(),
+                );
+                self.0.engine.stop(stand_in.id(), None)?;
+                self.0.engine.remove(stand_in.id(), true, false)?;
+            }
+        }
+        stand_ins.remove_networks()
+    }
+
+    fn stop_docker(&self, journal: &Journal<Group>) -> Result<()> {
+        let docker = &self.0.docker;
+        for member in &journal.group.members {
+            if !member.is_temporary() {
+                // With `always`, the next start of dockerd would start it too.
+                docker.post(
+                    &format!("/containers/{}/update", member.id()),
+                    &json!({"RestartPolicy": {"Name": "no"}}),
+                )?;
+            } else if self.holder(journal, member)?.is_none() {
+                let mut request = member.request.clone();
+                request["Labels"][LABEL] = json!(journal.id);
+                docker.post(
+                    &format!("/containers/create?name={}{HOLDER_SUFFIX}", member.name),
+                    &request,
+                )?;
+            }
+        }
+        say("  stopping Docker's containers");
+        for wave in journal.group.waves().into_iter().rev() {
+            in_parallel(wave, |it| self.stop_one(it))
+                .into_iter()
+                .collect::<Result<()>>()?;
+        }
+        Ok(())
+    }
+
+    fn stop_one(&self, member: &Member) -> Result<()> {
+        match self
+            .0
+            .docker
+            .post(&format!("/containers/{}/stop", member.id()), &Value::Null)
+        {
+            Err(Error::Docker { status: 404, .. }) => Ok(()),
+            other => other,
+        }
+    }
+
+    /// The copy in Docker of a container with `--rm`. It keeps Docker from deleting the anonymous
+    /// volumes, and takes the original's place in an undo.
+    fn holder(&self, journal: &Journal<Group>, member: &Member) -> Result<Option<Value>> {
+        let names = [HOLDER_SUFFIX, ""].map(|suffix| json!(format!("/{}{suffix}", member.name)));
+        let all = self.0.docker.get("/containers/json?all=1")?;
+        Ok(all
+            .items()
+            .find(|it| {
+                it["Labels"][LABEL] == journal.id
+                    && it["Names"].items().any(|name| names.contains(name))
+            })
+            .cloned())
+    }
+
+    fn start_docker(&self, journal: &Journal<Group>, member: &Member) -> Result<()> {
+        let (docker, name) = (&self.0.docker, &member.name);
+        let (mut id, now) = (member.id().to_owned(), docker.container(member.id())?);
+        // dockerd goes on with a stop whose client was killed, and would end the container later.
+        let is_first_run = now
+            .as_ref()
+            .is_some_and(|it| it["State"]["StartedAt"] == member.inspect["State"]["StartedAt"]);
+        if let Some(holder) = self.holder(journal, member)? {
+            self.stop_one(member)?;
+            wait(self.0.options.wait_timeout, Duration::ZERO, || {
+                Ok(docker
+                    .container(&id)?
+                    .map(|_| format!("Docker has not removed {name}")))
+            })?;
+            id = holder["Id"].string();
+            if holder["Names"][0].text().ends_with(HOLDER_SUFFIX) {
+                docker.post(
+                    &format!("/containers/{id}/rename?name={name}"),
+                    &Value::Null,
+                )?;
+            }
+        } else if now.is_some() && !member.is_temporary() {
+            if is_first_run {
+                self.stop_one(member)?;
+            }
+            docker.post(
+                &format!("/containers/{id}/update"),
+                &json!({"RestartPolicy": member.inspect["HostConfig"]["RestartPolicy"]}),
+            )?;
+        }
+        if member.was_running() {
+            docker.post(&format!("/containers/{id}/start"), &Value::Null)?;
+        }
+        Ok(())
+    }
+
+    /// The containers of mini that do the group's work, the newest first. `minictl up` or a person
+    /// may have replaced the adopted ones.
+    fn successors(&self, journal: &Journal<Group>) -> Result<Vec<Container>> {
+        let mut all = self.0.engine.containers(true)?;
+        all.retain(|it| {
+            let project = project_of(&it.record.spec);
+            let replaces = |member: &Member| {
+                member.name == it.name()
+                    || (project.is_some() && project == project_of(&member.spec))
+            };
+            let is_replacement = journal.group.members.iter().any(replaces)
+                || journal
+                    .group
+                    .volumes
+                    .iter()
+                    .any(|volume| writes_to(it, &volume.name));
+            match is_from(&it.record.labels, &journal.id) {
+                true => !it.name().ends_with(STAND_IN),
+                false => journal.phase > Phase::Preparing && is_replacement,
+            }
+        });
+        Ok(all)
+    }
+}
+
+fn project_of(spec: &engine::RunSpec) -> Option<&String> {
+    spec.container.labels.get(COMPOSE_PROJECT_LABEL)
+}
+
+fn pid_of(inspect: &Value) -> Option<i32> {
+    i32::try_from(inspect["State"]["Pid"].as_i64()?)
+        .ok()
+        .filter(|pid| *pid > 0)
+}
+
+/// Waits until the containers with these processes have no clients, or the time is over.
+fn drain(pids: &[i32]) {
+    let began = Instant::now();
+    while began.elapsed() < DRAIN_TIMEOUT {
+        // This also lets connections arrive that were begun just before the switch.
+        sleep(Duration::from_millis(100));
+        if pids
+            .iter()
+            .all(|pid| Listeners::of_process(*pid).connections == 0)
+        {
+            break;
+        }
+    }
+}

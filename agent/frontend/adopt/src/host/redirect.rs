@@ -1,0 +1,89 @@
+//! An nftables table that leads published ports to stand-ins. It comes before Docker's rules and
+//! before mini's, so the ports can change their owner behind it.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr};
+
+use network::conntrack::{self, FlowFilter};
+use network::nft::Nft;
+use network::nft::clause::Clause;
+use network::nft::table::{Chain, Datum, Element, Hook, Point, Set, Table, Type};
+use network::nft::wire::Family;
+use spec::port::PortSpec;
+
+use crate::error::Result;
+
+const TABLE: &str = "mini-adopt";
+
+/// Sends new IPv4 connections for each port to a container's address.
+pub(super) fn install(targets: &[(&PortSpec, Ipv4Addr)]) -> Result<()> {
+    let map = |name, key| Set {
+        name,
+        key,
+        value: &[Type::Address, Type::Port],
+        timeout: None,
+        elements: BTreeSet::new(),
+    };
+    let mut of_one = map("ports", &[Type::Address, Type::Protocol, Type::Port]);
+    let mut of_any = map("ports_any", &[Type::Protocol, Type::Port]);
+    for (port, target) in targets {
+        let (map, address) = match port.host_ip {
+            Some(IpAddr::V6(_)) => continue,
+            Some(address) if !address.is_unspecified() => (&mut of_one, Some(address)),
+            _ => (&mut of_any, None),
+        };
+        let protocol = match port.protocol {
+            spec::port::Protocol::Tcp => network::Protocol::Tcp,
+            spec::port::Protocol::Udp => network::Protocol::Udp,
+        };
+        map.elements.extend(port.pairs().map(|(outer, inner)| {
+            Element {
+                key: address
+                    .map(Datum::Address)
+                    .into_iter()
+                    .chain([Datum::Protocol(protocol), Datum::Port(outer)])
+                    .collect(),
+                value: vec![Datum::Address((*target).into()), Datum::Port(inner)],
+            }
+        }));
+    }
+    let chains =
+        [("prerouting", Point::Prerouting), ("output", Point::Output)].map(|(name, point)| Chain {
+            name: name.into(),
+            hook: Some(Hook {
+                kind: "nat",
+                point,
+                priority: -101,
+            }),
+            rules: vec![
+                vec![
+                    Clause::DestinationLocal,
+                    Clause::ToAddressAndPortOf(of_one.name),
+                ],
+                vec![Clause::DestinationLocal, Clause::ToPortOf(of_any.name)],
+            ],
+        });
+    let table = Table {
+        family: Family::Ip,
+        name: TABLE,
+        sets: vec![of_one, of_any],
+        chains: chains.into(),
+    };
+    Nft::open()?.replace(&table)?;
+    forget_udp(targets.iter().map(|it| it.0))
+}
+
+/// Removes the table, if it exists.
+pub(super) fn remove<'a>(ports: impl Iterator<Item = &'a PortSpec>) -> Result<()> {
+    Nft::open()?.remove_table(Family::Ip, TABLE)?;
+    forget_udp(ports)
+}
+
+/// A UDP flow would stay with its old target for as long as its client keeps sending.
+fn forget_udp<'a>(ports: impl Iterator<Item = &'a PortSpec>) -> Result<()> {
+    let udp = ports.filter(|it| it.protocol == spec::port::Protocol::Udp);
+    let ports = BTreeSet::from_iter(udp.flat_map(|it| it.pairs()).map(|it| it.0));
+    Ok(conntrack::forget(FlowFilter::Udp, |flow| {
+        ports.contains(&flow.destination.1) && flow.destination != flow.answered_by
+    })?)
+}

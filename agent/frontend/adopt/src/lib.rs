@@ -1,0 +1,40 @@
+#![forbid(unsafe_code)]
+//! `minictl adopt`: moves the containers of Docker, or the stacks of a Swarm, to mini and back.
+//!
+//! It needs the API's translation of Docker's JSON, so it is part of the program `mini`, which
+//! `minictl` executes under the name `mini-adopt`.
+//!
+//! A *group* is what has to move together, because it shares a project, a network or data. Pure
+//! functions plan each group from what Docker reports while it runs (`host/plan.rs`,
+//! `swarm/plan.rs`). The plan is stored in a journal, whose phase is synced before its work begins.
+//! All work can be repeated.
+//!
+//! Invariants:
+//! - Docker's volumes are only read.
+//! - What an attempt creates has its ID in the label [`LABEL`]. Nothing else is overwritten.
+//! - A copy that a container may have written to is never copied to again, and never removed.
+//! - Containers with data start on one side only after they have stopped on the other.
+
+mod command;
+mod docker;
+mod error;
+mod host;
+mod journal;
+mod mover;
+mod plan;
+mod swarm;
+mod volumes;
+
+pub use command::main;
+
+/// The label of the objects that an adoption has created.
+pub const LABEL: &str = "mini.adopted";
+
+/// The end of the names of the containers that are created in Docker to keep volumes.
+const HOLDER_SUFFIX: &str = "-before-mini";
+
+/// Prints a line. A closed terminal must not interrupt a move, so a failure is ignored.
+fn say(line: impl std::fmt::Display) {
+    use std::io::Write;
+    let _ = writeln!(std::io::stdout(), "{line}");
+}

@@ -1,0 +1,262 @@
+//! What the plans for a host and for a Swarm have in common. Pure.
+
+use std::collections::BTreeSet;
+use std::fmt::{self, Display};
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use spec::units::decimal;
+
+use crate::docker::Json;
+use crate::volumes::Volume;
+
+/// A cautious guess of the bytes that the last pass over a volume compares in a second.
+const BYTES_PER_SECOND: u64 = 500_000_000;
+
+/// The plan for one group.
+pub(crate) struct Plan<G> {
+    /// Its projects, stacks and single containers. Each of these names selects the whole group.
+    pub(crate) names: BTreeSet<String>,
+    /// Nothing of it runs, so it only moves if it is named.
+    pub(crate) is_idle: bool,
+    pub(crate) report: Report,
+    pub(crate) group: G,
+}
+
+/// A kind of thing that is not carried over. These are the values of `--accept`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Loss {
+    Addresses,
+    Files,
+    Options,
+    Rm,
+    Socket,
+    Volumes,
+}
+
+impl Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&format!("{self:?}").to_lowercase())
+    }
+}
+
+/// What a plan tells people.
+#[derive(Default)]
+pub(crate) struct Report {
+    lines: Vec<String>,
+    pub(crate) losses: BTreeSet<(Loss, String)>,
+    /// Why the group can't move at all.
+    pub(crate) obstacles: BTreeSet<String>,
+}
+
+impl Report {
+    pub(crate) fn line(&mut self, kind: &str, text: impl Display) {
+        let line = format!("{kind:<10} {text}");
+        if !self.lines.contains(&line) {
+            self.lines.push(line);
+        }
+    }
+
+    pub(crate) fn lose(&mut self, loss: Loss, text: String) {
+        self.losses.insert((loss, text));
+    }
+
+    pub(crate) fn refuse(&mut self, text: String) {
+        self.obstacles.insert(text);
+    }
+
+    pub(crate) fn refuse_taken(&mut self, kind: &str, name: &str) {
+        self.refuse(format!(
+            "mini already has the {kind} {name}; save what you need from it, then remove it"
+        ));
+    }
+
+    /// Describes a volume. `name` may include its node.
+    pub(crate) fn volume(&mut self, name: &str, volume: &Volume) {
+        if volume.is_taken {
+            self.refuse_taken("volume", name);
+        }
+        if volume.driver != "local" {
+            self.refuse(format!(
+                "volume {name} needs the plugin {}; move its files to a local volume",
+                volume.driver
+            ));
+        } else if volume.is_copied() {
+            self.line(
+                "volume",
+                format!("{name}: {} to copy", decimal(volume.bytes)),
+            );
+        } else {
+            self.lose(Loss::Volumes, format!("volume {name} is not copied but mounted with the same options, so --undo keeps its changes, and a tmpfs starts empty"));
+        }
+    }
+
+    /// Describes a bind mount of the container or service `name`.
+    pub(crate) fn bind(
+        &mut self,
+        name: &str,
+        source: &Path,
+        is_writable: bool,
+        docker: &DockerPaths,
+    ) {
+        let path = source.display();
+        let sockets = [
+            &docker.socket,
+            Path::new("/run/docker.sock"),
+            Path::new("/var/run/docker.sock"),
+        ];
+        if source.starts_with(&docker.root) && is_writable {
+            self.refuse(format!(
+                "{name} can write to Docker's own files in {path}; use a volume"
+            ));
+        } else if source.starts_with(&docker.root)
+            || sockets.iter().any(|it| it.starts_with(source))
+        {
+            self.lose(
+                Loss::Socket,
+                format!(
+                    "{name} mounts {path}, where it will see Docker's containers and not mini's"
+                ),
+            );
+        } else {
+            self.line("bind", format!("{path}: {name} keeps using it in place"));
+        }
+    }
+
+    pub(crate) fn pause<'a>(&mut self, volumes: impl Iterator<Item = &'a Volume>) {
+        let mut text = "as long as the programs take to stop and to start".to_owned();
+        if let busy @ 1.. = volumes.map(|it| it.busy_bytes).sum::<u64>() {
+            let seconds = busy.div_ceil(BYTES_PER_SECOND);
+            text += &format!(
+                ", and about {seconds} s to compare {} of files in use",
+                decimal(busy)
+            );
+        }
+        self.line("pause", text);
+    }
+}
+
+impl Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.lines
+            .iter()
+            .try_for_each(|line| writeln!(f, "  {line}"))?;
+        for (loss, text) in &self.losses {
+            writeln!(f, "  needs --accept {loss}: {text}")?;
+        }
+        self.obstacles
+            .iter()
+            .try_for_each(|text| writeln!(f, "  can't move: {text}"))
+    }
+}
+
+/// The socket and the data directory of dockerd.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct DockerPaths {
+    pub(crate) socket: PathBuf,
+    pub(crate) root: PathBuf,
+}
+
+/// What ties a container or a service to others.
+#[derive(Default)]
+pub(crate) struct Ties {
+    /// The kinds and names of the objects that it uses.
+    pub(crate) objects: BTreeSet<(&'static str, String)>,
+    /// The paths of the host that it mounts, and whether it can write to them.
+    pub(crate) paths: Vec<(PathBuf, bool)>,
+}
+
+impl Ties {
+    fn meet(&self, other: &Ties) -> bool {
+        let shares = |(path, writes): &(PathBuf, bool)| {
+            other.paths.iter().any(|(theirs, they_write)| {
+                (*writes || *they_write)
+                    && (path.starts_with(theirs) || theirs.starts_with(path))
+                    && !model::is_system_path(path)
+                    && !model::is_system_path(theirs)
+            })
+        };
+        !self.objects.is_disjoint(&other.objects) || self.paths.iter().any(shares)
+    }
+}
+
+/// Splits items into the groups that are tied together, directly or through others.
+pub(crate) fn groups<T>(items: &[T], ties: impl Fn(&T) -> Ties) -> Vec<Vec<&T>> {
+    let mut groups: Vec<Vec<(&T, Ties)>> = Vec::new();
+    for item in items {
+        let own = ties(item);
+        let tied = groups.extract_if(.., |group| group.iter().any(|(_, it)| it.meet(&own)));
+        let mut merged = Vec::from_iter(tied.flatten());
+        merged.push((item, own));
+        groups.push(merged);
+    }
+    groups
+        .iter()
+        .map(|group| group.iter().map(|it| it.0).collect())
+        .collect()
+}
+
+/// Orders items so that each only `needs` those of earlier waves. A cycle shares the last wave.
+pub(crate) fn waves<T>(items: &[T], needs: impl Fn(&T, &T) -> bool) -> Vec<Vec<&T>> {
+    let (mut left, mut waves) = (Vec::from_iter(items), Vec::new());
+    while !left.is_empty() {
+        let (waiting, free): (Vec<&T>, Vec<&T>) = left
+            .iter()
+            .partition(|it| left.iter().any(|other| needs(it, other)));
+        if free.is_empty() {
+            waves.push(waiting);
+            break;
+        }
+        waves.push(free);
+        left = waiting;
+    }
+    waves
+}
+
+/// The changes of a container's layer that its programs have made, without parent directories,
+/// mount points, and the runtime files in `/run`.
+pub(crate) fn own_files(changes: &[PathBuf], mount_points: &[PathBuf]) -> Vec<String> {
+    let parents = BTreeSet::from_iter(
+        changes
+            .iter()
+            .chain(mount_points)
+            .flat_map(|it| it.ancestors().skip(1)),
+    );
+    let own = changes.iter().filter(|path| {
+        !parents.contains(path.as_path())
+            && !mount_points.contains(path)
+            && !path.ends_with("sbin/docker-init")
+            && !["/run", "/var/run"].iter().any(|it| path.starts_with(it))
+    });
+    own.map(|path| path.display().to_string()).collect()
+}
+
+/// The mount points in the output of `docker inspect`.
+pub(crate) fn mount_points(inspect: &Value) -> Vec<PathBuf> {
+    let mounts = inspect["Mounts"]
+        .items()
+        .map(|it| it["Destination"].text().into());
+    mounts
+        .chain(
+            inspect["HostConfig"]["Tmpfs"]
+                .entries()
+                .map(|it| it.0.into()),
+        )
+        .collect()
+}
+
+/// Words, separated by commas.
+pub(crate) fn list(words: impl IntoIterator<Item: Display>) -> String {
+    Vec::from_iter(words.into_iter().map(|it| it.to_string())).join(", ")
+}
+
+/// The first few of some paths.
+pub(crate) fn sample(paths: &[String]) -> String {
+    let first = list(paths.iter().take(5).map(|it| it.escape_debug()));
+    match paths.len().saturating_sub(5) {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
+}

@@ -1,0 +1,642 @@
+//! Moves the stacks of a Swarm to a cluster of mini that has the same hosts.
+//!
+//! The Swarm stays as it is, with services that have no tasks and no ports. Volumes are copied
+//! within each node. mini's cluster is changed with `minictl`, as a person would do it.
+
+mod compose;
+mod node;
+mod plan;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use rustix::fs::{MemfdFlags, memfd_create};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use sys::files::Durable;
+use sys::parallel::in_parallel;
+
+pub(crate) use self::node::serve;
+use self::node::{Request, Session};
+use self::plan::{External, Group, Node, Service, Survey, add, container_of, secret_path};
+use crate::docker::{Json, load_image};
+use crate::error::{Error, Result, fail};
+use crate::journal::{Journal, Phase};
+use crate::mover::{Context, Mover, SETTLING, wait};
+use crate::plan::{Plan, list};
+use crate::{LABEL, say};
+
+pub(crate) struct Swarm<'a> {
+    context: &'a Context,
+    /// The nodes of the Swarm, by host name.
+    nodes: BTreeMap<String, (Value, Session)>,
+}
+
+impl Mover for Swarm<'_> {
+    type Group = Group;
+
+    fn plan(&self, begun: &[Journal<Group>]) -> Result<Vec<Plan<Group>>> {
+        let docker = &self.context.docker;
+        let mut survey = Survey {
+            taken: self.taken()?,
+            ..Survey::default()
+        };
+        let services = docker.get("/services?status=true")?;
+        for service in services.items() {
+            let name = service["Spec"]["Name"].text();
+            if begun
+                .iter()
+                .any(|it| it.names.contains(plan::stack_of(service)))
+            {
+                continue;
+            } else if service["Spec"]["Labels"].get(LABEL).is_some() {
+                say(format!(
+                    "{name} belongs to another move; continue on the manager that began it"
+                ));
+                continue;
+            }
+            // The list of networks has other IDs for those that are not overlays.
+            for id in plan::attachments(&service["Spec"]).map(|it| it["Target"].string()) {
+                survey
+                    .objects
+                    .insert(id.clone(), docker.get(&format!("/networks/{id}"))?);
+            }
+            survey.services.push(service.clone());
+        }
+        survey
+            .services
+            .sort_by_key(|it| it["Spec"]["Name"].string());
+        let all_specs = services.to_string();
+        for kind in ["secret", "config"] {
+            for file in docker.get(&format!("/{kind}s"))?.items() {
+                if !all_specs.contains(file["ID"].text()) {
+                    say(format!(
+                        "No service uses the {kind} {}, so it stays in the Swarm.",
+                        file["Spec"]["Name"].text()
+                    ));
+                }
+                survey.objects.insert(file["ID"].string(), file.clone());
+            }
+        }
+        let tasks = docker.get("/tasks")?;
+        survey.completed = tasks
+            .items()
+            .filter(|it| it["Status"]["State"] == "complete")
+            .map(|it| it["ServiceID"].string())
+            .collect();
+        let ours = self.rows(&["node", "ls"])?;
+        for (name, inventory) in self.ask_all(|_| Request::Survey)? {
+            let in_mini = match ours.iter().any(|it| it["Hostname"] == name) {
+                true => {
+                    serde_json::from_str::<Value>(&self.minictl(&["node", "inspect", &name], &[])?)?
+                        [0]
+                    .take()
+                }
+                false => Value::Null,
+            };
+            survey.nodes.push(Node {
+                in_swarm: self.nodes[&name].0.clone(),
+                name,
+                in_mini,
+                inventory,
+            });
+        }
+        Ok(survey.plans())
+    }
+
+    fn apply(&self, journal: &mut Journal<Group>) -> Result<()> {
+        if journal.phase < Phase::Starting {
+            self.prepare(journal)?;
+            let planned = BTreeSet::from_iter(
+                journal
+                    .group
+                    .services
+                    .iter()
+                    .flat_map(|it| it.tasks.keys().cloned()),
+            );
+            let now = BTreeSet::from_iter(
+                self.tasks(journal.group.services.iter().map(|it| &it.id))?
+                    .into_keys(),
+            );
+            if !now.is_subset(&planned) || (journal.phase == Phase::Preparing && now != planned) {
+                fail!("Swarm has replaced tasks after the plan was made; try again");
+            }
+            journal.enter(Phase::Stopping)?;
+            say("  stopping Swarm's services");
+            for service in &journal.group.services {
+                self.update(service, &stopped(&service.spec, &journal.id))?;
+            }
+            journal
+                .group
+                .services
+                .iter()
+                .try_for_each(|it| self.wait_for_swarm(it, 0))?;
+            journal.group.completed = self.ask_all(|_| Request::Complete)?;
+            journal.enter(Phase::Starting)?;
+        }
+        self.check_stopped(journal)?;
+        say("  starting mini's services");
+        self.deploy(&journal.group, "--detach")?;
+        wait(self.context.options.wait_timeout, SETTLING, || {
+            let tasks = self.rows(&["task", "ls", "--no-trunc"])?;
+            Ok(journal
+                .group
+                .services
+                .iter()
+                .find_map(|it| pending(it, &tasks)))
+        })?;
+        self.check_stopped(journal)
+    }
+
+    fn check_stopped(&self, journal: &Journal<Group>) -> Result<()> {
+        match self
+            .tasks(journal.group.services.iter().map(|it| &it.id))?
+            .values()
+            .next()
+        {
+            Some(node) => fail!(
+                "Swarm runs a task of {} again, on {node}; it must not run on both sides",
+                list(&journal.names)
+            ),
+            None => Ok(()),
+        }
+    }
+
+    fn missing(&self, journal: &Journal<Group>) -> Result<Option<String>> {
+        for service in &journal.group.services {
+            if self
+                .context
+                .docker
+                .find(&format!("/services/{}", service.id))?
+                .is_none()
+            {
+                return Ok(Some(format!("the service {}", service.spec["Name"].text())));
+            }
+        }
+        // No container keeps them from being pruned, and Swarm would create empty ones.
+        for (node, work) in journal
+            .group
+            .work
+            .iter()
+            .filter(|it| !it.1.volumes.is_empty())
+        {
+            let inventory: node::Inventory = self.node(node)?.1.ask(&Request::Survey)?;
+            if let Some(volume) = work
+                .volumes
+                .iter()
+                .find(|it| !inventory.volumes.contains_key(&it.name))
+            {
+                return Ok(Some(format!("the volume {} on {node}", volume.name)));
+            }
+        }
+        Ok(None)
+    }
+
+    fn undo(&self, journal: &Journal<Group>) -> Result<()> {
+        let Journal {
+            id, group, phase, ..
+        } = journal;
+        if *phase >= Phase::Starting {
+            let timeout = format!(
+                "--wait-timeout={}",
+                self.context.options.wait_timeout.as_secs()
+            );
+            for stack in self
+                .rows(&["stack", "ls"])?
+                .iter()
+                .map(|it| it["Name"].text())
+                .filter(|it| journal.names.contains(*it))
+            {
+                self.minictl(&["stack", "down", "--quiet", &timeout, stack], &[])?;
+            }
+            // The managers don't wait for a node whose daemon is down.
+            let services = BTreeSet::from_iter(group.services.iter().map(|it| it.name.clone()));
+            for (node, writer) in self.ask_all::<Option<String>>(|_| Request::Writer {
+                attempt: id.clone(),
+                services: services.clone(),
+            })? {
+                if let Some(name) = writer {
+                    fail!(
+                        "mini's container {name} still runs on {node}; stop it, and use --undo again"
+                    );
+                }
+            }
+        }
+        let mut restored = Vec::new();
+        for service in group.services.iter().filter(|_| *phase > Phase::Preparing) {
+            if self
+                .context
+                .docker
+                .get(&format!("/services/{}", service.id))?["Spec"]["Labels"][LABEL]
+                == *id
+            {
+                // An old task may be slow to end, or somebody may have scaled the service up.
+                self.update(service, &stopped(&service.spec, id))?;
+                self.wait_for_swarm(service, 0)?;
+                self.update(service, &service.spec)?;
+                restored.push(service);
+            }
+        }
+        restored
+            .iter()
+            .try_for_each(|it| self.wait_for_swarm(it, it.tasks.len()))?;
+        let release = |node: &str| Request::Release {
+            attempt: id.clone(),
+            completed: group.completed.get(node).copied(),
+        };
+        for (node, lines) in self.ask_all::<Vec<String>>(release)? {
+            lines
+                .iter()
+                .for_each(|line| say(format!("  {node}: {line}")));
+        }
+        Ok(())
+    }
+}
+
+impl<'a> Swarm<'a> {
+    /// Connects to all nodes. Without one of them, nobody would know whether its tasks still write.
+    pub(crate) fn open(context: &'a Context) -> Result<Self> {
+        let mut swarm = Swarm {
+            context,
+            nodes: BTreeMap::new(),
+        };
+        for node in context.docker.get("/nodes")?.items() {
+            let name = node["Description"]["Hostname"].string();
+            if node["Status"]["State"] != "ready" || swarm.nodes.contains_key(&name) {
+                fail!(
+                    "Swarm's node {name} is not ready, or its name is not unique; repair it, or use `docker node rm`"
+                );
+            }
+            let session = swarm.connect(node)?;
+            if session.ask::<Value>(&Request::Identify)?
+                != json!([node["ID"], env!("CARGO_PKG_VERSION")])
+            {
+                fail!(
+                    "the address of {name} leads to another host, or it has another version of mini"
+                );
+            }
+            swarm.nodes.insert(name, (node.clone(), session));
+        }
+        Ok(swarm)
+    }
+
+    fn connect(&self, node: &Value) -> Result<Session> {
+        let mut command = self.command();
+        if node["ID"] != self.context.docker.info["Swarm"]["NodeID"] {
+            // The status of a manager may have the address 0.0.0.0.
+            let manager = node["ManagerStatus"]["Addr"].text().rsplit_once(':');
+            let address = manager.map_or(node["Status"]["Addr"].text(), |it| {
+                it.0.trim_matches(['[', ']'])
+            });
+            command = Command::new("ssh");
+            command.args([
+                "-T",
+                "-oBatchMode=yes",
+                "-oConnectTimeout=30",
+                "-oServerAliveInterval=15",
+            ]);
+            command.args([
+                "--",
+                &format!("root@{address}"),
+                "minictl",
+                "--context=default",
+            ]);
+        }
+        command.args(["adopt", "--node"]);
+        Session::open(node["Description"]["Hostname"].text(), command)
+    }
+
+    fn node(&self, name: &str) -> Result<&(Value, Session)> {
+        self.nodes
+            .get(name)
+            .ok_or_else(|| Error::Failed(format!("{name} has left the Swarm")))
+    }
+
+    fn ask_all<T: DeserializeOwned + Send>(
+        &self,
+        request: impl Fn(&str) -> Request + Sync,
+    ) -> Result<BTreeMap<String, T>> {
+        in_parallel(&self.nodes, |(name, (_, session))| {
+            Ok((name.clone(), session.ask(&request(name))?))
+        })
+        .into_iter()
+        .collect()
+    }
+
+    /// The node of each container that runs for these services of the Swarm.
+    fn tasks<'s>(
+        &self,
+        services: impl IntoIterator<Item = &'s String>,
+    ) -> Result<BTreeMap<String, String>> {
+        let services = BTreeSet::from_iter(services.into_iter().cloned());
+        let by_node = self.ask_all::<Vec<String>>(|_| Request::Tasks(services.clone()))?;
+        Ok(by_node
+            .iter()
+            .flat_map(|(node, ids)| ids.iter().map(|id| (id.clone(), node.clone())))
+            .collect())
+    }
+
+    fn wait_for_swarm(&self, service: &Service, count: usize) -> Result<()> {
+        let grace = container_of(&service.spec)["StopGracePeriod"]
+            .as_u64()
+            .map_or(Duration::from_secs(10), Duration::from_nanos);
+        wait(
+            self.context.options.wait_timeout + grace,
+            Duration::ZERO,
+            || {
+                let running = self.tasks([&service.id])?.len();
+                Ok((running != count).then(|| {
+                    format!(
+                        "Swarm runs {running} tasks of {} and not {count}",
+                        service.spec["Name"].text()
+                    )
+                }))
+            },
+        )
+    }
+
+    fn update(&self, service: &Service, spec: &Value) -> Result<()> {
+        let (docker, path) = (&self.context.docker, format!("/services/{}", service.id));
+        let version = || Result::Ok(docker.get(&path)?["Version"]["Index"].take());
+        loop {
+            let read = version()?;
+            match docker.post(&format!("{path}/update?version={read}"), spec) {
+                // Swarm has changed the service's status meanwhile.
+                Err(Error::Docker { .. }) if version()? != read => {}
+                other => return other,
+            }
+        }
+    }
+
+    /// Does all that can be done while the Swarm serves.
+    fn prepare(&self, journal: &Journal<Group>) -> Result<()> {
+        let (Journal { id, group, .. }, engine) = (journal, &self.context.engine);
+        say("  copying labels, secrets, configs and images");
+        for (name, (node, _)) in &self.nodes {
+            for (key, value) in node["Spec"]["Labels"].strings() {
+                self.minictl(
+                    &[
+                        "node",
+                        "update",
+                        &format!("--label-add={key}={value}"),
+                        name,
+                    ],
+                    &[],
+                )?;
+            }
+        }
+        let taken = self.taken()?;
+        for (id, external) in group
+            .external
+            .iter()
+            .filter(|it| !taken.values().any(|label| label == it.0))
+        {
+            self.create(id, external, group)?;
+        }
+        for (name, (node, image)) in &group.images {
+            let id = load_image(engine, image, || {
+                let session = self.connect(&self.node(node)?.0)?;
+                session.send(&Request::Save(image.clone()))?;
+                Ok(session)
+            })?;
+            engine.tag_image(&id, name)?;
+            self.minictl(&["push", "--cluster", "--quiet", name], &[])?;
+        }
+        for (stack, text) in &group.files {
+            let path = self.file(stack);
+            sys::files::replace(&path, text.as_bytes(), Durable::Yes)
+                .map_err(Error::io("write", path.display()))?;
+            say(format!("  wrote {}", path.display()));
+        }
+        self.deploy(group, "--dry-run")?;
+        say("  copying volumes");
+        group
+            .work
+            .keys()
+            .try_for_each(|name| self.node(name).map(drop))?;
+        self.ask_all::<()>(|node| Request::Prepare {
+            attempt: id.clone(),
+            work: group.work.get(node).cloned().unwrap_or_default(),
+        })?;
+        match self
+            .rows(&["stack", "ls"])?
+            .iter()
+            .find(|it| journal.names.contains(it["Name"].text()))
+        {
+            Some(stack) => fail!("mini already has the stack {}", stack["Name"].text()),
+            None => Ok(()),
+        }
+    }
+
+    /// Copies a network, secret or config. Its label has Swarm's ID, so later moves can share it.
+    fn create(
+        &self,
+        id: &str,
+        External {
+            kind,
+            name,
+            options,
+        }: &External,
+        group: &Group,
+    ) -> Result<()> {
+        let label = format!("--label={LABEL}={id}");
+        let content = match kind.as_str() {
+            "secret" => self.read_secret(id, name, group).map_err(|error| {
+                Error::Failed(format!("read secret {name}: {}; or copy it yourself with `minictl secret create {label} {name} FILE`", sys::error::chain(&error)))
+            })?,
+            "config" => {
+                let config = self.context.docker.get(&format!("/configs/{id}"))?;
+                BASE64_STANDARD.decode(config["Spec"]["Data"].text()).map_err(|why| Error::Failed(format!("read config {name}: {why}")))?
+            }
+            _ => Vec::new(),
+        };
+        let mut words = vec![kind, "create", &label, name];
+        words.extend(options.iter().map(String::as_str));
+        words.extend((kind != "network").then_some("-"));
+        self.minictl(&words, &content).map(drop)
+    }
+
+    /// Swarm only gives a secret to tasks. If none has it, a temporary service gets it.
+    fn read_secret(&self, id: &str, name: &str, group: &Group) -> Result<Vec<u8>> {
+        let docker = &self.context.docker;
+        let read = |(container, node): (&String, &String), reference: &Value| {
+            self.node(node)?.1.ask(&Request::Read {
+                container: container.clone(),
+                path: secret_path(reference),
+            })
+        };
+        for service in &group.services {
+            let reference = container_of(&service.spec)["Secrets"]
+                .items()
+                .find(|it| it["SecretID"] == id);
+            if let Some((task, reference)) = service.tasks.first_key_value().zip(reference) {
+                return read(task, reference);
+            }
+        }
+        let Some((node, image)) = group.images.values().next() else {
+            fail!("no task is running; start one");
+        };
+        let reference = json!({"SecretID": id, "SecretName": name, "File": {"Name": "secret", "UID": "0", "GID": "0", "Mode": 0o400}});
+        let (reader, container) = (
+            format!("mini-adopt-{id}"),
+            json!({
+                "Image": image, "Command": ["sleep", "3600"], "StopSignal": "SIGKILL",
+                "Healthcheck": {"Test": ["NONE"]}, "Secrets": [reference],
+            }),
+        );
+        let task = json!({"ContainerSpec": container, "Placement": {"Constraints": [format!("node.hostname=={node}")]}});
+        let path = format!("/services/{reader}");
+        docker.delete(&path)?;
+        docker.post(
+            "/services/create",
+            &json!({"Name": reader, "Labels": {LABEL: id}, "TaskTemplate": task}),
+        )?;
+        let (service, mut content) = (docker.get(&path)?["ID"].string(), Vec::new());
+        let waited = wait(self.context.options.wait_timeout, Duration::ZERO, || {
+            match self.tasks([&service])?.first_key_value() {
+                Some(task) => content = read(task, &reference)?,
+                None => return Ok(Some(format!("`sleep` does not run in image {image}"))),
+            }
+            Ok(None)
+        });
+        docker.delete(&path).and(waited).map(|()| content)
+    }
+
+    fn file(&self, stack: &str) -> PathBuf {
+        self.context.directory().join(format!("{stack}.yaml"))
+    }
+
+    fn deploy(&self, group: &Group, option: &str) -> Result<()> {
+        for stack in BTreeSet::from_iter(group.services.iter().map(|it| &it.stack)) {
+            let file = format!("--compose-file={}", self.file(stack).display());
+            self.minictl(
+                &["stack", "up", "--with-registry-auth", option, &file, stack],
+                &[],
+            )?;
+        }
+        Ok(())
+    }
+
+    /// See [`Survey::taken`].
+    fn taken(&self) -> Result<BTreeMap<(&'static str, String), String>> {
+        let mut taken = BTreeMap::new();
+        for kind in ["stack", "service", "network", "secret", "config"] {
+            for row in self.rows(&[kind, "ls"])? {
+                let label = row["Labels"]
+                    .text()
+                    .split(',')
+                    .find_map(|it| it.strip_prefix(LABEL)?.strip_prefix('='));
+                taken.insert(
+                    (kind, row["Name"].string()),
+                    label.unwrap_or_default().to_owned(),
+                );
+            }
+        }
+        Ok(taken)
+    }
+
+    fn rows(&self, words: &[&str]) -> Result<Vec<Value>> {
+        let output = self.minictl(&[words, &["--format=json"]].concat(), &[])?;
+        output
+            .lines()
+            .map(|line| Ok(serde_json::from_str(line)?))
+            .collect()
+    }
+
+    /// Runs `minictl`, and returns its output. Its warnings and errors go to our caller.
+    fn minictl(&self, words: &[&str], input: &[u8]) -> Result<String> {
+        let line = format!("`minictl {}`", words.join(" "));
+        let run = || {
+            // Through a pipe, a command that outlives this process could store half of a secret.
+            let file = File::from(memfd_create("input", MemfdFlags::CLOEXEC)?);
+            file.write_all_at(input, 0)?;
+            self.command()
+                .args(words)
+                .stdin(file)
+                .stderr(Stdio::inherit())
+                .output()
+        };
+        let output = run().map_err(Error::io("run", &line))?;
+        // A dry run exits with 2 if there is something to do.
+        if output.status.code() != Some(0)
+            && (output.status.code() != Some(2) || !words.contains(&"--dry-run"))
+        {
+            fail!("{line} has failed");
+        }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    /// `minictl` for this host. Our other variables must not reach compose files.
+    fn command(&self) -> Command {
+        let config = self.context.engine.config();
+        let mut command = Command::new(&config.minictl);
+        let kept = ["PATH", "HOME", "DOCKER_CONFIG", "MINI_CONFIG_DIR"];
+        command.env_clear().envs(
+            kept.iter()
+                .filter_map(|name| Some((name, std::env::var_os(name)?))),
+        );
+        command
+            .env("MINI_DATA_ROOT", &config.data_root)
+            .env("MINI_RUN_ROOT", &config.run_root);
+        command
+            .env("MINI_CGROUP_PARENT", &config.cgroup_parent)
+            .env("MINI_ADOPT_SOCKET", &self.context.docker.socket);
+        command.arg("--context=default");
+        command
+    }
+}
+
+/// The spec with which a service of the Swarm has no tasks, and leaves its ports to mini.
+fn stopped(spec: &Value, attempt: &str) -> Value {
+    let mut spec = spec.clone();
+    spec["Labels"][LABEL] = json!(attempt);
+    spec["EndpointSpec"]["Ports"].take();
+    // This stops a global service, and keeps `docker service scale` from starting a second writer.
+    add(
+        &mut spec["TaskTemplate"]["Placement"]["Constraints"],
+        json!("node.id==moved-to-mini"),
+    );
+    if let Some(replicated) = spec["Mode"].get_mut("Replicated") {
+        replicated["Replicas"] = json!(0);
+    }
+    spec
+}
+
+/// Says why a service is not ready in mini yet. `tasks` are the rows of `minictl task ls`.
+fn pending(service: &Service, tasks: &[Value]) -> Option<String> {
+    let Service { name, has_data, .. } = service;
+    let own = || tasks.iter().filter(|it| it["Service"] == *name);
+    let ready = own().filter(|it| {
+        it["CurrentState"].text().starts_with("Running")
+            && !["starting", "unhealthy"].contains(&it["Health"].text())
+    });
+    let nodes = Vec::from_iter(ready.map(|it| it["Node"].text()));
+    if nodes.len() < service.tasks.len() {
+        let states = BTreeSet::from_iter(own().map(|it| {
+            it[if it["Error"] == "" {
+                "CurrentState"
+            } else {
+                "Error"
+            }]
+            .text()
+        }));
+        return Some(format!(
+            "{name} has {} of {} tasks ({})",
+            nodes.len(),
+            service.tasks.len(),
+            list(states)
+        ));
+    }
+    let left = service
+        .tasks
+        .values()
+        .find(|it| *has_data && !nodes.contains(&it.as_str()))?;
+    Some(format!("{name} has no task with its data on {left}"))
+}

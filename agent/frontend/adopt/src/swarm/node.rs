@@ -1,0 +1,274 @@
+//! The work on each node of a Swarm. The manager starts `minictl adopt --node` there, and they
+//! exchange lines of JSON. That process lives for the whole move, because it knows what its copies
+//! contain.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::sync::{Mutex, PoisonError};
+
+use jiff::Timestamp;
+use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sys::lock::Lock;
+
+use crate::HOLDER_SUFFIX;
+use crate::docker::{Json, load_image};
+use crate::error::{Error, Result, fail};
+use crate::mover::Context;
+use crate::plan::DockerPaths;
+use crate::volumes::{self, Copies, Volume, is_from, writes_to};
+
+/// The label of a task's container with the ID of its service.
+pub(super) const SERVICE_ID: &str = "com.docker.swarm.service.id";
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Request {
+    /// Answers with the node's ID in the Swarm, and mini's version.
+    Identify,
+    /// Answers with [`Inventory`].
+    Survey,
+    /// Answers with the IDs of the containers that run for these services of the Swarm.
+    Tasks(BTreeSet<String>),
+    /// Answers with the content of a file in a running container.
+    Read {
+        container: String,
+        path: PathBuf,
+    },
+    /// Answers with the bare archive of an image, and ends.
+    Save(String),
+    Prepare {
+        attempt: String,
+        work: Work,
+    },
+    /// See [`Copies::complete`].
+    Complete,
+    /// Answers with the name of a container of mini that writes to a copy or is a task of these
+    /// services, if there is one.
+    Writer {
+        attempt: String,
+        services: BTreeSet<String>,
+    },
+    /// See [`volumes::release`].
+    Release {
+        attempt: String,
+        completed: Option<Timestamp>,
+    },
+}
+
+/// What Docker has on a node.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Inventory {
+    /// The output of `docker inspect` and `docker diff` for each running container.
+    pub(super) containers: Vec<(Value, Vec<PathBuf>)>,
+    pub(super) volumes: BTreeMap<String, Volume>,
+    pub(super) docker: DockerPaths,
+}
+
+/// What a node does for a group before its services stop.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct Work {
+    pub(super) volumes: Vec<Volume>,
+    /// Docker's IDs of the images of its tasks.
+    pub(super) images: BTreeSet<String>,
+    /// Anonymous volumes, which Swarm would delete with their tasks.
+    pub(super) held: BTreeSet<String>,
+}
+
+/// The manager's end of a connection.
+pub(super) struct Session {
+    node: String,
+    process: Mutex<(Child, BufReader<ChildStdout>)>,
+}
+
+impl Session {
+    /// `minictl` is the command that runs that program on the node.
+    pub(super) fn open(node: &str, mut minictl: Command) -> Result<Session> {
+        let spawned = minictl.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+        let mut child = spawned.map_err(Error::io("start", minictl.get_program().display()))?;
+        let output = BufReader::new(child.stdout.take().expect("its output is piped"));
+        Ok(Session {
+            node: node.to_owned(),
+            process: Mutex::new((child, output)),
+        })
+    }
+
+    pub(super) fn ask<T: DeserializeOwned>(&self, request: &Request) -> Result<T> {
+        self.send(request)?;
+        let (node, mut line) = (&self.node, String::new());
+        let mut process = self.process.lock().unwrap_or_else(PoisonError::into_inner);
+        if process
+            .1
+            .read_line(&mut line)
+            .map_err(Error::io("read from", node))?
+            == 0
+        {
+            fail!(
+                "the connection to {node} has ended; `ssh root@ADDRESS minictl version` must work without asking anything"
+            );
+        }
+        serde_json::from_str::<std::result::Result<T, String>>(&line)?
+            .map_err(|why| Error::Failed(format!("{node}: {why}")))
+    }
+
+    /// Sends a request whose answer the caller reads.
+    pub(super) fn send(&self, request: &Request) -> Result<()> {
+        let line = serde_json::to_string(request)? + "\n";
+        let process = self.process.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut input = process.0.stdin.as_ref().expect("its input is piped");
+        input
+            .write_all(line.as_bytes())
+            .map_err(Error::io("write to", &self.node))
+    }
+}
+
+impl Read for Session {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.process
+            .get_mut()
+            .unwrap_or_else(PoisonError::into_inner)
+            .1
+            .read(buffer)
+    }
+}
+
+/// Answers requests until standard input ends.
+pub(crate) fn serve(context: &Context) -> Result<()> {
+    let mut server = Server {
+        context,
+        copies: Copies::default(),
+        lock: None,
+    };
+    for line in io::stdin().lines() {
+        let request = serde_json::from_str(&line.map_err(Error::io("read", "a request"))?)?;
+        let is_last = matches!(request, Request::Save(_));
+        let answer = server.answer(request);
+        if is_last {
+            return answer.map(drop);
+        }
+        let answer = serde_json::to_string(&answer.map_err(|error| sys::error::chain(&error)))?;
+        writeln!(io::stdout(), "{answer}").map_err(Error::io("send", "an answer"))?;
+    }
+    Ok(())
+}
+
+struct Server<'a> {
+    context: &'a Context,
+    copies: Copies,
+    lock: Option<Lock>,
+}
+
+impl Server<'_> {
+    fn answer(&mut self, request: Request) -> Result<Value> {
+        let Context { docker, engine, .. } = self.context;
+        Ok(match request {
+            Request::Identify => json!([docker.info["Swarm"]["NodeID"], env!("CARGO_PKG_VERSION")]),
+            Request::Survey => {
+                let mut containers = Vec::new();
+                for id in docker
+                    .get("/containers/json")?
+                    .items()
+                    .map(|it| it["Id"].text())
+                {
+                    if let Some(inspect) = docker.container(id)? {
+                        containers.push((inspect, docker.changes(id)?));
+                    }
+                }
+                serde_json::to_value(Inventory {
+                    containers,
+                    volumes: volumes::survey(docker, engine)?,
+                    docker: self.context.docker_paths(),
+                })?
+            }
+            Request::Tasks(services) => {
+                let running = docker.get("/containers/json")?;
+                running
+                    .items()
+                    .filter(|it| services.contains(it["Labels"][SERVICE_ID].text()))
+                    .map(|it| it["Id"].text())
+                    .collect()
+            }
+            Request::Read { container, path } => {
+                let inspect = docker.get(&format!("/containers/{container}/json"))?;
+                let content = read_inside(&inspect["State"]["Pid"], &path);
+                content
+                    .map_err(Error::io("read a task's", path.display()))?
+                    .into()
+            }
+            Request::Save(image) => {
+                let sent = io::copy(&mut docker.save(&image)?, &mut io::stdout());
+                json!(sent.map_err(Error::io("send image", image))?)
+            }
+            Request::Prepare { attempt, work } => {
+                self.lock()?;
+                for image in &work.images {
+                    load_image(engine, image, || docker.save(image))?;
+                }
+                for volume in &work.held {
+                    let name = format!("volume-{volume}{HOLDER_SUFFIX}");
+                    if docker.container(&name)?.is_none() {
+                        let mount = json!({"Type": "volume", "Source": volume, "Target": "/held", "VolumeOptions": {"NoCopy": true}});
+                        let body = json!({"Image": work.images.first(), "Entrypoint": ["never-started"], "HostConfig": {"Mounts": [mount]}});
+                        docker.post(&format!("/containers/create?name={name}"), &body)?;
+                    }
+                }
+                self.copies = Copies::create(engine, &attempt, &work.volumes)?;
+                self.copies.fill(engine)?;
+                Value::Null
+            }
+            Request::Complete => json!(self.copies.complete(engine, docker)?),
+            Request::Writer { attempt, services } => {
+                let mut copies = engine.volumes()?;
+                copies.retain(|it| is_from(&it.labels, &attempt));
+                let running = engine.containers(false)?;
+                let is_task = |name: &str| {
+                    services
+                        .iter()
+                        .any(|it| name.starts_with(&format!("{it}.")))
+                };
+                let writer = running.iter().find(|it| {
+                    is_task(it.name()) || copies.iter().any(|copy| writes_to(it, &copy.name))
+                });
+                json!(writer.map(|it| it.name()))
+            }
+            Request::Release { attempt, completed } => {
+                self.lock()?;
+                json!(volumes::release(engine, &attempt, completed)?)
+            }
+        })
+    }
+
+    /// Waits for the process of a manager that was killed, which may still be copying.
+    fn lock(&mut self) -> Result<()> {
+        if self.lock.is_none() {
+            let directory = self.context.directory();
+            let lock = sys::files::create_private_directory(&directory)
+                .and_then(|()| Lock::wait(sys::lock::open(&directory.join("node.lock"))?));
+            self.lock = Some(lock.map_err(Error::io("lock", directory.display()))?);
+        }
+        Ok(())
+    }
+}
+
+/// Reads a secret through the root of a process. `docker cp` would give an empty file.
+fn read_inside(pid: &Value, path: &Path) -> io::Result<Vec<u8>> {
+    let root = File::open(format!("/proc/{pid}/root"))?;
+    let flags = OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let mut file = File::from(openat2(
+        root,
+        path,
+        flags,
+        Mode::empty(),
+        ResolveFlags::IN_ROOT,
+    )?);
+    if !file.metadata()?.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    let mut content = Vec::new();
+    file.read_to_end(&mut content)?;
+    Ok(content)
+}

@@ -1,0 +1,649 @@
+//! Divides the services of a Swarm into groups, and plans the move of each. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::compose::{add_service, render};
+use super::node::{Inventory, SERVICE_ID, Work};
+use crate::docker::Json;
+use crate::plan::{Loss, Plan, Report, Ties, groups, list, mount_points, own_files, sample};
+
+const STACK: &str = "com.docker.stack.namespace";
+
+/// What was read from the Swarm and from mini's cluster. Objects are in Docker's JSON.
+#[derive(Default)]
+pub(super) struct Survey {
+    pub(super) services: Vec<Value>,
+    /// The IDs of the services that have a task which has completed.
+    pub(super) completed: BTreeSet<String>,
+    /// Networks, secrets and configs, by ID.
+    pub(super) objects: BTreeMap<String, Value>,
+    pub(super) nodes: Vec<Node>,
+    /// The kinds and names of mini's objects, each with its [`crate::LABEL`].
+    pub(super) taken: BTreeMap<(&'static str, String), String>,
+}
+
+#[derive(Default)]
+pub(super) struct Node {
+    pub(super) name: String,
+    pub(super) in_swarm: Value,
+    pub(super) in_mini: Value,
+    pub(super) inventory: Inventory,
+}
+
+/// Stacks that move together.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Group {
+    /// The compose file of each stack.
+    pub(super) files: BTreeMap<String, String>,
+    /// The services that stop in the Swarm and start in mini.
+    pub(super) services: Vec<Service>,
+    /// What the files expect to exist, by Swarm's ID.
+    pub(super) external: BTreeMap<String, External>,
+    /// By their names in the files: the node that has the image, and its ID there.
+    pub(super) images: BTreeMap<String, (String, String)>,
+    /// By node.
+    pub(super) work: BTreeMap<String, Work>,
+    /// When the copies of each node were complete, by its own clock.
+    pub(super) completed: BTreeMap<String, Timestamp>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Service {
+    pub(super) id: String,
+    pub(super) stack: String,
+    /// Its name in mini.
+    pub(super) name: String,
+    /// The spec with which it finds its data and its ports again.
+    pub(super) spec: Value,
+    /// The node of each of its containers.
+    pub(super) tasks: BTreeMap<String, String>,
+    pub(super) has_data: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct External {
+    /// `network`, `secret` or `config`.
+    pub(super) kind: String,
+    pub(super) name: String,
+    /// The options of `minictl KIND create`.
+    pub(super) options: Vec<String>,
+}
+
+/// The container of a task, with its changes.
+type Task<'a> = (&'a Node, &'a Value, &'a [PathBuf]);
+
+/// A service outside any stack becomes a stack of its own.
+pub(super) fn stack_of(service: &Value) -> &str {
+    service["Spec"]["Labels"][STACK]
+        .as_str()
+        .unwrap_or(service["Spec"]["Name"].text())
+}
+
+pub(super) fn container_of(spec: &Value) -> &Value {
+    &spec["TaskTemplate"]["ContainerSpec"]
+}
+
+pub(super) fn attachments(spec: &Value) -> impl Iterator<Item = &Value> {
+    spec["TaskTemplate"]["Networks"]
+        .items()
+        .chain(spec["Networks"].items())
+}
+
+/// Adds an item to a list, unless it is there.
+pub(super) fn add(list: &mut Value, item: Value) {
+    *list = list
+        .items()
+        .filter(|it| **it != item)
+        .chain([&item])
+        .cloned()
+        .collect();
+}
+
+/// The path of a mounted secret.
+pub(super) fn secret_path(reference: &Value) -> PathBuf {
+    Path::new("/run/secrets").join(reference["File"]["Name"].text())
+}
+
+impl Survey {
+    pub(super) fn plans(&self) -> Vec<Plan<Group>> {
+        let plan = |services: Vec<&Value>| {
+            let mut planner = Planner {
+                survey: self,
+                report: Report::default(),
+                group: Group::default(),
+                files: BTreeMap::new(),
+            };
+            self.nodes.iter().for_each(|it| planner.node(it));
+            services.iter().for_each(|it| planner.service(it));
+            services
+                .iter()
+                .for_each(|it| planner.unused_volumes(&it["Spec"]));
+            let Planner {
+                mut report,
+                mut group,
+                files,
+                ..
+            } = planner;
+            report.pause(group.work.values().flat_map(|it| &it.volumes));
+            let names = files.keys().cloned().collect();
+            group.files = files
+                .into_iter()
+                .map(|(stack, file)| (stack, render(&file, 0)))
+                .collect();
+            Plan {
+                names,
+                is_idle: services.iter().all(|it| self.tasks(it).is_empty()),
+                report,
+                group,
+            }
+        };
+        groups(&self.services, |it| self.ties(it))
+            .into_iter()
+            .map(plan)
+            .collect()
+    }
+
+    fn object(&self, id: &Value) -> &Value {
+        self.objects.get(id.text()).unwrap_or(&Value::Null)
+    }
+
+    fn ties(&self, service: &Value) -> Ties {
+        let mut ties = Ties::default();
+        ties.objects.insert(("stack", stack_of(service).to_owned()));
+        let overlays = attachments(&service["Spec"])
+            .filter(|it| self.object(&it["Target"])["Driver"] == "overlay");
+        ties.objects
+            .extend(overlays.map(|it| ("network", it["Target"].string())));
+        let mounted = self
+            .tasks(service)
+            .into_iter()
+            .flat_map(|it| it.1["Mounts"].items());
+        ties.objects
+            .extend(mounted.filter_map(|it| Some(("volume", it.get("Name")?.string()))));
+        for mount in container_of(&service["Spec"])["Mounts"].items() {
+            let device = mount["VolumeOptions"]["DriverConfig"]["Options"]["device"].as_str();
+            match device.unwrap_or(mount["Source"].text()) {
+                "" | "tmpfs" => {}
+                path if path.contains('/') => {
+                    ties.paths.push((path.into(), mount["ReadOnly"] != true))
+                }
+                name => ties.objects.extend([("volume", name.to_owned())]),
+            }
+        }
+        ties
+    }
+
+    fn containers(&self) -> impl Iterator<Item = Task<'_>> {
+        self.nodes.iter().flat_map(|node| {
+            node.inventory
+                .containers
+                .iter()
+                .map(move |it| (node, &it.0, &it.1[..]))
+        })
+    }
+
+    fn tasks(&self, service: &Value) -> Vec<Task<'_>> {
+        self.containers()
+            .filter(|it| it.1["Config"]["Labels"][SERVICE_ID] == service["ID"])
+            .collect()
+    }
+
+    /// The running containers that are not tasks.
+    fn plain_containers(&self) -> impl Iterator<Item = Task<'_>> {
+        self.containers()
+            .filter(|it| it.1["Config"]["Labels"][SERVICE_ID].is_null())
+    }
+}
+
+struct Planner<'a> {
+    survey: &'a Survey,
+    report: Report,
+    group: Group,
+    files: BTreeMap<String, Value>,
+}
+
+impl Planner<'_> {
+    fn node(&mut self, node: &Node) {
+        let (name, theirs, ours) = (&node.name, &node.in_swarm["Spec"], &node.in_mini["Spec"]);
+        if node.in_mini["Status"]["State"] != "ready" {
+            return self.report.refuse(format!(
+                "{name} is not a ready node of mini's cluster; see `minictl node add`"
+            ));
+        }
+        for field in ["Role", "Availability"]
+            .into_iter()
+            .filter(|it| theirs[it] != ours[it])
+        {
+            self.report.lose(
+                Loss::Options,
+                format!(
+                    "{name} is {} in the Swarm but {} in mini; see `minictl node update`",
+                    theirs[field], ours[field]
+                ),
+            );
+        }
+        for (key, value) in theirs["Labels"].entries() {
+            match ours["Labels"].get(key) {
+                None => self.report.line("label", format!("{key}={} of {name}", value.text())),
+                Some(other) if other == value => {}
+                Some(other) => self.report.refuse(format!("the label {key} of {name} is {value} in the Swarm but {other} in mini; change one")),
+            }
+        }
+    }
+
+    fn service(&mut self, service: &Value) {
+        let (stack, theirs) = (stack_of(service), service["Spec"]["Name"].text());
+        let key = theirs.strip_prefix(&format!("{stack}_")).unwrap_or(theirs);
+        let (name, tasks, mut spec) = (
+            format!("{stack}_{key}"),
+            self.survey.tasks(service),
+            service["Spec"].clone(),
+        );
+        self.require_free("stack", stack, None);
+        self.require_free("service", &name, None);
+        let is_job = spec["Mode"].entries().any(|it| it.0.ends_with("Job"));
+        let stays_down = ["none", "on-failure"]
+            .contains(&spec["TaskTemplate"]["RestartPolicy"]["Condition"].text());
+        let has_ended = tasks.is_empty()
+            && (is_job || (stays_down && self.survey.completed.contains(service["ID"].text())));
+        if has_ended {
+            self.report.line(
+                "job",
+                format!("{theirs}: not run again; the compose file has it in the profile jobs"),
+            );
+        } else if is_job || service["ServiceStatus"]["DesiredTasks"] != tasks.len() {
+            self.report.refuse(format!("{theirs} is a running job, or lacks tasks; wait for it, repair it, or scale it to 0"));
+        } else {
+            self.report.line(
+                "service",
+                format!(
+                    "{theirs}: becomes {name}, with tasks on [{}]",
+                    list(tasks.iter().map(|it| &it.0.name))
+                ),
+            );
+        }
+        // These have the ports that Swarm has chosen.
+        spec["EndpointSpec"]["Ports"] = service["Endpoint"]["Ports"].clone();
+        let has_data = self.data(&mut spec, &tasks);
+        self.mounted_files(&spec, &tasks);
+
+        let ours = self.for_mini(spec.clone(), &tasks);
+        let mut file = self.files.remove(stack).unwrap_or_default();
+        for field in add_service(&mut file, key, ours) {
+            self.report
+                .lose(Loss::Options, format!("{theirs} loses {field}"));
+        }
+        for attachment in attachments(&spec) {
+            self.network(&mut file, key, service, attachment);
+        }
+        if has_ended {
+            file["services"][key]["profiles"] = json!(["jobs"]);
+        } else {
+            let tasks = tasks
+                .iter()
+                .map(|it| (it.1["Id"].string(), it.0.name.clone()))
+                .collect();
+            self.group.services.push(Service {
+                id: service["ID"].string(),
+                stack: stack.to_owned(),
+                name,
+                spec,
+                tasks,
+                has_data,
+            });
+        }
+        self.files.insert(stack.to_owned(), file);
+    }
+
+    /// Replaces what only the Swarm understands: the IDs of nodes, and digests of images that no
+    /// registry may have any more.
+    fn for_mini(&mut self, mut spec: Value, tasks: &[Task<'_>]) -> Value {
+        let name = spec["Name"].string();
+        for constraint in spec["TaskTemplate"]["Placement"]["Constraints"]
+            .as_array_mut()
+            .into_iter()
+            .flatten()
+        {
+            for node in &self.survey.nodes {
+                *constraint = json!(
+                    constraint
+                        .text()
+                        .replace(node.in_swarm["ID"].text(), node.in_mini["ID"].text())
+                );
+            }
+            if constraint.text().contains("engine.labels.") {
+                self.report.refuse(format!(
+                    "{name} has the constraint {constraint}; use a label of the node"
+                ));
+            }
+        }
+        let driver = spec["TaskTemplate"]["LogDriver"]["Name"].as_str();
+        if let Some(Err(why)) = driver.map(str::parse::<spec::log::LogDriver>) {
+            self.report.lose(Loss::Options, format!("{name}: {why}"));
+        }
+        let image = &mut spec["TaskTemplate"]["ContainerSpec"]["Image"];
+        match tasks
+            .first()
+            .filter(|first| tasks.iter().all(|it| it.1["Image"] == first.1["Image"]))
+        {
+            Some((node, inspect, _)) => {
+                let id = inspect["Image"].text();
+                let repository = image
+                    .text()
+                    .rsplit('/')
+                    .next()
+                    .and_then(|it| it.split([':', '@']).next());
+                let copy = format!(
+                    "adopted/{}:{:.12}",
+                    repository.unwrap_or_default(),
+                    id.trim_start_matches("sha256:")
+                );
+                if self
+                    .group
+                    .images
+                    .insert(copy.clone(), (node.name.clone(), id.to_owned()))
+                    .is_none()
+                {
+                    self.report.line(
+                        "image",
+                        format!("{}: copied to the cluster as {copy}", image.text()),
+                    );
+                }
+                *image = json!(format!("cluster.local/{copy}"));
+            }
+            None => self.report.line(
+                "image",
+                format!("{}: {name} gets it from its registry", image.text()),
+            ),
+        }
+        spec
+    }
+
+    /// Plans the volumes of a service, and changes its spec so that new tasks get the same data, in
+    /// mini and after an undo. Returns whether it has any.
+    fn data(&mut self, spec: &mut Value, tasks: &[Task<'_>]) -> bool {
+        let (name, given, mut has_data) = (
+            spec["Name"].string(),
+            container_of(spec)["Mounts"].clone(),
+            false,
+        );
+        let nodes = BTreeSet::from_iter(tasks.iter().map(|it| &it.0.name));
+        for (node, inspect, _) in tasks {
+            self.work(node).images.insert(inspect["Image"].string());
+            for mount in inspect["Mounts"].items() {
+                let (source, target) = (
+                    Path::new(mount["Source"].text()),
+                    mount["Destination"].text(),
+                );
+                if mount["Type"] == "bind" {
+                    self.report
+                        .bind(&name, source, mount["RW"] == true, &node.inventory.docker);
+                    has_data |= mount["RW"] == true && !model::is_system_path(source);
+                }
+                let Some(volume) = mount["Name"].as_str() else {
+                    continue;
+                };
+                let is_here = |it: &&Value| Path::new(it["Target"].text()) == Path::new(target);
+                let pattern = given
+                    .items()
+                    .find(is_here)
+                    .map_or("", |it| it["Source"].text());
+                let varies = [".ID", ".Task.Name"].iter().any(|it| pattern.contains(it))
+                    || (pattern.contains(".Task.Slot") && nodes.len() > 1)
+                    || (pattern.contains(".Service.") && spec["Labels"][STACK].is_null());
+                if varies && pattern.contains("{{") {
+                    self.report.refuse(format!("new tasks of {name} might not find their volumes {pattern}; move this service by hand"));
+                } else if pattern.is_empty() {
+                    self.work(node).held.insert(volume.to_owned());
+                    if tasks.len() > 1 {
+                        self.report.lose(Loss::Volumes, format!("the tasks of {name} start with new anonymous volumes at {target}, also after --undo; Docker keeps the old ones"));
+                        continue;
+                    }
+                    let named = json!({"Type": "volume", "Source": volume, "Target": target, "ReadOnly": mount["RW"] == false});
+                    let mounts = &mut spec["TaskTemplate"]["ContainerSpec"]["Mounts"];
+                    *mounts = mounts
+                        .items()
+                        .filter(|it| !is_here(it))
+                        .cloned()
+                        .chain([named])
+                        .collect();
+                }
+                self.volume(node, volume);
+                has_data = true;
+            }
+        }
+        if has_data && spec["Mode"].get("Global").is_none() {
+            // Swarm would start a task on any node, with an empty volume.
+            let constraints = &mut spec["TaskTemplate"]["Placement"]["Constraints"];
+            self.report.line(
+                "placement",
+                format!(
+                    "{name} gets a constraint for {}, also after --undo",
+                    list(&nodes)
+                ),
+            );
+            if nodes.len() == 1 {
+                add(
+                    constraints,
+                    json!(format!("node.hostname=={}", list(&nodes))),
+                );
+            } else {
+                self.report.lose(Loss::Volumes, format!("{name} has data on several nodes, and its replicas may be distributed differently among them"));
+                for other in self
+                    .survey
+                    .nodes
+                    .iter()
+                    .filter(|it| !nodes.contains(&it.name))
+                {
+                    add(constraints, json!(format!("node.hostname!={}", other.name)));
+                }
+            }
+        }
+        has_data
+    }
+
+    /// Plans the volumes that no task has mounted. Swarm leaves a volume on each node where a task
+    /// has run, so only a single one is certain to have the current data.
+    fn unused_volumes(&mut self, spec: &Value) {
+        for name in container_of(spec)["Mounts"]
+            .items()
+            .map(|it| it["Source"].text())
+        {
+            let owners = self
+                .survey
+                .nodes
+                .iter()
+                .filter(|it| it.inventory.volumes.contains_key(name));
+            let (used, unused): (Vec<&Node>, Vec<&Node>) =
+                owners.partition(|node| self.work(node).volumes.iter().any(|it| it.name == name));
+            let text = format!(
+                "{name} on {}: not in use, and stays with Docker",
+                list(unused.iter().map(|it| &it.name))
+            );
+            match (&used[..], &unused[..]) {
+                (_, []) => {}
+                ([], [only]) => self.volume(only, name),
+                ([], _) => self.report.lose(Loss::Volumes, format!("volume {text}")),
+                _ => self.report.line("volume", text),
+            }
+        }
+    }
+
+    fn volume(&mut self, node: &Node, name: &str) {
+        let shown = format!("{name} on {}", node.name);
+        let Some(volume) = node.inventory.volumes.get(name) else {
+            return self.report.refuse(format!(
+                "Docker doesn't list the volume {shown}; check its driver"
+            ));
+        };
+        if self.work(node).volumes.iter().all(|it| it.name != name) {
+            self.report.volume(&shown, volume);
+            self.work(node).volumes.push(volume.clone());
+        }
+        for (_, other, _) in self
+            .survey
+            .plain_containers()
+            .filter(|it| it.0.name == node.name)
+        {
+            if other["Mounts"].items().any(|it| it["Name"] == name) {
+                self.report.refuse(format!(
+                    "the container {} also uses the volume {shown}; stop it",
+                    other["Name"].text()
+                ));
+            }
+        }
+    }
+
+    fn work(&mut self, node: &Node) -> &mut Work {
+        self.group.work.entry(node.name.clone()).or_default()
+    }
+
+    /// Plans the secrets and configs, and names the other files that tasks have beside their image.
+    fn mounted_files(&mut self, spec: &Value, tasks: &[Task<'_>]) {
+        let mut mounted = Vec::new();
+        for (kind, field, id) in [
+            ("secret", "Secrets", "SecretID"),
+            ("config", "Configs", "ConfigID"),
+        ] {
+            for reference in container_of(spec)[field].items() {
+                let file = &self.survey.object(&reference[id])["Spec"];
+                if file.get("Templating").or(file.get("Driver")).is_some() {
+                    self.report.refuse(format!(
+                        "{kind} {} is a template or has a driver; use a plain one",
+                        file["Name"].text()
+                    ));
+                }
+                self.external(kind, reference[id].text(), file, Vec::new());
+                mounted.push(Path::new("/").join(reference["File"]["Name"].text()));
+            }
+        }
+        for (_, inspect, changes) in tasks {
+            let files = own_files(changes, &[mount_points(inspect), mounted.clone()].concat());
+            if !files.is_empty() {
+                self.report.lose(
+                    Loss::Files,
+                    format!(
+                        "Swarm deletes what {} has written outside its volumes: {}",
+                        spec["Name"].text(),
+                        sample(&files)
+                    ),
+                );
+            }
+        }
+    }
+
+    fn network(&mut self, file: &mut Value, key: &str, service: &Value, attachment: &Value) {
+        let (id, stack) = (&attachment["Target"], stack_of(service));
+        let network = self.survey.object(id);
+        let name = network["Name"].text();
+        if network["Driver"] == "host" {
+            file["services"][key]["network_mode"] = json!("host");
+            return;
+        } else if network["Driver"] != "overlay" {
+            return self.report.refuse(format!(
+                "network {name} is not an overlay; move its services by hand"
+            ));
+        }
+        for (node, other, _) in self
+            .survey
+            .plain_containers()
+            .filter(|it| it.1["NetworkSettings"]["Networks"].get(name).is_some())
+        {
+            self.report.lose(
+                Loss::Addresses,
+                format!(
+                    "the container {} on {} stays with Docker, cut off from the services in {name}",
+                    other["Name"].text(),
+                    node.name
+                ),
+            );
+        }
+        let mut options = network["Options"].strings();
+        options.remove("com.docker.network.driver.overlay.vxlanid_list");
+        let short = name.strip_prefix(&format!("{stack}_")).filter(|_| {
+            let mut users = self
+                .survey
+                .services
+                .iter()
+                .filter(|it| attachments(&it["Spec"]).any(|on| on["Target"] == *id));
+            network["Labels"][STACK] == stack && users.all(|it| stack_of(it) == stack)
+        });
+        // Two networks must not share a key.
+        let short =
+            short.filter(|short| self.survey.objects.values().all(|it| it["Name"] != *short));
+        file["networks"][short.unwrap_or(name)] = if short.is_some() {
+            self.require_free("network", name, None);
+            self.report.line("network", name);
+            json!({
+                "internal": network["Internal"], "attachable": network["Attachable"],
+                "enable_ipv6": network["EnableIPv6"], "driver_opts": options, "labels": labels(network),
+            })
+        } else {
+            let flags = [
+                ("Internal", "--internal"),
+                ("Attachable", "--attachable"),
+                ("EnableIPv6", "--ipv6"),
+            ];
+            let flags = flags
+                .iter()
+                .filter(|it| network[it.0] == true)
+                .map(|it| it.1)
+                .chain(["--driver=overlay"]);
+            let options = options
+                .iter()
+                .map(|(key, value)| format!("--opt={key}={value}"));
+            self.external(
+                "network",
+                id.text(),
+                network,
+                flags.map(str::to_owned).chain(options).collect(),
+            );
+            json!({"external": true})
+        };
+        let mut aliases = attachment["Aliases"].clone();
+        add(&mut aliases, json!(key));
+        file["services"][key]["networks"][short.unwrap_or(name)]["aliases"] = aliases;
+    }
+
+    fn external(&mut self, kind: &'static str, id: &str, spec: &Value, mut options: Vec<String>) {
+        let name = spec["Name"].string();
+        self.require_free(kind, &name, Some(id));
+        self.report.line(kind, &name);
+        options.extend(
+            labels(spec)
+                .iter()
+                .map(|(key, value)| format!("--label={key}={value}")),
+        );
+        self.group.external.insert(
+            id.to_owned(),
+            External {
+                kind: kind.to_owned(),
+                name,
+                options,
+            },
+        );
+    }
+
+    /// Refuses a name that mini has, unless that is a copy of Swarm's object `id`.
+    fn require_free(&mut self, kind: &'static str, name: &str, id: Option<&str>) {
+        if self
+            .survey
+            .taken
+            .get(&(kind, name.to_owned()))
+            .is_some_and(|label| Some(label.as_str()) != id)
+        {
+            self.report.refuse_taken(kind, name);
+        }
+    }
+}
+
+fn labels(object: &Value) -> BTreeMap<String, String> {
+    let mut labels = object["Labels"].strings();
+    labels.remove(STACK);
+    labels
+}

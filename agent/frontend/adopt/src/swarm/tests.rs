@@ -1,0 +1,95 @@
+//! `service.json` is a service of `docker stack deploy`, from dockerd 26.1.5.
+
+use serde_json::{Value, json};
+
+use super::compose::{add_service, render};
+use super::node::SERVICE_ID;
+use super::plan::{Node, Survey};
+use crate::docker::Json;
+use crate::volumes::Volume;
+
+/// The nodes a, b and c all have the volumes, and those in `nodes` have a task.
+fn survey(nodes: &str, change: fn(&mut Value)) -> Survey {
+    let mut service: Value = serde_json::from_str(include_str!("service.json")).unwrap();
+    service["ServiceStatus"]["DesiredTasks"] = json!(nodes.len());
+    change(&mut service["Spec"]);
+    let mut survey = Survey::default();
+    let network = service["Spec"]["TaskTemplate"]["Networks"][0]["Target"].string();
+    survey
+        .objects
+        .insert(network, json!({"Name": "shared", "Driver": "overlay"}));
+    for name in ["a", "b", "c"] {
+        let mut node = Node {
+            name: name.into(),
+            ..Node::default()
+        };
+        node.in_swarm["ID"] = json!(format!("old-{name}"));
+        node.in_mini = json!({"ID": format!("new-{name}"), "Status": {"State": "ready"}});
+        let mounts = [("shop_data", "/data"), ("f00d", "/image")].map(|(name, target)| {
+            node.inventory.volumes.insert(
+                name.into(),
+                Volume {
+                    name: name.into(),
+                    driver: "local".into(),
+                    ..Volume::default()
+                },
+            );
+            json!({"Type": "volume", "Name": name, "Destination": target, "RW": true})
+        });
+        let mut task = json!({"Id": name, "Image": "sha256:1234", "Mounts": mounts});
+        task["Config"]["Labels"][SERVICE_ID] = service["ID"].clone();
+        node.inventory
+            .containers
+            .extend(nodes.contains(name).then_some((task, Vec::new())));
+        survey.nodes.push(node);
+    }
+    survey.services.push(service);
+    survey
+}
+
+#[test]
+#[rustfmt::skip]
+fn tasks_find_their_data_again_or_the_plan_says_why_not() {
+    let check = |nodes, change, expected: &[&str]| {
+        let plan = survey(nodes, change).plans().remove(0);
+        let text = format!("{}{}", plan.report, plan.group.files["shop"]);
+        expected.iter().for_each(|it| assert!(text.contains(it), "{it}\n{text}"));
+    };
+    check("b", |_| {}, &[
+        "node.hostname==b", "shop_data on b: 0B", "f00d on b: 0B", "shop_data on a, c: not in use",
+        r#""source":"f00d""#, "A=$$1", "B={{.Task.Slot}}", "cluster.local/adopted/app:1234",
+    ]);
+    check("ab", |_| {}, &["node.hostname!=c", "--accept volumes: the tasks of shop_db start with new"]);
+    check("", |_| {}, &["--accept volumes: volume shop_data on a, b, c"]);
+    check("", |it| it["Mode"] = json!({"GlobalJob": {}}), &["not run again", "profiles:"]);
+    check("a", |it| it["Mode"] = json!({"GlobalJob": {}}), &["can't move: shop_db is a running job"]);
+    check("a", |it| it["TaskTemplate"]["Placement"]["Constraints"] = json!(["node.id==old-a"]), &["node.id==new-a"]);
+    check("ab", |it| it["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Source"] = json!("v{{.Task.Slot}}"), &["can't move: new tasks"]);
+}
+
+#[test]
+fn each_field_is_translated_or_named() {
+    let spec = include_str!("../../../docker-objects/src/spec/complete.json");
+    let mut file = Value::Null;
+    let mut left = add_service(&mut file, "web", serde_json::from_str(spec).unwrap());
+    left.sort();
+    left.dedup();
+    let expected = [
+        "ContainerSpec.Mounts.TmpfsOptions.Options",
+        "ContainerSpec.Privileges.AppArmor.Mode",
+        "ContainerSpec.Privileges.SELinuxContext.Disable",
+        "ContainerSpec.Privileges.Seccomp.Mode",
+        "Resources.SwapBytes",
+    ];
+    assert_eq!(left, expected.map(|it| format!("Spec.TaskTemplate.{it}")));
+    let text = render(&file, 0);
+    for part in [
+        "parallelism: 0\n",
+        "cpus: 0.5\n",
+        "interval: \"1500ms\"",
+        "six:fd00::1",
+        "\"0400\"",
+    ] {
+        assert!(text.contains(part), "{part}\n{text}");
+    }
+}

@@ -1,0 +1,225 @@
+//! Copies Docker's volumes of this host to volumes of mini with the same names.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use engine::{Container, Engine, MountKind};
+use jiff::Timestamp;
+use mirror::{Mirror, Pass};
+use serde::{Deserialize, Serialize};
+use spec::volume::{VolumeOptions, VolumeSpec};
+use sys::files::if_there;
+
+use crate::LABEL;
+use crate::docker::{Docker, Json};
+use crate::error::{Error, Result, fail, if_found};
+use crate::plan::sample;
+
+/// Files that have changed this recently will probably change during the copy too.
+const BUSY: Duration = Duration::from_secs(60);
+/// Each pass is shorter than the one before, and so leaves less for the pause.
+const EARLY_PASSES: usize = 3;
+
+/// A volume of Docker.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Volume {
+    pub(crate) name: String,
+    pub(crate) driver: String,
+    pub(crate) path: PathBuf,
+    pub(crate) labels: BTreeMap<String, String>,
+    pub(crate) options: BTreeMap<String, String>,
+    pub(crate) bytes: u64,
+    /// The size of the files that have changed recently.
+    pub(crate) busy_bytes: u64,
+    /// Whether mini had a volume with this name before.
+    pub(crate) is_taken: bool,
+}
+
+impl Volume {
+    pub(crate) fn is_copied(&self) -> bool {
+        self.driver == "local" && self.options.is_empty()
+    }
+}
+
+/// All volumes of Docker, by name.
+pub(crate) fn survey(docker: &Docker, engine: &Engine) -> Result<BTreeMap<String, Volume>> {
+    let mut all = BTreeMap::new();
+    for listed in docker.get("/volumes")?["Volumes"].items() {
+        let mut volume = Volume {
+            name: listed["Name"].string(),
+            driver: listed["Driver"].string(),
+            path: listed["Mountpoint"].text().into(),
+            labels: listed["Labels"].strings(),
+            options: listed["Options"].strings(),
+            is_taken: if_found(engine.volume(listed["Name"].text()))?.is_some(),
+            ..Volume::default()
+        };
+        if volume.is_copied() {
+            volume.bytes = engine::size_of_tree(&volume.path);
+            volume.busy_bytes = changed_since(&volume.path, Timestamp::now() - BUSY)?.1;
+        }
+        all.insert(volume.name.clone(), volume);
+    }
+    Ok(all)
+}
+
+/// The copies that one attempt makes on this host.
+#[derive(Default)]
+pub(crate) struct Copies(Vec<(Volume, PathBuf, Mirror)>);
+
+impl Copies {
+    /// Creates the volumes in mini, unless this attempt has done so before.
+    pub(crate) fn create(engine: &Engine, attempt: &str, volumes: &[Volume]) -> Result<Copies> {
+        let mut copies = Copies::default();
+        for volume in volumes {
+            let (name, mut labels) = (&volume.name, volume.labels.clone());
+            labels.insert(LABEL.to_owned(), attempt.to_owned());
+            // With this label, a plain `volume prune` would remove a copy that an undo has kept.
+            labels.remove(engine::Volume::ANONYMOUS_LABEL);
+            let options = VolumeOptions::new(volume.options.clone())
+                .map_err(|why| Error::Failed(format!("volume {name}: {why}")))?;
+            let copy = engine.create_volume(Some(name), &VolumeSpec { labels, options })?;
+            if !is_from(&copy.labels, attempt) {
+                fail!("mini already has the volume {name}");
+            }
+            if volume.is_copied() {
+                copies
+                    .0
+                    .push((volume.clone(), copy.path.clone(), Mirror::new(copy.path)));
+            }
+        }
+        Ok(copies)
+    }
+
+    /// Copies most of the data while Docker's containers run.
+    pub(crate) fn fill(&mut self, engine: &Engine) -> Result<()> {
+        (0..EARLY_PASSES).try_for_each(|_| self.update(engine, Pass::Early))
+    }
+
+    /// Makes the copies exact and durable, and returns when that was. Fails if a container of
+    /// Docker can still write to a volume.
+    pub(crate) fn complete(&mut self, engine: &Engine, docker: &Docker) -> Result<Timestamp> {
+        self.refuse_writers(docker)?;
+        self.update(engine, Pass::Last)?;
+        self.refuse_writers(docker)?;
+        Ok(Timestamp::now())
+    }
+
+    fn refuse_writers(&self, docker: &Docker) -> Result<()> {
+        for container in docker.get("/containers/json")?.items() {
+            for mount in container["Mounts"].items().filter(|it| it["RW"] == true) {
+                if self
+                    .0
+                    .iter()
+                    .any(|(volume, ..)| mount["Name"] == volume.name)
+                {
+                    let name = container["Names"][0].text().trim_start_matches('/');
+                    fail!(
+                        "Docker's container {name} still uses volume {}; stop it",
+                        mount["Name"].text()
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn update(&mut self, engine: &Engine, pass: Pass) -> Result<()> {
+        for (Volume { name, path, .. }, copy, mirror) in &mut self.0 {
+            if was_written(engine, name)? {
+                fail!(
+                    "a container of mini was started with volume {name} before its copy was complete"
+                );
+            }
+            mirror
+                .update(path, pass)
+                .map_err(Error::io("copy volume", &name))?;
+            let synced = File::open(copy).and_then(|it| Ok(rustix::fs::syncfs(it)?));
+            synced.map_err(Error::io("sync volume", &name))?;
+        }
+        Ok(())
+    }
+}
+
+/// Whether an attempt has created the object with these labels.
+pub(crate) fn is_from(labels: &BTreeMap<String, String>, attempt: &str) -> bool {
+    labels.get(LABEL).is_some_and(|it| it == attempt)
+}
+
+/// Whether a container of mini can write to a volume.
+pub(crate) fn writes_to(container: &Container, volume: &str) -> bool {
+    let mut writable = container.record.mounts.iter().filter(|it| !it.read_only);
+    writable.any(|it| matches!(&it.kind, MountKind::Volume { name, .. } if name == volume))
+}
+
+fn was_written(engine: &Engine, volume: &str) -> Result<bool> {
+    Ok(engine
+        .containers(true)?
+        .iter()
+        .any(|it| it.state.started_at.is_some() && writes_to(it, volume)))
+}
+
+/// After an undo, removes the copies that were never in use, and describes the others.
+/// `completed` is the result of [`Copies::complete`].
+pub(crate) fn release(
+    engine: &Engine,
+    attempt: &str,
+    completed: Option<Timestamp>,
+) -> Result<Vec<String>> {
+    let mut kept = Vec::new();
+    for volume in engine
+        .volumes()?
+        .iter()
+        .filter(|it| is_from(&it.labels, attempt))
+    {
+        let name = &volume.name;
+        let written = match completed {
+            Some(_) if !volume.options.is_empty() => "Docker mounts the same files".to_owned(),
+            Some(time) => match changed_since(&volume.path, time)?.0 {
+                paths if paths.is_empty() => "nothing was written to it".to_owned(),
+                paths => format!(
+                    "written since {time:.0}, and missing in Docker: {}",
+                    sample(&paths)
+                ),
+            },
+            None if was_written(engine, name)? => "it was used before it was complete".to_owned(),
+            None => {
+                engine.remove_volume(name, false)?;
+                continue;
+            }
+        };
+        kept.push(format!("mini keeps its volume {name}; {written}"));
+    }
+    Ok(kept)
+}
+
+/// The paths in a tree that have changed since a time, and the size of these files. A removal shows
+/// as a change of its directory.
+fn changed_since(root: &Path, since: Timestamp) -> Result<(Vec<String>, u64)> {
+    let (mut paths, mut bytes, mut left) = (Vec::new(), 0, vec![PathBuf::new()]);
+    while let Some(path) = left.pop() {
+        let full = root.join(&path);
+        let mut visit = || -> io::Result<()> {
+            let status = full.symlink_metadata()?;
+            if (status.ctime(), status.ctime_nsec())
+                > (since.as_second(), since.subsec_nanosecond().into())
+            {
+                paths.push(format!("/{}", path.display()));
+                bytes += status.blocks() * 512;
+            }
+            if status.is_dir() {
+                for entry in fs::read_dir(&full)? {
+                    left.push(path.join(entry?.file_name()));
+                }
+            }
+            Ok(())
+        };
+        if_there(visit()).map_err(Error::io("read", full.display()))?;
+    }
+    paths.sort();
+    Ok((paths, bytes))
+}
