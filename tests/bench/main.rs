@@ -3,6 +3,7 @@
 //! `bench [ROW]...` measures those rows, or all. It exits with 1 if a row misses its bar, unless
 //! `MINI_BENCH_DIVISOR` has made the rows smaller than the bars expect.
 
+mod adopt;
 mod cluster;
 mod host;
 mod ingress;
@@ -28,7 +29,7 @@ fn main() -> ExitCode {
         &cluster::ROWS.map(|row| row.0),
         &network::ROWS.map(|row| row.0),
         &volumes::ROWS.map(|row| row.0),
-        &["ingress", "ingress-memory"],
+        &["adopt", "ingress", "ingress-memory"],
     ]
     .concat();
     if let Some(unknown) = selected.iter().find(|name| !known.contains(&name.as_str())) {
@@ -51,6 +52,7 @@ fn main() -> ExitCode {
     for (name, measure) in volumes::ROWS {
         report.add(name, || row::table(name, measure()));
     }
+    report.add("adopt", || row::table("adopt", adopt::rows()));
     report.add("ingress", || row::table("ingress", ingress::speed()));
     report.add("ingress-memory", || {
         row::table("ingress-memory", ingress::memory())

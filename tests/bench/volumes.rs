@@ -18,13 +18,13 @@ pub(crate) const ROWS: [(&str, Measure); 3] = [
 ];
 
 /// About 1 GB.
-const SCALE: Count = Count(65);
+pub(crate) const SCALE: Count = Count(65);
 const MOVES: Count = Count(3);
 const SNAPSHOTS: Count = Count(20);
 const LOAD_SECONDS: Count = Count(60);
 const MAX_MEMORY: Bar = Bar::Below(64.0);
 
-const SERVER: &str = "chown 999 /data; exec setpriv --reuid 999 sh -ec '[ -e /data/base ] || { initdb -N /data; echo host all all all trust >>/data/pg_hba.conf; }; exec postgres -D /data -k /tmp -h 0.0.0.0'";
+pub(crate) const SERVER: &str = "chown 999 /data; exec setpriv --reuid 999 sh -ec '[ -e /data/base ] || { initdb -N /data; echo host all all all trust >>/data/pg_hba.conf; }; exec postgres -D /data -k /tmp -h 0.0.0.0'";
 const CLIENT: &str = "-e PGHOST=/tmp -e PGUSER=postgres";
 
 /// Prints the peak memory of a command's largest process, in MB.
@@ -47,7 +47,7 @@ fn scattered_updates() -> String {
 }
 
 /// The number on the last line.
-fn number(done: Output) -> f64 {
+pub(crate) fn number(done: Output) -> f64 {
     done.ok()
         .lines()
         .last()

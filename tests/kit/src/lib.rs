@@ -20,6 +20,7 @@
 
 pub mod accounts;
 pub mod acme;
+pub mod adoption;
 pub mod args;
 pub mod bundle;
 pub mod cluster;

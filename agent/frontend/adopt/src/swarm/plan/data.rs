@@ -1,0 +1,152 @@
+//! Which volumes are copied on which node, and how new tasks find them. Pure.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::{Node, Planner, STACK, Task, add, container_of};
+use crate::docker::Json;
+use crate::plan::{Loss, list};
+use crate::swarm::node::Work;
+
+impl Planner<'_> {
+    /// Plans the volumes of a service, and changes its spec so that new tasks get the same data, in
+    /// mini and after an undo. Returns whether it has any.
+    pub(super) fn data(&mut self, spec: &mut Value, tasks: &[Task<'_>]) -> bool {
+        let (name, given, mut has_data) = (
+            spec["Name"].string(),
+            container_of(spec)["Mounts"].clone(),
+            false,
+        );
+        let nodes = BTreeSet::from_iter(tasks.iter().map(|it| &it.0.name));
+        for (node, inspect, _) in tasks {
+            self.work(node).images.insert(inspect["Image"].string());
+            for mount in inspect["Mounts"].items() {
+                let (source, target) = (
+                    Path::new(mount["Source"].text()),
+                    mount["Destination"].text(),
+                );
+                if mount["Type"] == "bind" {
+                    self.report
+                        .bind(&name, source, mount["RW"] == true, &node.inventory.docker);
+                    has_data |= mount["RW"] == true && !model::is_system_path(source);
+                }
+                let Some(volume) = mount["Name"].as_str() else {
+                    continue;
+                };
+                let is_here = |it: &&Value| Path::new(it["Target"].text()) == Path::new(target);
+                let pattern = given
+                    .items()
+                    .find(is_here)
+                    .map_or("", |it| it["Source"].text());
+                let varies = [".ID", ".Task.Name"].iter().any(|it| pattern.contains(it))
+                    || (pattern.contains(".Task.Slot") && nodes.len() > 1)
+                    || (pattern.contains(".Service.") && spec["Labels"][STACK].is_null());
+                if varies && pattern.contains("{{") {
+                    self.report.refuse(format!("new tasks of {name} might not find their volumes {pattern}; move this service by hand"));
+                } else if pattern.is_empty() {
+                    self.work(node).held.insert(volume.to_owned());
+                    if tasks.len() > 1 {
+                        self.report.lose(Loss::Volumes, format!("the tasks of {name} start with new anonymous volumes at {target}, also after --undo; Docker keeps the old ones"));
+                        continue;
+                    }
+                    let named = json!({"Type": "volume", "Source": volume, "Target": target, "ReadOnly": mount["RW"] == false});
+                    let mounts = &mut spec["TaskTemplate"]["ContainerSpec"]["Mounts"];
+                    *mounts = mounts
+                        .items()
+                        .filter(|it| !is_here(it))
+                        .cloned()
+                        .chain([named])
+                        .collect();
+                }
+                self.volume(node, volume);
+                has_data = true;
+            }
+        }
+        if has_data && spec["Mode"].get("Global").is_none() {
+            // Swarm would start a task on any node, with an empty volume.
+            let constraints = &mut spec["TaskTemplate"]["Placement"]["Constraints"];
+            self.report.line(
+                "placement",
+                format!(
+                    "{name} gets a constraint for {}, also after --undo",
+                    list(&nodes)
+                ),
+            );
+            if nodes.len() == 1 {
+                add(
+                    constraints,
+                    json!(format!("node.hostname=={}", list(&nodes))),
+                );
+            } else {
+                self.report.lose(Loss::Volumes, format!("{name} has data on several nodes, and its replicas may be distributed differently among them"));
+                for other in self
+                    .survey
+                    .nodes
+                    .iter()
+                    .filter(|it| !nodes.contains(&it.name))
+                {
+                    add(constraints, json!(format!("node.hostname!={}", other.name)));
+                }
+            }
+        }
+        has_data
+    }
+
+    /// Plans the volumes that no task has mounted. Swarm leaves a volume on each node where a task
+    /// has run, so only a single one is certain to have the current data.
+    pub(super) fn unused_volumes(&mut self, spec: &Value) {
+        for name in container_of(spec)["Mounts"]
+            .items()
+            .map(|it| it["Source"].text())
+        {
+            let owners = self
+                .survey
+                .nodes
+                .iter()
+                .filter(|it| it.inventory.volumes.contains_key(name));
+            let (used, unused): (Vec<&Node>, Vec<&Node>) =
+                owners.partition(|node| self.work(node).volumes.iter().any(|it| it.name == name));
+            let text = format!(
+                "{name} on {}: not in use, and stays with Docker",
+                list(unused.iter().map(|it| &it.name))
+            );
+            match (&used[..], &unused[..]) {
+                (_, []) => {}
+                ([], [only]) => self.volume(only, name),
+                ([], _) => self.report.lose(Loss::Volumes, format!("volume {text}")),
+                _ => self.report.line("volume", text),
+            }
+        }
+    }
+
+    fn volume(&mut self, node: &Node, name: &str) {
+        let shown = format!("{name} on {}", node.name);
+        let Some(volume) = node.inventory.volumes.get(name) else {
+            return self.report.refuse(format!(
+                "Docker doesn't list the volume {shown}; check its driver"
+            ));
+        };
+        if self.work(node).volumes.iter().all(|it| it.name != name) {
+            self.report.volume(&shown, volume);
+            self.work(node).volumes.push(volume.clone());
+        }
+        for (_, other, _) in self
+            .survey
+            .plain_containers()
+            .filter(|it| it.0.name == node.name)
+        {
+            if other["Mounts"].items().any(|it| it["Name"] == name) {
+                self.report.refuse(format!(
+                    "the container {} also uses the volume {shown}; stop it",
+                    other["Name"].text()
+                ));
+            }
+        }
+    }
+
+    fn work(&mut self, node: &Node) -> &mut Work {
+        self.group.work.entry(node.name.clone()).or_default()
+    }
+}

@@ -1,0 +1,20 @@
+//! `minictl adopt` with a real dockerd. The scripts are in `tests/e2e/adopt`.
+
+fn run(script: &str) {
+    tests::adoption::run(&tests::host!(), script);
+}
+
+#[test]
+fn servers_without_data_lose_no_connection() {
+    run("stateless");
+}
+
+#[test]
+fn a_database_moves_with_all_rows_despite_kills_and_goes_back() {
+    run("database");
+}
+
+#[test]
+fn a_failed_move_goes_back_and_destroys_nothing() {
+    run("failures");
+}

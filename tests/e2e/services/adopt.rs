@@ -1,0 +1,10 @@
+//! `minictl adopt --swarm` with a real Swarm of two nodes. The script is in `tests/e2e/adopt`.
+
+use tests::Cluster;
+
+#[test]
+fn a_swarm_moves_with_its_data_and_secrets_and_goes_back() {
+    if let Some(lab) = Cluster::unjoined_hosts(2) {
+        tests::adoption::run(lab.host(), &format!("swarm {}", lab.lab_name()));
+    }
+}

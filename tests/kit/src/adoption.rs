@@ -1,0 +1,16 @@
+//! Runs the scripts in `tests/e2e/adopt`, which move containers from a real dockerd.
+
+use testkit::wait;
+
+use crate::{Host, databases, docker, images};
+
+/// Runs a script on the host, after the functions and settings in `tests/e2e/adopt/kit`.
+pub fn run(host: &Host, script: &str) {
+    let tests = images::repository().join("tests");
+    let (docker, databases) = (docker::installation(), databases::set_up("databases"));
+    let (tests, docker) = (tests.display(), docker.display());
+    let settings = format!("TESTS='{tests}' DOCKER='{docker}' DATABASES='{databases}'");
+    let bash = format!("bash -c '. $TESTS/e2e/adopt/kit; . $TESTS/e2e/adopt/{script}'");
+    let running = host.spawn_script(&format!("{settings} exec {bash} </dev/null"));
+    print!("{}", running.wait_for(wait::timeout() * 5).ok().stdout);
+}
