@@ -87,7 +87,7 @@ optimised: build-packages
 	$(call collect,$(ARCH)-unknown-linux-gnu/dist,$(DIST_BIN))
 
 dist: optimised
-	@tests/setup/packages 'the release' binutils rpm xz-utils
+	@tests/setup/packages 'the release' binutils python3-pip rpm xz-utils
 	@CARGO='$(CARGO)' packaging/release $(PLATFORMS)
 
 # The same for tests: quick to build. `probe` is the program that tests run inside containers. All programs of the workspace are built at

@@ -11,6 +11,7 @@
 
 #[cfg(target_os = "linux")]
 mod adopt;
+#[cfg(target_os = "linux")]
 mod alert;
 #[cfg(target_os = "linux")]
 mod archive_file;

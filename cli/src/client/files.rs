@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use compose::{Project, Request};
-use model::MountKind;
 use spec::security::SecurityOption;
 
 use super::words::Words;
@@ -153,19 +152,22 @@ fn offer_project(words: &Words, verb: &str) -> Result<(), Failure> {
         build_inputs::offer_project(&project);
     }
     if starts {
-        offer_mounts(&project);
+        attach_files(&project);
         // The server also looks for writable mounts in the other profiles.
-        let _ = compose::load_project(&Request {
+        let everything = compose::load_project(&Request {
             profiles: vec!["*".to_owned()],
             only_printed: true,
             only_outline: true,
             ..request
         });
+        if let Ok((everything, _)) = everything {
+            caller::binds::offer(&everything)?;
+        }
     }
     Ok(())
 }
 
-fn offer_mounts(project: &Project) {
+fn attach_files(project: &Project) {
     let secrets = project.secrets.iter().map(|it| &it.labels);
     let labels = secrets.chain(project.configs.iter().map(|it| &it.labels));
     for path in labels.filter_map(|it| it.get(Project::FILE_LABEL)) {
@@ -174,18 +176,5 @@ fn offer_mounts(project: &Project) {
     }
     for container in project.services.iter().map(|it| &it.spec.task.container) {
         attach_filters(&container.security_opt);
-        for mount in container
-            .mounts
-            .iter()
-            .filter(|it| it.kind() == MountKind::Bind)
-        {
-            if project
-                .bind_sources
-                .get(&mount.source)
-                .is_some_and(|written| !written.starts_with(['/', '~']))
-            {
-                caller::offer(Path::new(&mount.source), Source::default());
-            }
-        }
     }
 }

@@ -18,6 +18,7 @@ with_both_programs!(
     a_lost_connection_is_reported_and_stops_no_container,
     files_that_a_command_names_are_those_of_the_laptop,
     a_project_is_deployed_from_any_checkout_and_keeps_its_data,
+    data_on_the_server_is_never_hidden_by_files_of_the_laptop,
     the_server_uses_the_logins_of_the_laptop_without_storing_them
 );
 
@@ -166,6 +167,32 @@ END
         refuses 'to the server' minictl compose -p full up -d
         ssh prod "head -c 900k /dev/zero >$mount_point/room; status=\$?; umount $mount_point; exit \$status"
         minictl down -v; prints orders cat $SERVER_DATA/uploads/shop/files/data/db"#,
+    );
+}
+
+fn data_on_the_server_is_never_hidden_by_files_of_the_laptop(program: &str) {
+    on_laptop(
+        program,
+        r#"
+        # Runs a script in the service a. The other arguments are the mounts of a and of b.
+        run() {
+            printf 'services:\n  a: {image: "%s", network_mode: none, volumes: [%s]}\n  b: {image: b, volumes: [%s]}' $IMAGE "$2" "${3:-}" >compose.yaml
+            minictl compose run --rm -T a sh -ec "$1" </dev/null
+        }
+        copy=$SERVER_DATA/uploads/shop/files/d; mkdir -p d/s; echo seed | tee d/f d/s/f
+        run 'rm /s/f' ./d/s:/s ./d:/d; prints seed run 'cat /d/f' ./d:/d:ro
+        run 'test ! -e /d/s/f; echo live >/d/f' ./d:/d,./d/s:/s
+        refuses "written to $copy" run true ./d:/d:ro
+        prints live run 'cat /d/f' ./d:/d:ro $copy:/d
+        ln -s d link; refuses 'symbolic link' run true ./d:/d ./link:/d
+        mv d e; for source in e missing; do refuses "written to $copy" run true ./$source:/d; done
+        prints seed run 'cat /e/f' ./e:/e $copy:/d
+        refuses "doesn't exist" run true ./missing:/d:ro
+        echo key >key; chmod 600 key
+        for owner in 7 8; do chown $owner key; prints $owner run 'stat -c %u /key' ./key:/key:ro; done
+        minictl create --name owner -v $copy:/d:ro $IMAGE true
+        refuses Read-only minictl run --rm --volumes-from owner:rw $IMAGE touch /d/f
+        minictl rm owner"#,
     );
 }
 
