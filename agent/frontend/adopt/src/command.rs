@@ -12,7 +12,7 @@ use crate::error::{Error, Result, fail};
 use crate::host::Host;
 use crate::journal::{Journal, Phase};
 use crate::mover::{Context, Mover, Options};
-use crate::plan::{Plan, list};
+use crate::plan::{Plan, check_room, list};
 use crate::say;
 use crate::swarm::{self, Swarm};
 
@@ -43,6 +43,9 @@ fn run() -> Result<()> {
     let _lock = (options.apply || options.undo)
         .then(|| lock(&directory))
         .transpose()?;
+    // A lost terminal must not leave a group down.
+    let hangups = sys::signals::Signals::catch([rustix::process::Signal::HUP.as_raw()]);
+    let _hangups = hangups.map_err(Error::io("catch", "SIGHUP"))?;
     match options.swarm {
         true => drive(&Swarm::open(&context)?, options, &directory.join("swarm")),
         false => drive(&Host::open(&context)?, options, &directory.join("host")),
@@ -115,6 +118,7 @@ fn drive<M: Mover>(mover: &M, options: &Options, directory: &Path) -> Result<()>
             list(plan.names)
         ));
     }
+    check_room(&mut plans, &mover.free_bytes()?);
     for plan in &plans {
         say(format!("{}\n{}", list(&plan.names), plan.report));
     }

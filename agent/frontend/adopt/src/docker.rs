@@ -72,12 +72,6 @@ impl Docker {
         self.find(&format!("/containers/{name}/json"))
     }
 
-    /// The paths that a container has changed in its own layer.
-    pub(crate) fn changes(&self, id: &str) -> Result<Vec<PathBuf>> {
-        let changes = self.get(&format!("/containers/{id}/changes"))?;
-        Ok(changes.items().map(|it| it["Path"].text().into()).collect())
-    }
-
     /// The archive of an image. Asked for by ID, it has no names that could replace any of mini's.
     pub(crate) fn save(&self, id: &str) -> Result<impl Read + Send + use<>> {
         self.request("GET", &format!("/images/{id}/get"), &Value::Null)

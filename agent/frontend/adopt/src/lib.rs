@@ -18,6 +18,7 @@
 mod command;
 mod docker;
 mod error;
+mod files;
 mod host;
 mod journal;
 mod mover;

@@ -1,6 +1,6 @@
 //! The interface of the two kinds of moves, and what both work with.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -22,6 +22,8 @@ pub(crate) trait Mover {
 
     /// Plans all that has no journal yet, and prints what belongs to no group. Changes nothing.
     fn plan(&self, begun: &[Journal<Self::Group>]) -> Result<Vec<Plan<Self::Group>>>;
+    /// The bytes that are available for copies, by host.
+    fn free_bytes(&self) -> Result<BTreeMap<String, u64>>;
     /// Continues from the journal's phase until the group is ready under mini.
     fn apply(&self, journal: &mut Journal<Self::Group>) -> Result<()>;
     /// Fails if Docker's side has been started again.

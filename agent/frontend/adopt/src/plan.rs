@@ -1,6 +1,6 @@
 //! What the plans for a host and for a Swarm have in common. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
 use std::path::{Path, PathBuf};
 
@@ -9,6 +9,7 @@ use serde_json::Value;
 use spec::units::decimal;
 
 use crate::docker::Json;
+use crate::files::Files;
 use crate::volumes::Volume;
 
 /// A cautious guess of the bytes that the last pass over a volume compares in a second.
@@ -49,6 +50,8 @@ pub(crate) struct Report {
     pub(crate) losses: BTreeSet<(Loss, String)>,
     /// Why the group can't move at all.
     pub(crate) obstacles: BTreeSet<String>,
+    /// The bytes that each host needs for each volume and image.
+    pub(crate) room: BTreeMap<(String, String), u64>,
 }
 
 impl Report {
@@ -73,8 +76,29 @@ impl Report {
         ));
     }
 
-    /// Describes a volume. `name` may include its node.
-    pub(crate) fn volume(&mut self, name: &str, volume: &Volume) {
+    /// Notes the image of a container on `host`, and refuses mounts that can't be seen.
+    pub(crate) fn files(&mut self, host: &str, inspect: &Value, files: &Files) {
+        self.room.insert(
+            (host.to_owned(), inspect["Image"].string()),
+            files.image_bytes,
+        );
+        for path in &files.hidden {
+            self.refuse(format!("{path} on {host} is not what Docker's container has there; dockerd must see the same files as this command"));
+        }
+    }
+
+    /// Describes a volume on `host`, which is shown as `name`.
+    pub(crate) fn volume(&mut self, host: &str, name: &str, volume: &Volume) {
+        self.room
+            .insert((host.to_owned(), volume.name.clone()), volume.bytes);
+        if volume.has_mounts {
+            self.lose(
+                Loss::Volumes,
+                format!(
+                    "a file system is mounted in volume {name}; its files are copied to mini's disk"
+                ),
+            );
+        }
         if volume.is_taken {
             self.refuse_taken("volume", name);
         }
@@ -152,6 +176,27 @@ impl Display for Report {
     }
 }
 
+/// Refuses the groups whose copies don't fit beside those of the groups before them. `free` has the
+/// available bytes of each host.
+pub(crate) fn check_room<G>(plans: &mut [Plan<G>], free: &BTreeMap<String, u64>) {
+    /// What must stay free for the containers that go on writing.
+    const MARGIN: u64 = 1 << 30;
+    let mut room = BTreeMap::new();
+    for Plan { report, .. } in plans {
+        room.append(&mut report.room);
+        for (host, free) in free {
+            let bytes: u64 = room
+                .iter()
+                .filter(|((on, _), _)| on == host)
+                .map(|it| it.1)
+                .sum();
+            if bytes + MARGIN > *free {
+                report.refuse(format!("{host} needs {} for the copies and a margin, but has {}; make room, or move fewer groups", decimal(bytes + MARGIN), decimal(*free)));
+            }
+        }
+    }
+}
+
 /// The socket and the data directory of dockerd.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct DockerPaths {
@@ -216,7 +261,7 @@ pub(crate) fn waves<T>(items: &[T], needs: impl Fn(&T, &T) -> bool) -> Vec<Vec<&
 }
 
 /// The changes of a container's layer that its programs have made, without parent directories,
-/// mount points, and the runtime files in `/run`.
+/// mount points, Python's compiled modules, and the runtime files in `/run`.
 pub(crate) fn own_files(changes: &[PathBuf], mount_points: &[PathBuf]) -> Vec<String> {
     let parents = BTreeSet::from_iter(
         changes
@@ -228,6 +273,7 @@ pub(crate) fn own_files(changes: &[PathBuf], mount_points: &[PathBuf]) -> Vec<St
         !parents.contains(path.as_path())
             && !mount_points.contains(path)
             && !path.ends_with("sbin/docker-init")
+            && path.extension().is_none_or(|it| it != "pyc")
             && !["/run", "/var/run"].iter().any(|it| path.starts_with(it))
     });
     own.map(|path| path.display().to_string()).collect()

@@ -35,6 +35,8 @@ pub(crate) struct Volume {
     pub(crate) bytes: u64,
     /// The size of the files that have changed recently.
     pub(crate) busy_bytes: u64,
+    /// Whether a file system is mounted at its directory, or below it.
+    pub(crate) has_mounts: bool,
     /// Whether mini had a volume with this name before.
     pub(crate) is_taken: bool,
 }
@@ -48,6 +50,8 @@ impl Volume {
 /// All volumes of Docker, by name.
 pub(crate) fn survey(docker: &Docker, engine: &Engine) -> Result<BTreeMap<String, Volume>> {
     let mut all = BTreeMap::new();
+    let mounts = fs::read("/proc/self/mounts").map_err(Error::io("read", "the mounts"))?;
+    let mounts = String::from_utf8_lossy(&mounts);
     for listed in docker.get("/volumes")?["Volumes"].items() {
         let mut volume = Volume {
             name: listed["Name"].string(),
@@ -59,12 +63,22 @@ pub(crate) fn survey(docker: &Docker, engine: &Engine) -> Result<BTreeMap<String
             ..Volume::default()
         };
         if volume.is_copied() {
+            let mut points = mounts.lines().filter_map(|it| it.split(' ').nth(1));
+            volume.has_mounts = points.any(|it| Path::new(it).starts_with(&volume.path));
             volume.bytes = engine::size_of_tree(&volume.path);
             volume.busy_bytes = changed_since(&volume.path, Timestamp::now() - BUSY)?.1;
         }
         all.insert(volume.name.clone(), volume);
     }
     Ok(all)
+}
+
+/// The bytes that are available for mini's volumes.
+pub(crate) fn free_bytes(engine: &Engine) -> Result<u64> {
+    let path = engine.config().data_root.join("volumes");
+    let disk = rustix::fs::statvfs(&path).map_err(io::Error::from);
+    disk.map(|it| it.f_bavail * it.f_frsize)
+        .map_err(Error::io("examine", path.display()))
 }
 
 /// The copies that one attempt makes on this host.

@@ -62,7 +62,7 @@ impl Containers<'_> {
         Ok(())
     }
 
-    /// Copies the image, and returns its name. A name that mini has for another image is left alone.
+    /// Copies the image, and returns its name. A tag of another image in mini is left alone.
     fn image(&self, member: &Member, docker: &Docker) -> Result<String> {
         let theirs = member.inspect["Image"].text();
         let id = load_image(self.engine, theirs, || docker.save(theirs))?;

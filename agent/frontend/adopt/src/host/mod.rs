@@ -11,6 +11,7 @@ mod request;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -22,9 +23,10 @@ use sys::files::if_there;
 use sys::parallel::in_parallel;
 
 use self::containers::{Containers, STAND_IN};
-use self::plan::{Group, Member, Observed, Survey};
+use self::plan::{Group, Member, Observed, Survey, THIS_HOST};
 use crate::docker::Json;
 use crate::error::{Error, Result, fail};
+use crate::files::Files;
 use crate::journal::{Journal, Phase};
 use crate::mover::{Context, Mover, wait};
 use crate::plan::{Plan, list, own_files, sample};
@@ -60,6 +62,10 @@ impl Mover for Host<'_> {
             say("This host is in a Swarm. To move its services, use --swarm on a manager.");
         }
         Ok(plans)
+    }
+
+    fn free_bytes(&self) -> Result<BTreeMap<String, u64>> {
+        Ok([(THIS_HOST.to_owned(), volumes::free_bytes(&self.0.engine)?)].into())
     }
 
     fn apply(&self, journal: &mut Journal<Group>) -> Result<()> {
@@ -160,27 +166,12 @@ impl Mover for Host<'_> {
         self.remove_stand_ins(journal)?;
         for container in self.successors(journal)? {
             let name = container.name();
-            let changes = Vec::from_iter(
-                engine
-                    .changes(container.id())?
-                    .into_iter()
-                    .map(|it| it.path),
-            );
-            let files = own_files(
-                &changes,
-                &Vec::from_iter(container.record.mounts.iter().map(|it| it.target.clone())),
-            );
             // If it ran too early, it is the evidence that its volumes must be kept.
             let ran_early = journal.phase < Phase::Starting && container.state.started_at.is_some();
-            if !files.is_empty() {
-                say(format!(
-                    "  mini keeps its stopped container {name}, which has written {}",
-                    sample(&files)
-                ));
-            } else if ran_early || !is_from(&container.record.labels, &journal.id) {
+            if ran_early || !is_from(&container.record.labels, &journal.id) {
                 say(format!("  mini keeps its stopped container {name}"));
             } else {
-                engine.remove(container.id(), false, false)?;
+                self.remove_unless_written(&container)?;
             }
         }
         self.containers(journal, "").remove_networks()?;
@@ -280,7 +271,7 @@ impl<'a> Host<'a> {
         let mode = inspect["HostConfig"]["NetworkMode"].text();
         let pid = pid_of(&inspect).filter(|_| mode != "host" && !mode.starts_with("container:"));
         Ok(Observed {
-            changes: docker.changes(inspect["Id"].text())?,
+            files: Files::of(docker, &inspect)?,
             listens: pid.map(Listeners::of_process).unwrap_or_default().ports,
             tag: is_current.then_some(name),
             inspect,
@@ -355,10 +346,34 @@ impl<'a> Host<'a> {
                         .as_slice(),
                 );
                 self.0.engine.stop(stand_in.id(), None)?;
-                self.0.engine.remove(stand_in.id(), true, false)?;
+                self.remove_unless_written(&stand_in)?;
             }
         }
         stand_ins.remove_networks()
+    }
+
+    /// Removes a stopped container of mini, unless it has written files of its own.
+    fn remove_unless_written(&self, container: &Container) -> Result<()> {
+        let (engine, name) = (&self.0.engine, container.name());
+        let mut changes = Vec::from_iter(
+            engine
+                .changes(container.id())?
+                .into_iter()
+                .map(|it| it.path),
+        );
+        // Its files can't be opened if a bind mount is missing. Directories then count as written.
+        if let Ok(files) = engine.files(container.id()) {
+            changes.retain(|it| !files.stat(it).is_ok_and(|it| it.metadata.is_dir()));
+        }
+        let mounts = Vec::from_iter(container.record.mounts.iter().map(|it| it.target.clone()));
+        match &own_files(&changes, &mounts)[..] {
+            [] => engine.remove(container.id(), false, false)?,
+            files => say(format!(
+                "  mini keeps its stopped container {name}, which has written {}",
+                sample(files)
+            )),
+        }
+        Ok(())
     }
 
     fn stop_docker(&self, journal: &Journal<Group>) -> Result<()> {

@@ -11,11 +11,13 @@ use spec::network_driver::DriverOptions;
 
 use super::request::{self, NAMESPACES, project};
 use crate::docker::Json;
+use crate::files::Files;
 use crate::plan::{
     DockerPaths, Loss, Plan, Report, Ties, groups, list, mount_points, own_files, sample, waves,
 };
 use crate::volumes::Volume;
 
+pub(super) const THIS_HOST: &str = "this host";
 /// From here up, the kernel chooses ports, so a program may get another one at each start.
 const EPHEMERAL_PORTS: u16 = 32768;
 
@@ -37,7 +39,7 @@ pub(super) struct Survey {
 #[derive(Default)]
 pub(super) struct Observed {
     pub(super) inspect: Value,
-    pub(super) changes: Vec<PathBuf>,
+    pub(super) files: Files,
     /// The TCP ports that it listens on.
     pub(super) listens: BTreeSet<u16>,
     /// The name of its image, unless that means another image by now.
@@ -245,7 +247,7 @@ impl Survey {
                     .networks
                     .push(network(&self.networks[name], &mut report));
             } else if *kind == "volume" {
-                report.volume(name, &self.volumes[name]);
+                report.volume(THIS_HOST, name, &self.volumes[name]);
                 group.volumes.push(self.volumes[name].clone());
             }
         }
@@ -324,7 +326,8 @@ impl Survey {
                 report.lose(Loss::Addresses, format!("{name} loses its fixed address {address} in {network}, whose subnet stays Docker's"));
             }
         }
-        let files = own_files(&container.changes, &mount_points(inspect));
+        report.files(THIS_HOST, inspect, &container.files);
+        let files = own_files(&container.files.changes, &mount_points(inspect));
         if !files.is_empty() {
             report.lose(Loss::Files, format!("{name} starts without what it has written outside its volumes: {} (see `docker diff {name}`)", sample(&files)));
         }

@@ -35,6 +35,8 @@ pub(super) fn install(targets: &[(&PortSpec, Ipv4Addr)]) -> Result<()> {
         let protocol = match port.protocol {
             spec::port::Protocol::Tcp => network::Protocol::Tcp,
             spec::port::Protocol::Udp => network::Protocol::Udp,
+            // The engine refuses to create such a container.
+            spec::port::Protocol::Sctp => continue,
         };
         map.elements.extend(port.pairs().map(|(outer, inner)| {
             Element {

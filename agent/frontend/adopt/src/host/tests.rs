@@ -141,7 +141,7 @@ fn what_is_not_carried_over_is_named() {
     let check = |changes: Value, change: fn(&mut Survey), expected: &str| {
         let mut survey = survey(&[web(&changes)]);
         let diff = "/etc /etc/x /etc/x/release /image /t /anonymous /data /sbin /sbin/docker-init";
-        survey.containers[0].changes = diff.split(' ').map(Into::into).collect();
+        survey.containers[0].files.changes = diff.split(' ').map(Into::into).collect();
         change(&mut survey);
         let report = survey.plans(false).remove(0).report;
         assert!(report.to_string().contains(expected), "{expected}\n{report}");
@@ -161,7 +161,7 @@ fn what_is_not_carried_over_is_named() {
         check(changes, |_| {}, expected);
     }
     fn data(survey: &mut Survey) -> &mut Volume { survey.volumes.get_mut("data").unwrap() }
-    check(json!({}), |it| it.containers[0].changes.push("/tmp/db".into()), "volumes: /tmp/db (see");
+    check(json!({}), |it| it.containers[0].files.changes.push("/tmp/db".into()), "volumes: /tmp/db (see");
     check(json!({}), |it| data(it).driver = "s3".into(), "can't move: volume data");
     check(json!({}), |it| data(it).options = [("type".into(), "nfs".into())].into(), "--accept volumes");
     check(json!({}), |it| data(it).is_taken = true, "already has the volume data");

@@ -13,6 +13,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -108,6 +109,10 @@ impl Mover for Swarm<'_> {
             });
         }
         Ok(survey.plans())
+    }
+
+    fn free_bytes(&self) -> Result<BTreeMap<String, u64>> {
+        self.ask_all(|_| Request::FreeBytes)
     }
 
     fn apply(&self, journal: &mut Journal<Group>) -> Result<()> {
@@ -424,6 +429,7 @@ impl<'a> Swarm<'a> {
             file.write_all_at(input, 0)?;
             self.command()
                 .args(words)
+                .process_group(0)
                 .stdin(file)
                 .stderr(Stdio::inherit())
                 .output()

@@ -3,14 +3,13 @@
 //! contain.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::path::{Path, PathBuf};
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 
 use jiff::Timestamp;
-use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -19,6 +18,7 @@ use sys::lock::Lock;
 use crate::HOLDER_SUFFIX;
 use crate::docker::{Json, load_image};
 use crate::error::{Error, Result, fail};
+use crate::files::{self, Files};
 use crate::mover::Context;
 use crate::plan::DockerPaths;
 use crate::volumes::{self, Copies, Volume, is_from, writes_to};
@@ -32,6 +32,8 @@ pub(super) enum Request {
     Identify,
     /// Answers with [`Inventory`].
     Survey,
+    /// See [`volumes::free_bytes`].
+    FreeBytes,
     /// Answers with the IDs of the containers that run for these services of the Swarm.
     Tasks(BTreeSet<String>),
     /// Answers with the content of a file in a running container.
@@ -63,8 +65,8 @@ pub(super) enum Request {
 /// What Docker has on a node.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Inventory {
-    /// The output of `docker inspect` and `docker diff` for each running container.
-    pub(super) containers: Vec<(Value, Vec<PathBuf>)>,
+    /// The output of `docker inspect` for each running container, and its files.
+    pub(super) containers: Vec<(Value, Files)>,
     pub(super) volumes: BTreeMap<String, Volume>,
     pub(super) docker: DockerPaths,
 }
@@ -88,6 +90,8 @@ pub(super) struct Session {
 impl Session {
     /// `minictl` is the command that runs that program on the node.
     pub(super) fn open(node: &str, mut minictl: Command) -> Result<Session> {
+        // A hangup of the terminal must not reach it.
+        minictl.process_group(0);
         let spawned = minictl.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut child = spawned.map_err(Error::io("start", minictl.get_program().display()))?;
         let output = BufReader::new(child.stdout.take().expect("its output is piped"));
@@ -167,6 +171,7 @@ impl Server<'_> {
         let Context { docker, engine, .. } = self.context;
         Ok(match request {
             Request::Identify => json!([docker.info["Swarm"]["NodeID"], env!("CARGO_PKG_VERSION")]),
+            Request::FreeBytes => json!(volumes::free_bytes(engine)?),
             Request::Survey => {
                 let mut containers = Vec::new();
                 for id in docker
@@ -175,7 +180,8 @@ impl Server<'_> {
                     .map(|it| it["Id"].text())
                 {
                     if let Some(inspect) = docker.container(id)? {
-                        containers.push((inspect, docker.changes(id)?));
+                        let files = Files::of(docker, &inspect)?;
+                        containers.push((inspect, files));
                     }
                 }
                 serde_json::to_value(Inventory {
@@ -194,7 +200,7 @@ impl Server<'_> {
             }
             Request::Read { container, path } => {
                 let inspect = docker.get(&format!("/containers/{container}/json"))?;
-                let content = read_inside(&inspect["State"]["Pid"], &path);
+                let content = files::read(&inspect, &path);
                 content
                     .map_err(Error::io("read a task's", path.display()))?
                     .into()
@@ -252,23 +258,4 @@ impl Server<'_> {
         }
         Ok(())
     }
-}
-
-/// Reads a secret through the root of a process. `docker cp` would give an empty file.
-fn read_inside(pid: &Value, path: &Path) -> io::Result<Vec<u8>> {
-    let root = File::open(format!("/proc/{pid}/root"))?;
-    let flags = OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let mut file = File::from(openat2(
-        root,
-        path,
-        flags,
-        Mode::empty(),
-        ResolveFlags::IN_ROOT,
-    )?);
-    if !file.metadata()?.is_file() {
-        return Err(io::Error::other("it is not a regular file"));
-    }
-    let mut content = Vec::new();
-    file.read_to_end(&mut content)?;
-    Ok(content)
 }

@@ -40,7 +40,7 @@ fn survey(nodes: &str, change: fn(&mut Value)) -> Survey {
         task["Config"]["Labels"][SERVICE_ID] = service["ID"].clone();
         node.inventory
             .containers
-            .extend(nodes.contains(name).then_some((task, Vec::new())));
+            .extend(nodes.contains(name).then_some((task, Default::default())));
         survey.nodes.push(node);
     }
     survey.services.push(service);

@@ -129,7 +129,7 @@ impl Planner<'_> {
             ));
         };
         if self.work(node).volumes.iter().all(|it| it.name != name) {
-            self.report.volume(&shown, volume);
+            self.report.volume(&node.name, &shown, volume);
             self.work(node).volumes.push(volume.clone());
         }
         for (_, other, _) in self

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::compose::{add_service, render};
 use super::node::{Inventory, SERVICE_ID, Work};
 use crate::docker::Json;
+use crate::files::Files;
 use crate::plan::{Loss, Plan, Report, Ties, groups, list, mount_points, own_files, sample};
 
 const STACK: &str = "com.docker.stack.namespace";
@@ -76,8 +77,8 @@ pub(super) struct External {
     pub(super) options: Vec<String>,
 }
 
-/// The container of a task, with its changes.
-type Task<'a> = (&'a Node, &'a Value, &'a [PathBuf]);
+/// The container of a task, with its node and its files.
+type Task<'a> = (&'a Node, &'a Value, &'a Files);
 
 /// A service outside any stack becomes a stack of its own.
 pub(super) fn stack_of(service: &Value) -> &str {
@@ -185,7 +186,7 @@ impl Survey {
             node.inventory
                 .containers
                 .iter()
-                .map(move |it| (node, &it.0, &it.1[..]))
+                .map(move |it| (node, &it.0, &it.1))
         })
     }
 
@@ -385,8 +386,19 @@ impl Planner<'_> {
                 mounted.push(Path::new("/").join(reference["File"]["Name"].text()));
             }
         }
-        for (_, inspect, changes) in tasks {
-            let files = own_files(changes, &[mount_points(inspect), mounted.clone()].concat());
+        for (node, inspect, files) in tasks {
+            self.report.files(&node.name, inspect, files);
+            // The managers keep the image, and the task may start on any node.
+            for other in &self.survey.nodes {
+                self.report.room.insert(
+                    (other.name.clone(), inspect["Image"].string()),
+                    files.image_bytes,
+                );
+            }
+            let files = own_files(
+                &files.changes,
+                &[mount_points(inspect), mounted.clone()].concat(),
+            );
             if !files.is_empty() {
                 self.report.lose(
                     Loss::Files,

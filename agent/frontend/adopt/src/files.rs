@@ -1,0 +1,96 @@
+//! Looks at the files of Docker's containers, through the root directories of their processes.
+
+use std::fs::{self, File, Metadata};
+use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::docker::{Docker, Json};
+use crate::error::Result;
+
+/// What a plan needs to know about the files of a container.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Files {
+    /// The paths that it has changed in its own layer; if it runs, without directories.
+    pub(crate) changes: Vec<PathBuf>,
+    /// The sources of its mounts at which this process finds other files, or none.
+    pub(crate) hidden: Vec<String>,
+    /// The room that its image needs in mini, which keeps the layers and their archives.
+    pub(crate) image_bytes: u64,
+}
+
+impl Files {
+    pub(crate) fn of(docker: &Docker, inspect: &Value) -> Result<Files> {
+        let status = |path: &Path| open(inspect, path, OFlags::PATH)?.metadata();
+        let changes = docker.get(&format!("/containers/{}/changes", inspect["Id"].text()))?;
+        let changes = changes.items().map(|it| PathBuf::from(it["Path"].text()));
+        // Docker may be a snap, or behind a forwarded socket. What can't be compared is hidden.
+        let is_visible = |mount: &Value| {
+            let (source, target) = (
+                Path::new(mount["Source"].text()),
+                Path::new(mount["Destination"].text()),
+            );
+            let given = inspect["HostConfig"]["Mounts"]
+                .items()
+                .find(|it| Path::new(it["Target"].text()) == target);
+            let subpath = given.and_then(|it| it["VolumeOptions"]["Subpath"].as_str());
+            let ours = fs::metadata(subpath.map_or(source.to_owned(), |it| source.join(it)));
+            // An editor replaces a mounted file, and a restart in Docker would get the new one too.
+            let identity = |it: Metadata| it.is_dir().then(|| (it.dev(), it.ino()));
+            model::is_system_path(source)
+                || ours.is_ok_and(|ours| {
+                    status(target).is_ok_and(|theirs| identity(ours) == identity(theirs))
+                })
+        };
+        let hidden = if inspect["State"]["Status"] == "running" {
+            let mounts = inspect["Mounts"]
+                .items()
+                .filter(|it| it["Type"] != "tmpfs" && !is_visible(it));
+            mounts.map(|it| it["Source"].string()).collect()
+        } else {
+            let own = format!(
+                "{}/containers/{}",
+                docker.info["DockerRootDir"].text(),
+                inspect["Id"].text()
+            );
+            Vec::from_iter((!Path::new(&own).exists()).then_some(own))
+        };
+        let image = docker.find(&format!("/images/{}/json", inspect["Image"].text()))?;
+        Ok(Files {
+            changes: changes
+                .filter(|it| !status(it).is_ok_and(|it| it.is_dir()))
+                .collect(),
+            hidden,
+            image_bytes: image
+                .and_then(|it| it["Size"].as_u64())
+                .map_or(0, |size| 2 * size),
+        })
+    }
+}
+
+/// Reads a file of a running container. For a secret, `docker cp` would give an empty file.
+pub(crate) fn read(inspect: &Value, path: &Path) -> io::Result<Vec<u8>> {
+    let mut file = open(inspect, path, OFlags::NONBLOCK)?;
+    if !file.metadata()?.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    let mut content = Vec::new();
+    file.read_to_end(&mut content)?;
+    Ok(content)
+}
+
+fn open(inspect: &Value, path: &Path, flags: OFlags) -> io::Result<File> {
+    let root = File::open(format!("/proc/{}/root", inspect["State"]["Pid"]))?;
+    Ok(openat2(
+        root,
+        path,
+        flags | OFlags::CLOEXEC,
+        Mode::empty(),
+        ResolveFlags::IN_ROOT,
+    )?
+    .into())
+}
