@@ -72,6 +72,14 @@ impl Docker {
         self.find(&format!("/containers/{name}/json"))
     }
 
+    /// Whether an item of the list of running containers does run. Just after a stop, the list may
+    /// still have it.
+    pub(crate) fn is_running(&self, listed: &Value) -> Result<bool> {
+        Ok(self
+            .container(listed["Id"].text())?
+            .is_some_and(|it| it["State"]["Running"] == true))
+    }
+
     /// The archive of an image. Asked for by ID, it has no names that could replace any of mini's.
     pub(crate) fn save(&self, id: &str) -> Result<impl Read + Send + use<>> {
         self.request("GET", &format!("/images/{id}/get"), &Value::Null)

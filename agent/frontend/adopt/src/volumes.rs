@@ -130,6 +130,7 @@ impl Copies {
                     .0
                     .iter()
                     .any(|(volume, ..)| mount["Name"] == volume.name)
+                    && docker.is_running(container)?
                 {
                     let name = container["Names"][0].text().trim_start_matches('/');
                     fail!(

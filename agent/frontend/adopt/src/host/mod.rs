@@ -116,11 +116,11 @@ impl Mover for Host<'_> {
     fn check_stopped(&self, journal: &Journal<Group>) -> Result<()> {
         for running in self.0.docker.get("/containers/json")?.items() {
             for member @ Member { name, .. } in &journal.group.members {
-                if running["Id"] == member.id()
+                let is_member = running["Id"] == member.id()
                     || running["Names"]
                         .items()
-                        .any(|it| *it == member.inspect["Name"])
-                {
+                        .any(|it| *it == member.inspect["Name"]);
+                if is_member && self.0.docker.is_running(running)? {
                     fail!(
                         "{name} was started again in Docker; it must not run on both sides, so turn off what starts it there"
                     );

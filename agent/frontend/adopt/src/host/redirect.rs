@@ -86,6 +86,6 @@ fn forget_udp<'a>(ports: impl Iterator<Item = &'a PortSpec>) -> Result<()> {
     let udp = ports.filter(|it| it.protocol == spec::port::Protocol::Udp);
     let ports = BTreeSet::from_iter(udp.flat_map(|it| it.pairs()).map(|it| it.0));
     Ok(conntrack::forget(FlowFilter::Udp, |flow| {
-        ports.contains(&flow.destination.1) && flow.destination != flow.answered_by
+        ports.contains(&flow.destination.1)
     })?)
 }
