@@ -33,7 +33,7 @@ fn longest_gap(mover: &str) -> f64 {
     let programs = programs();
     host.write_file("compose.yaml", format!("name: shop
 x-base: &base
-  {{image: '{IMAGE}', init: true, command: sleep 9999, volumes: ['{programs}'], environment: {{PGHOST: db, PGUSER: postgres}}}}
+  {{image: '{IMAGE}', stop_signal: SIGKILL, command: sleep 9999, volumes: ['{programs}'], environment: {{PGHOST: db, PGUSER: postgres}}}}
 services:
   db: {{<<: *base, command: [sh, -c, {SERVER:?}], stop_signal: SIGINT, stop_grace_period: 99s, volumes: ['data:/data', '{programs}']}}
   client: {{<<: *base, command: [sh, -c, 'while :; do timeout 0.1 pg_isready && pgbench -nc 4 -T 9999; sleep 0.02; done']}}

@@ -12,7 +12,8 @@
 //! Invariants:
 //! - Docker's volumes are only read.
 //! - What an attempt creates has its ID in the label [`LABEL`]. Nothing else is overwritten.
-//! - A copy that a container may have written to is never copied to again, and never removed.
+//! - A copy is neither copied to nor removed once it is complete, or while a container exists that
+//!   was started with it.
 //! - Containers with data start on one side only after they have stopped on the other.
 
 mod command;
