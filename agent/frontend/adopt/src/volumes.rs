@@ -101,6 +101,10 @@ impl Copies {
                 fail!("mini already has the volume {name}");
             }
             if volume.is_copied() {
+                if !was_written(engine, name)? {
+                    let why = "its copy from Docker is incomplete; finish that with `minictl adopt --apply`, or use --undo";
+                    engine.set_volume_incomplete(name, Some(why))?;
+                }
                 copies
                     .0
                     .push((volume.clone(), copy.path.clone(), Mirror::new(copy.path)));
@@ -120,6 +124,9 @@ impl Copies {
         self.refuse_writers(docker)?;
         self.update(engine, Pass::Last)?;
         self.refuse_writers(docker)?;
+        for (volume, ..) in &self.0 {
+            engine.set_volume_incomplete(&volume.name, None)?;
+        }
         Ok(Timestamp::now())
     }
 

@@ -109,6 +109,9 @@ pub(crate) struct MountedVolume {
 /// may show different instants.
 const RESTORING: &str = "restoring";
 
+/// The file that marks a volume while another program fills it. It contains the reason.
+const INCOMPLETE: &str = "incomplete";
+
 /// The directory with the files of a volume.
 pub(crate) fn data(volumes: &Path, name: &str) -> PathBuf {
     volumes.join(name).join("_data")

@@ -80,11 +80,17 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
         if volume.options.is_empty() {
             // It must not get a new writer while it is copied or replaced.
             mounted.locks.extend(Lock::share(&volumes.join(name))?);
-            if volumes.join(name).join(super::RESTORING).exists() {
+            let why = match json::exists(&volumes.join(name).join(super::RESTORING))? {
+                true => {
+                    Some("its restore was interrupted; repeat `minictl volume restore`".to_owned())
+                }
+                false => json::read_text(&volumes.join(name).join(super::INCOMPLETE))?,
+            };
+            if let Some(why) = why {
                 return Err(Error::State {
                     operation: "use",
                     object: format!("volume {name}"),
-                    why: "its restore was interrupted; repeat `minictl volume restore`".to_owned(),
+                    why,
                 });
             }
             continue;

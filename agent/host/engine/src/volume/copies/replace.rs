@@ -18,7 +18,7 @@ use crate::error::{Error, Result};
 use crate::events::Event;
 use crate::state::json;
 use crate::state::lock::Lock;
-use crate::volume::{self, RESTORING, Volume};
+use crate::volume::{self, INCOMPLETE, RESTORING, Volume};
 
 const BEFORE_RESTORE: &str = "before-restore-";
 
@@ -59,6 +59,18 @@ impl Engine {
             json::sync_parent(&mark)?;
         }
         Ok(taken_ms)
+    }
+
+    /// Keeps containers from starting with a volume that the caller is filling, even after a
+    /// reboot. They fail with the reason `why`. `None` lets them start again.
+    pub fn set_volume_incomplete(&self, name: &str, why: Option<&str>) -> Result<()> {
+        let mark = self
+            .directory_of(&self.volume(name)?, &Place::Live)?
+            .join(INCOMPLETE);
+        match why {
+            Some(why) => json::write_bytes(&mark, why.as_bytes(), Durable::Yes),
+            None => json::remove(&mark).and_then(|()| json::sync_parent(&mark)),
+        }
     }
 
     /// The first half of a restore, for [`Engine::activate_volumes`]. Containers may run.
