@@ -1,13 +1,27 @@
 #!/bin/sh
 # dockerd 26.1.5: after `POST /containers/ID/stop` has answered, `GET /containers/json` may still list the container as running.
 #
-# `GET /containers/ID/json` is right at once. Needs root, a static busybox in PATH, and dockerd at $SOCKET (/run/docker.sock).
+# `GET /containers/ID/json` is right at once. Needs root and runc.
 #
 # Output seen:
 expected="running after a stop: in the list: True, in inspect: False"
 set -eu
 
-seen=$(python3 - "${SOCKET:-/run/docker.sock}" "$(command -v busybox)" <<'END'
+if [ $$ != 1 ]; then
+    work=$(mktemp -d)
+    trap 'rm -rf "$work"; rmdir /sys/fs/cgroup/finding /sys/fs/cgroup/*/finding 2>/dev/null || true' EXIT
+    packages=$(MINI_CACHE=$work "$(dirname -- "$0")/../tests/setup/debian" trixie docker docker.io containerd busybox-static)
+    PATH=$packages/usr/sbin:$packages/usr/bin:$PATH unshare --net --pid --fork --mount-proc sh "$0" "$work"
+    exit
+fi
+dockerd --version | grep -q 'version 26\.1\.5'
+mount -t tmpfs run /run
+echo '{}' >"$1/daemon.json"
+dockerd --config-file "$1/daemon.json" --data-root "$1/data" --iptables=false --cgroup-parent /finding --exec-opt native.cgroupdriver=cgroupfs \
+    --default-ulimit nofile=1000:4000 --default-ulimit nproc=1000:4000 >"$1/log" 2>&1 &
+until grep -q 'API listen' "$1/log"; do kill -0 $!; sleep 0.2; done
+
+seen=$(python3 - /run/docker.sock "$(command -v busybox)" <<'END'
 import io, json, socket, sys, tarfile
 
 def ask(request, body=b""):
