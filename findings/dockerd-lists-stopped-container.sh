@@ -16,9 +16,10 @@ if [ $$ != 1 ]; then
 fi
 dockerd --version | grep -q 'version 26\.1\.5'
 mount -t tmpfs run /run
+: >"$1/log"
 echo '{}' >"$1/daemon.json"
 dockerd --config-file "$1/daemon.json" --data-root "$1/data" --iptables=false --cgroup-parent /finding --exec-opt native.cgroupdriver=cgroupfs \
-    --default-ulimit nofile=1000:4000 --default-ulimit nproc=1000:4000 >"$1/log" 2>&1 &
+    --default-ulimit nofile=1000:4000 --default-ulimit nproc=1000:4000 >>"$1/log" 2>&1 &
 until grep -q 'API listen' "$1/log"; do kill -0 $!; sleep 0.2; done
 
 seen=$(python3 - /run/docker.sock "$(command -v busybox)" <<'END'

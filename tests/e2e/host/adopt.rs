@@ -18,3 +18,8 @@ fn a_database_moves_with_all_rows_despite_kills_and_goes_back() {
 fn a_failed_move_goes_back_and_destroys_nothing() {
     run("failures");
 }
+
+#[test]
+fn changes_after_the_plan_are_noticed() {
+    run("late-changes");
+}

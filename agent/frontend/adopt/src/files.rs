@@ -17,6 +17,8 @@ use crate::error::Result;
 pub(crate) struct Files {
     /// The paths that it has changed in its own layer; if it runs, without directories.
     pub(crate) changes: Vec<PathBuf>,
+    /// The directories that are left out of these.
+    pub(crate) directories: Vec<PathBuf>,
     /// The sources of its mounts at which this process finds other files, or none.
     pub(crate) hidden: Vec<String>,
     /// The room that its image needs in mini, which keeps the layers and their archives.
@@ -26,8 +28,16 @@ pub(crate) struct Files {
 impl Files {
     pub(crate) fn of(docker: &Docker, inspect: &Value) -> Result<Files> {
         let status = |path: &Path| open(inspect, path, OFlags::PATH)?.metadata();
-        let changes = docker.get(&format!("/containers/{}/changes", inspect["Id"].text()))?;
-        let changes = changes.items().map(|it| PathBuf::from(it["Path"].text()));
+        let (directories, changes) = changes(docker, inspect["Id"].text())?
+            .into_iter()
+            .partition(|path| {
+                open(
+                    inspect,
+                    path,
+                    OFlags::PATH | OFlags::NOFOLLOW | OFlags::DIRECTORY,
+                )
+                .is_ok()
+            });
         // Docker may be a snap, or behind a forwarded socket. What can't be compared is hidden.
         let is_visible = |mount: &Value| {
             let (source, target) = (
@@ -61,15 +71,20 @@ impl Files {
         };
         let image = docker.find(&format!("/images/{}/json", inspect["Image"].text()))?;
         Ok(Files {
-            changes: changes
-                .filter(|it| !status(it).is_ok_and(|it| it.is_dir()))
-                .collect(),
+            changes,
+            directories,
             hidden,
             image_bytes: image
                 .and_then(|it| it["Size"].as_u64())
                 .map_or(0, |size| 2 * size),
         })
     }
+}
+
+/// The paths that a container has changed in its own layer.
+pub(crate) fn changes(docker: &Docker, id: &str) -> Result<Vec<PathBuf>> {
+    let changes = docker.get(&format!("/containers/{id}/changes"))?;
+    Ok(changes.items().map(|it| it["Path"].text().into()).collect())
 }
 
 /// Reads a file of a running container. For a secret, `docker cp` would give an empty file.

@@ -88,7 +88,14 @@ impl Report {
     }
 
     /// Describes a volume on `host`, which is shown as `name`.
-    pub(crate) fn volume(&mut self, host: &str, name: &str, volume: &Volume) {
+    pub(crate) fn volume(&mut self, host: &str, name: &str, volume: &Volume, docker: &DockerPaths) {
+        if let Some(device) = volume
+            .options
+            .get("device")
+            .filter(|it| overlap(it.as_ref(), &docker.root))
+        {
+            self.refuse(format!("volume {name} leads to Docker's own files in {device}; mount those volumes by their names"));
+        }
         self.room
             .insert((host.to_owned(), volume.name.clone()), volume.bytes);
         if volume.has_mounts {
@@ -135,13 +142,11 @@ impl Report {
             self.refuse(format!(
                 "{name} can write to Docker's own files in {path}; use a volume"
             ));
-        } else if source.starts_with(&docker.root)
-            || sockets.iter().any(|it| it.starts_with(source))
-        {
+        } else if overlap(source, &docker.root) || sockets.iter().any(|it| it.starts_with(source)) {
             self.lose(
                 Loss::Socket,
                 format!(
-                    "{name} mounts {path}, where it will see Docker's containers and not mini's"
+                    "{name} mounts {path}, where it will see Docker's containers and volumes, and not mini's"
                 ),
             );
         } else {
@@ -216,15 +221,22 @@ pub(crate) struct Ties {
 impl Ties {
     fn meet(&self, other: &Ties) -> bool {
         let shares = |(path, writes): &(PathBuf, bool)| {
-            other.paths.iter().any(|(theirs, they_write)| {
-                (*writes || *they_write)
-                    && (path.starts_with(theirs) || theirs.starts_with(path))
-                    && !model::is_system_path(path)
-                    && !model::is_system_path(theirs)
-            })
+            other
+                .paths
+                .iter()
+                .any(|(theirs, they_write)| (*writes || *they_write) && share_data(path, theirs))
         };
         !self.objects.is_disjoint(&other.objects) || self.paths.iter().any(shares)
     }
+}
+
+fn overlap(one: &Path, other: &Path) -> bool {
+    one.starts_with(other) || other.starts_with(one)
+}
+
+/// Whether bind mounts of these two paths can have the same data.
+pub(crate) fn share_data(one: &Path, other: &Path) -> bool {
+    overlap(one, other) && !model::is_system_path(one) && !model::is_system_path(other)
 }
 
 /// Splits items into the groups that are tied together, directly or through others.

@@ -63,6 +63,9 @@ pub(crate) fn survey(docker: &Docker, engine: &Engine) -> Result<BTreeMap<String
             ..Volume::default()
         };
         if volume.is_copied() {
+            let real = if_there(volume.path.canonicalize())
+                .map_err(Error::io("resolve", volume.path.display()))?;
+            volume.path = real.unwrap_or(volume.path);
             let mut points = mounts.lines().filter_map(|it| it.split(' ').nth(1));
             volume.has_mounts = points.any(|it| Path::new(it).starts_with(&volume.path));
             volume.bytes = engine::size_of_tree(&volume.path);
@@ -165,6 +168,20 @@ impl Copies {
         }
         Ok(())
     }
+}
+
+/// Fails if Docker's volumes were written to after their copies were `completed`.
+pub(crate) fn check_unchanged(volumes: &[Volume], completed: Timestamp) -> Result<()> {
+    for Volume { name, path, .. } in volumes.iter().filter(|it| it.is_copied()) {
+        let (paths, _) = changed_since(path, completed)?;
+        if !paths.is_empty() {
+            fail!(
+                "Docker's volume {name} was written to after it was copied: {}",
+                sample(&paths)
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Whether an attempt has created the object with these labels.

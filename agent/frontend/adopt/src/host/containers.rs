@@ -11,7 +11,7 @@ use sys::parallel::in_parallel;
 use super::plan::{Group, Member};
 use crate::docker::{Docker, Json, load_image};
 use crate::error::{Result, fail};
-use crate::journal::Journal;
+use crate::journal::{Journal, Phase};
 use crate::mover::{SETTLING, wait};
 use crate::volumes::is_from;
 use crate::{LABEL, say};
@@ -112,7 +112,11 @@ impl Containers<'_> {
         // The engine would also take a name such as `db` for the beginning of an ID.
         let name = format!("{}{}", member.name, self.suffix);
         let mut all = self.engine.containers(true)?.into_iter();
-        Ok(all.find(|it| it.name() == name && is_from(&it.record.labels, &self.journal.id)))
+        // After an interruption, `minictl up` may have replaced it.
+        let may_be_replaced = self.suffix.is_empty() && self.journal.phase >= Phase::Starting;
+        Ok(all.find(|it| {
+            it.name() == name && (may_be_replaced || is_from(&it.record.labels, &self.journal.id))
+        }))
     }
 
     pub(super) fn get(&self, member: &Member) -> Result<Container> {

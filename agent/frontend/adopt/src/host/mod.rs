@@ -4,6 +4,7 @@
 //! is first started as *stand-ins*, which get the new connections until the final containers are
 //! ready.
 
+mod changes;
 mod containers;
 mod plan;
 mod redirect;
@@ -29,7 +30,7 @@ use crate::error::{Error, Result, fail};
 use crate::files::Files;
 use crate::journal::{Journal, Phase};
 use crate::mover::{Context, Mover, wait};
-use crate::plan::{Plan, list, own_files, sample};
+use crate::plan::{Plan, list, own_files, sample, share_data};
 use crate::volumes::{self, Copies, is_from, writes_to};
 use crate::{HOLDER_SUFFIX, LABEL, say};
 
@@ -93,8 +94,11 @@ impl Mover for Host<'_> {
                 self.redirect(journal)?;
             }
             self.stop_docker(journal)?;
+            self.check_late_files(&journal.group)?;
             journal.group.completed = Some(copies.complete(engine, docker)?);
             journal.enter(Phase::Starting)?;
+        } else if let Some(completed) = journal.group.completed {
+            volumes::check_unchanged(&journal.group.volumes, completed)?;
         }
         self.check_unchanged(journal)?;
         self.check_stopped(journal)?;
@@ -131,11 +135,22 @@ impl Mover for Host<'_> {
     }
 
     fn missing(&self, journal: &Journal<Group>) -> Result<Option<String>> {
-        for member in journal.group.running() {
-            if self.0.docker.container(member.id())?.is_none()
-                && self.holder(journal, member)?.is_none()
-            {
+        let (docker, group) = (&self.0.docker, &journal.group);
+        let is_idle = group.running().next().is_none();
+        for member in group
+            .members
+            .iter()
+            .filter(|it| is_idle || it.was_running())
+        {
+            if docker.container(member.id())?.is_none() && self.holder(journal, member)?.is_none() {
                 return Ok(Some(format!("the container {}", member.name)));
+            }
+            // A stopped container doesn't keep its network from being pruned.
+            for name in group.networks.iter().map(|it| &it.name) {
+                let id = member.inspect["NetworkSettings"]["Networks"][name]["NetworkID"].text();
+                if !id.is_empty() && docker.find(&format!("/networks/{id}"))?.is_none() {
+                    return Ok(Some(format!("the network {name}")));
+                }
             }
         }
         Ok(None)
@@ -276,28 +291,6 @@ impl<'a> Host<'a> {
             tag: is_current.then_some(name),
             inspect,
         })
-    }
-
-    /// Fails if the plan, or a completed copy, may be out of date.
-    fn check_unchanged(&self, journal: &Journal<Group>) -> Result<()> {
-        let is_untouched = journal.phase == Phase::Preparing;
-        for member in &journal.group.members {
-            let is_same = self
-                .0
-                .docker
-                .container(member.id())?
-                .map_or(!is_untouched, |now| {
-                    let same = |field: &str| now["State"][field] == member.inspect["State"][field];
-                    same("StartedAt") && (same("Running") || !is_untouched)
-                });
-            if !is_same {
-                fail!(
-                    "{} was started or stopped in Docker after the plan was made; try again",
-                    member.name
-                );
-            }
-        }
-        Ok(())
     }
 
     fn redirect(&self, journal: &Journal<Group>) -> Result<()> {
@@ -470,8 +463,13 @@ impl<'a> Host<'a> {
         let mut all = self.0.engine.containers(true)?;
         all.retain(|it| {
             let project = project_of(&it.record.spec);
+            let is_newer = journal
+                .group
+                .completed
+                .is_some_and(|time| it.record.created > time);
             let replaces = |member: &Member| {
                 member.name == it.name()
+                    || (is_newer && writes_to_binds_of(it, member))
                     || (project.is_some() && project == project_of(&member.spec))
             };
             let is_replacement = journal.group.members.iter().any(replaces)
@@ -487,6 +485,14 @@ impl<'a> Host<'a> {
         });
         Ok(all)
     }
+}
+
+fn writes_to_binds_of(container: &Container, member: &Member) -> bool {
+    let mut writable = container.record.mounts.iter().filter(|it| !it.read_only);
+    writable.any(|ours| {
+let mut theirs = member.inspect["Mounts"].items().filter(|it| it["RW"] == true && it["Type"] == "bind");
+matches!(&ours.kind, engine::MountKind::Bind { source, .. } if theirs.any(|it| share_data(source, it["Source"].text().as_ref())))
+})
 }
 
 fn project_of(spec: &engine::RunSpec) -> Option<&String> {

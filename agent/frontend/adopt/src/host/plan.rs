@@ -69,6 +69,8 @@ pub(super) struct Member {
     pub(super) tag: Option<String>,
     /// The TCP ports that it listens on when it is ready.
     pub(super) listens: BTreeSet<u16>,
+    /// The paths of its layer that had changed when the plan was made.
+    pub(super) changes: BTreeSet<PathBuf>,
     /// The containers that start before it, and whether it waits until they listen.
     pub(super) needs: BTreeMap<String, bool>,
 }
@@ -247,7 +249,7 @@ impl Survey {
                     .networks
                     .push(network(&self.networks[name], &mut report));
             } else if *kind == "volume" {
-                report.volume(THIS_HOST, name, &self.volumes[name]);
+                report.volume(THIS_HOST, name, &self.volumes[name], &self.docker);
                 group.volumes.push(self.volumes[name].clone());
             }
         }
@@ -340,6 +342,13 @@ impl Survey {
             spec,
             tag: container.tag.clone(),
             listens,
+            changes: container
+                .files
+                .changes
+                .iter()
+                .chain(&container.files.directories)
+                .cloned()
+                .collect(),
             needs: self.needs(container),
         };
         if member.is_temporary() {

@@ -155,6 +155,7 @@ fn what_is_not_carried_over_is_named() {
         (json!({fixed: "10.1.1.1", "State/Running": false}), "--accept addresses: web"),
         (bind("/var/run/docker.sock", false), "--accept socket: web"),
         (bind("/var/lib/docker/volumes", true), "can't move: web can write to Docker's"),
+        (bind("/var/lib", false), "--accept socket: web"),
         (json!({"HostConfig/LogConfig/Type": "gelf"}), "can't move: web: HostConfig.LogConfig"),
         (json!({"State/Status": "paused"}), "can't move: web is paused"),
     ] {
@@ -165,6 +166,7 @@ fn what_is_not_carried_over_is_named() {
     check(json!({}), |it| data(it).driver = "s3".into(), "can't move: volume data");
     check(json!({}), |it| data(it).options = [("type".into(), "nfs".into())].into(), "--accept volumes");
     check(json!({}), |it| data(it).is_taken = true, "already has the volume data");
+    check(json!({}), |it| data(it).options = [("device".into(), "/var/lib/docker/volumes/a".into())].into(), "leads to Docker's own");
     check(json!({}), |it| it.taken = [("network", "back".into())].into(), "already has the network");
     check(json!({}), |it| it.taken = [("container", "web".into())].into(), "already has the container");
 }

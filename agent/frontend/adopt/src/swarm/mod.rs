@@ -144,6 +144,14 @@ impl Mover for Swarm<'_> {
                 .try_for_each(|it| self.wait_for_swarm(it, 0))?;
             journal.group.completed = self.ask_all(|_| Request::Complete)?;
             journal.enter(Phase::Starting)?;
+        } else {
+            for (node, completed) in &journal.group.completed {
+                if let Some(work) = journal.group.work.get(node) {
+                    self.node(node)?
+                        .1
+                        .ask::<()>(&Request::CheckUnchanged(work.volumes.clone(), *completed))?;
+                }
+            }
         }
         self.check_stopped(journal)?;
         say("  starting mini's services");

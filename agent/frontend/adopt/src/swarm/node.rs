@@ -49,6 +49,8 @@ pub(super) enum Request {
     },
     /// See [`Copies::complete`].
     Complete,
+    /// See [`volumes::check_unchanged`].
+    CheckUnchanged(Vec<Volume>, Timestamp),
     /// Answers with the name of a container of mini that writes to a copy or is a task of these
     /// services, if there is one.
     Writer {
@@ -227,6 +229,10 @@ impl Server<'_> {
                 Value::Null
             }
             Request::Complete => json!(self.copies.complete(engine, docker)?),
+            Request::CheckUnchanged(volumes, completed) => {
+                volumes::check_unchanged(&volumes, completed)?;
+                Value::Null
+            }
             Request::Writer { attempt, services } => {
                 let mut copies = engine.volumes()?;
                 copies.retain(|it| is_from(&it.labels, &attempt));

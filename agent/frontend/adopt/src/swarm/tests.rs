@@ -23,6 +23,7 @@ fn survey(nodes: &str, change: fn(&mut Value)) -> Survey {
             name: name.into(),
             ..Node::default()
         };
+        node.inventory.docker.root = "/var/lib/docker".into();
         node.in_swarm["ID"] = json!(format!("old-{name}"));
         node.in_mini = json!({"ID": format!("new-{name}"), "Status": {"State": "ready"}});
         let mounts = [("shop_data", "/data"), ("f00d", "/image")].map(|(name, target)| {

@@ -129,7 +129,8 @@ impl Planner<'_> {
             ));
         };
         if self.work(node).volumes.iter().all(|it| it.name != name) {
-            self.report.volume(&node.name, &shown, volume);
+            self.report
+                .volume(&node.name, &shown, volume, &node.inventory.docker);
             self.work(node).volumes.push(volume.clone());
         }
         for (_, other, _) in self
