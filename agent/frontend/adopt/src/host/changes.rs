@@ -4,6 +4,7 @@ use sys::parallel::in_parallel;
 
 use super::Host;
 use super::plan::Group;
+use crate::docker::Json;
 use crate::error::{Result, fail};
 use crate::files;
 use crate::journal::{Journal, Phase};
@@ -20,9 +21,11 @@ impl Host<'_> {
                 .container(member.id())?
                 .map_or(!is_untouched, |now| {
                     let same = |field: &str| now["State"][field] == member.inspect["State"][field];
-                    same("StartedAt")
-                        && (!is_untouched
-                            || same("Running") && now["HostConfig"] == member.inspect["HostConfig"])
+                    // dockerd lists its default ulimits in a random order.
+                    let has_same_options = now["HostConfig"].entries().all(|(name, value)| {
+                        name == "Ulimits" || *value == member.inspect["HostConfig"][name]
+                    });
+                    same("StartedAt") && (!is_untouched || same("Running") && has_same_options)
                 });
             if !is_same {
                 fail!(
