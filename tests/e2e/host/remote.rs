@@ -106,7 +106,7 @@ fn files_that_a_command_names_are_those_of_the_laptop(program: &str) {
         refuses 'no such' minictl export -o file nothing; prints 1 cat file
         long=$(printf 'a\n%0120d' 0); mkdir odd; echo 1 >"odd/$long"; ln "odd/$long" odd/same; mkfifo odd/pipe; chmod 0 odd/same odd
         tar c odd | minictl cp - box:/; setpriv --bounding-set=-all minictl cp box:/odd into
-        prints '0 2 2' stat -c '%a %h %s' "into/odd/$long"; [ -p into/odd/pipe ]; prints d--------- ls -ld into/odd
+        prints '0 2 2' stat -c '%a %h %s' "into/odd/$long"; [ -p into/odd/pipe ]; prints d--------- ls -ld into/odd; rm -r odd into/odd
         minictl export -o box.tar box; minictl import box.tar flat; minictl save -o flat.tar flat
         minictl rmi flat; prints flat minictl load -i flat.tar; prints flat minictl load <flat.tar
         minictl rm box; [ -z "$(ls -A | grep '^\.')" ]

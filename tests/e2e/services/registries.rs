@@ -52,8 +52,8 @@ fn an_image_that_was_pushed_to_the_cluster_needs_no_registry() {
     let Some(cluster) = Cluster::start(3, 1) else {
         return;
     };
-    // Nothing listens at this address, so the name can only be found in the cluster.
-    let name = "127.0.0.1:1/web:1";
+    // The lab has no Internet, so the name can only be found in the cluster.
+    let name = "web:1";
     let build = |version: &str| {
         let directory = cluster.host().path(format!("version-{version}"));
         let layer = Layer::new().file("version", 0o644, version);

@@ -118,7 +118,7 @@ fn cluster() -> View {
 /// Settings, and the allowances that they need.
 const CASES: &str = "\
     secret=shop_own config=shop_own volume=shop_own network=shop_own depends=shop_api ->
-    new-secret=shop_a new-config=shop_a new-network=shop_a volume=shop_a{{.Task.Slot}} volume ->
+    new-secret=shop_a new-config=shop_a new-network=shop_a volume=shop_b{{.Task.Slot}} volume ->
     cap=cap_chown security=no-new-privileges ulimit=nofile=9 oom=5 ipc=private tmpfs=uid=1 ->
     image=cluster.local/shop-web:1@sha256:00 label=org.example port=0 network=none ->
     name=blog_db -> service=blog_db
