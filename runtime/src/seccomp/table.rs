@@ -138,7 +138,6 @@ static TABLE: &[(&str, [i32; 5])] = &[
     ("fspick", [433, 433, 433, 433, 433]),
     ("fstat", [5, 108, 5, 80, 108]),
     ("fstat64", [-1, 197, -1, -1, 197]),
-    ("fstatat", [-1, -1, -1, 79, -1]),
     ("fstatat64", [-1, 300, -1, -1, 327]),
     ("fstatfs", [138, 100, 138, 44, 100]),
     ("fstatfs64", [-1, 269, -1, -1, 267]),
@@ -288,7 +287,7 @@ static TABLE: &[(&str, [i32; 5])] = &[
     ("munmap", [11, 91, 11, 215, 91]),
     ("name_to_handle_at", [303, 341, 303, 264, 370]),
     ("nanosleep", [35, 162, 35, 101, 162]),
-    ("newfstatat", [262, -1, 262, -1, -1]),
+    ("newfstatat", [262, -1, 262, 79, -1]),
     ("nfsservctl", [180, 169, -1, 42, 169]),
     ("nice", [-1, 34, -1, -1, 34]),
     ("oldfstat", [-1, 28, -1, -1, -1]),
@@ -540,6 +539,7 @@ mod tests {
         check("read", Column::X86, Some(3));
         check("rt_sigaction", Column::X32, Some(512));
         check("clone", Column::Aarch64, Some(220));
+        check("newfstatat", Column::Aarch64, Some(79));
         check("set_tls", Column::Arm, Some(0xf0005));
         check("socketcall", Column::X86_64, None);
         check("no_such_call", Column::X86_64, None);
