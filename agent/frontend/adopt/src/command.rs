@@ -1,6 +1,7 @@
 //! The program: prints plans, and carries out or undoes one group after another.
 
 use std::collections::BTreeSet;
+use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -131,7 +132,12 @@ fn drive<M: Mover>(mover: &M, options: &Options, directory: &Path) -> Result<()>
             )?;
         }
     } else if !plans.is_empty() {
-        say("Nothing was changed. Add --apply to carry out this plan.");
+        // The plan is the only result, so the command fails if it can't be printed.
+        writeln!(
+            io::stdout(),
+            "Nothing was changed. Add --apply to carry out this plan."
+        )
+        .map_err(Error::io("print", "the plan"))?;
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::docker::{Docker, Json};
 use crate::error::Result;
 
-/// What a plan needs to know about the files of a container.
+/// The facts about a container's files that a plan needs.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Files {
     /// The paths that it has changed in its own layer; if it runs, without directories.

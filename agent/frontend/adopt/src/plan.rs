@@ -43,7 +43,7 @@ impl Display for Loss {
     }
 }
 
-/// What a plan tells people.
+/// The text of a plan, with its losses and obstacles.
 #[derive(Default)]
 pub(crate) struct Report {
     lines: Vec<String>,
@@ -184,7 +184,7 @@ impl Display for Report {
 /// Refuses the groups whose copies don't fit beside those of the groups before them. `free` has the
 /// available bytes of each host.
 pub(crate) fn check_room<G>(plans: &mut [Plan<G>], free: &BTreeMap<String, u64>) {
-    /// What must stay free for the containers that go on writing.
+    /// These bytes must stay free, because containers keep writing during the copy.
     const MARGIN: u64 = 1 << 30;
     let mut room = BTreeMap::new();
     for Plan { report, .. } in plans {
@@ -209,7 +209,7 @@ pub(crate) struct DockerPaths {
     pub(crate) root: PathBuf,
 }
 
-/// What ties a container or a service to others.
+/// The objects and paths that a container or a service may share with others.
 #[derive(Default)]
 pub(crate) struct Ties {
     /// The kinds and names of the objects that it uses.

@@ -249,7 +249,7 @@ impl Mover for Swarm<'_> {
                 .get(&format!("/services/{}", service.id))?["Spec"]["Labels"][LABEL]
                 == *id
             {
-                // An old task may be slow to end, or somebody may have scaled the service up.
+                // Stop the service first, because an old or manually started task may still run.
                 self.update(service, &stopped(&service.spec, id))?;
                 self.wait_for_swarm(service, 0)?;
                 self.update(service, &service.spec)?;
@@ -273,7 +273,7 @@ impl Mover for Swarm<'_> {
 }
 
 impl<'a> Swarm<'a> {
-    /// Connects to all nodes. Without one of them, nobody would know whether its tasks still write.
+    /// Connects to all nodes. Fails if one is missing, because its tasks might still write.
     pub(crate) fn open(context: &'a Context) -> Result<Self> {
         let mut swarm = Swarm {
             context,
