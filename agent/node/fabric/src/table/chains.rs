@@ -227,7 +227,7 @@ fn arrive(fabric: &Fabric) -> Chain {
         Clause::InLinkIn(BRIDGES),
         Clause::DestinationIn(REFUSED_VIPS),
     ];
-    rules.extend([refused(by_bridge), refused(refused_port())]);
+    rules.push(refused(by_bridge));
     if private_ports(fabric).next().is_some() {
         let private = vec![
             not_by_loopback(),
@@ -244,13 +244,8 @@ fn send() -> Chain {
         vec![Clause::Established, Clause::Accept],
         vec![Clause::Untracked, Clause::Accept],
         refused(vec![Clause::DestinationIn(REFUSED_VIPS)]),
-        refused(refused_port()),
     ];
     base_chain("send", "filter", Point::Output, MANGLE, rules)
-}
-
-fn refused_port() -> Vec<Clause> {
-    vec![Clause::DestinationLocal, Clause::PortIn(REFUSED_PORTS)]
 }
 
 fn refused(mut rule: Vec<Clause>) -> Vec<Clause> {
@@ -266,13 +261,20 @@ fn refuse() -> Chain {
     regular_chain("refuse", rules)
 }
 
+/// A port without backends is refused here, and not earlier, so that a port that Docker publishes
+/// too keeps working.
 fn balancing() -> [Chain; 2] {
+    let unserved = refused(vec![
+        Clause::DestinationLocal,
+        Clause::PortIn(REFUSED_PORTS),
+    ]);
     let published = vec![Clause::DestinationLocal, Clause::FollowPort(PORTS)];
     let arriving = vec![
         vec![Clause::InLinkIn(BRIDGES), Clause::FollowDestination(VIPS)],
+        unserved.clone(),
         published.clone(),
     ];
-    let sent = vec![vec![Clause::FollowDestination(VIPS)], published];
+    let sent = vec![vec![Clause::FollowDestination(VIPS)], unserved, published];
     [
         base_chain("balance", "nat", Point::Prerouting, BALANCE, arriving),
         base_chain("balance-local", "nat", Point::Output, BALANCE, sent),

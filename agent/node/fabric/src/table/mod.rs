@@ -10,7 +10,7 @@
 //! | packets of encrypted networks come and go by their own link, and that link's by the tunnel, or not at all | `guard`, `input`, `leave` |
 //! | replies return through the host that forwarded the request: the flow is marked by the frame's sender, and its replies inherit the mark | `arrive` -> `from-BRIDGE` |
 //! | a network's endpoints reach no other network's | `arrive` -> `to-BRIDGE` |
-//! | a service has had no backend for a while ([`outages`](crate::outages)): refused at once | `arrive`, `send` -> `refuse` |
+//! | a service has had no backend for a while ([`outages`](crate::outages)): refused at once | `arrive`, `send`, `balance`, `balance-local` -> `refuse` |
 //! | a port that is published on 127.0.0.1 is refused to everybody but the host itself | `arrive` -> `refuse` |
 //! | a connection gets its backend, by virtual address or by published port | `balance`, `balance-local` -> `vip-N`, `port-N`, N being the number of backends |
 //! | a backend that has just died refuses nothing: the client asks again and gets another | `forward`, `input` -> `shield` |

@@ -126,8 +126,7 @@ fn the_table_of_three_hosts() {
         ct state new ip daddr @departed drop
         iifname "mini-vx" ct mark set ether saddr map @marks
         iifname vmap @destinations
-        iifname @bridges ip daddr @refused_vips jump refuse
-        fib daddr type local meta l4proto . th dport @refused_ports jump refuse"#,
+        iifname @bridges ip daddr @refused_vips jump refuse"#,
     );
     check(
         "chain input",
@@ -154,6 +153,7 @@ fn the_table_of_three_hosts() {
         "chain balance",
         "type nat hook prerouting priority dstnat + 1; policy accept;
         iifname @bridges ip daddr vmap @vips
+        fib daddr type local meta l4proto . th dport @refused_ports jump refuse
         fib daddr type local meta l4proto . th dport vmap @ports",
     );
     check(
