@@ -218,10 +218,14 @@ impl Upgrade<'_> {
             }
         })?;
         slots.extend(evacuation::slots(&client, &node)?);
+        let advice = format!(
+            "The node stays drained. To give up, run `minictl node update --availability {availability} --label-rm {REBOOT_LABEL} {}`.",
+            node.description.hostname
+        );
         evacuation::move_volumes(&client, &node)
-.and_then(|()| evacuation::follow(&client, &node, &slots, true))
-.and_then(|_| self.wait_until_healthy())
-.map_err(|failure| format!("{}\nThe node stays drained. To give up, run `minictl node update --availability {availability} --label-rm {REBOOT_LABEL} {}`.", failure.into_message(), node.description.hostname))?;
+            .and_then(|()| evacuation::follow(&client, &node, &slots, true))
+            .and_then(|_| self.wait_until_healthy())
+            .map_err(|failure| format!("{}\n{advice}", failure.into_message()))?;
         Ok((boot_id, availability))
     }
 

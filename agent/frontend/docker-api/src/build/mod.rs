@@ -59,15 +59,16 @@ async fn build(mut call: Call) -> Result<Response> {
         io::copy(&mut body, &mut File::create(&archive)?)?;
         request.context = remote.unwrap_or(Source::Path(archive));
         let output = Output::new(messages, quiet);
-        let mut built = match builder::build(&engine.with_credentials(credentials), &request, &output) {
-Err(ref error @ builder::Error::Instruction { ref source, .. }) if let builder::Error::Command(code) = **source => {
-let message = error.report();
-messages.send(json!({ "errorDetail": { "code": code, "message": message }, "error": message }));
-return Ok(());
-}
-other => other?,
-};
-        let image = built
+        let built = builder::build(&engine.with_credentials(credentials), &request, &output);
+        if let Err(error @ builder::Error::Instruction { source, .. }) = &built
+            && let builder::Error::Command(code) = **source
+        {
+            let message = error.report();
+            let detail = json!({ "code": code, "message": message });
+            messages.send(json!({ "errorDetail": detail, "error": message }));
+            return Ok(());
+        }
+        let image = built?
             .images
             .pop()
             .ok_or_else(|| ApiError::internal("the build has made no image"))?;
