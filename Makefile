@@ -230,8 +230,8 @@ test-tools: dev
 
 # Extra tools for tests in a lab: a server and a load generator.
 lab-tools: optimised
-	$(CARGO) build --release --package load --package tests --bin load --bin probe --bin isolate
-	@install -C $(addprefix $(TARGET_DIR)/release/,load probe isolate) $(DIST_BIN)
+	$(CARGO) build --profile measure --package load --package tests --bin load --bin probe --bin isolate
+	@install -C $(addprefix $(TARGET_DIR)/measure/,load probe isolate) $(DIST_BIN)
 
 # Injects seeded random faults into a lab under constant load. Reports unexpected failures, delays and the seed. SEED=17 MINUTES=1
 # ONLY=drained. The program itself is not a release build, which would abort on a panic before it takes the lab down.
