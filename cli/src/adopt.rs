@@ -38,7 +38,7 @@ pub(crate) struct Args {
     #[arg(value_parser = ["addresses", "files", "options", "rm", "socket", "volumes"])]
     accept: Vec<String>,
     /// Never run a container twice, even if it has no data; this causes a pause
-    #[arg(long, conflicts_with = "swarm")]
+    #[arg(long)]
     stop_first: bool,
     /// Go back if the containers are not ready after this long
     #[arg(long, value_name = "DURATION", default_value = "2m")]

@@ -23,3 +23,8 @@ fn a_failed_move_goes_back_and_destroys_nothing() {
 fn changes_after_the_plan_are_noticed() {
     run("late-changes");
 }
+
+#[test]
+fn an_undo_waits_for_dockers_containers() {
+    run("undo");
+}

@@ -97,12 +97,18 @@ fn drive<M: Mover>(mover: &M, options: &Options, directory: &Path) -> Result<()>
             if options.undo { "undo" } else { "move" }
         );
     } else if let Some(name) = options.names.iter().find(|name| !known.contains(name)) {
-        fail!("{name} is not one of {}", list(known));
+        let those = if options.undo {
+            "were moved"
+        } else {
+            "Docker has"
+        };
+        fail!("{name} is not one of those that {those}: {}", list(known));
     }
     for journal in journals.iter_mut().filter(|it| is_selected(&it.names)) {
         let names = list(&journal.names);
         if options.undo {
             undo(mover, journal)?;
+            report_return(mover, journal)?;
         } else if journal.is_finished() {
             mover.check_stopped(journal)?;
             say(format!("{names}: already moved"));
@@ -132,12 +138,13 @@ fn drive<M: Mover>(mover: &M, options: &Options, directory: &Path) -> Result<()>
             )?;
         }
     } else if !plans.is_empty() {
+        let next = match plans.iter().try_for_each(|plan| check(plan, options)) {
+            Ok(()) => "Add --apply to carry out this plan.".to_owned(),
+            Err(why) => format!("--apply would refuse, because {why}."),
+        };
         // The plan is the only result, so the command fails if it can't be printed.
-        writeln!(
-            io::stdout(),
-            "Nothing was changed. Add --apply to carry out this plan."
-        )
-        .map_err(Error::io("print", "the plan"))?;
+        writeln!(io::stdout(), "Nothing was changed. {next}")
+            .map_err(Error::io("print", "the plan"))?;
     }
     Ok(())
 }
@@ -163,7 +170,9 @@ fn apply<M: Mover>(mover: &M, journal: &mut Journal<M::Group>) -> Result<()> {
     let may_have_served = journal.phase == Phase::Starting;
     let Err(error) = mover.apply(journal) else {
         journal.enter(Phase::Done)?;
-        say(format!("Moved {names}"));
+        say(format!(
+            "Moved {names}. From now on use `minictl` for it, and not `docker`."
+        ));
         return Ok(());
     };
     let error = chain(&error);
@@ -174,7 +183,10 @@ fn apply<M: Mover>(mover: &M, journal: &mut Journal<M::Group>) -> Result<()> {
         );
     }
     match undo(mover, journal) {
-        Ok(()) => fail!("{names} stays with Docker: {error}"),
+        Ok(()) => match report_return(mover, journal) {
+            Ok(()) => fail!("{names} stays with Docker: {error}"),
+            Err(second) => fail!("{names} stays with Docker: {error}\n{second}"),
+        },
         Err(second) => fail!(
             "move {names}: {error}\ngoing back has failed too, so correct this and use --undo: {}",
             chain(&second)
@@ -202,7 +214,17 @@ fn undo<M: Mover>(mover: &M, journal: &mut Journal<M::Group>) -> Result<()> {
         return Err(error);
     }
     mover.undo(journal)?;
-    journal.remove()?;
+    journal.remove()
+}
+
+/// The journal is gone by now, so a container that can't start does not block other moves.
+fn report_return<M: Mover>(mover: &M, journal: &Journal<M::Group>) -> Result<()> {
+    let names = list(&journal.names);
+    if journal.phase > Phase::Preparing
+        && let Err(error) = mover.check_running(journal)
+    {
+        fail!("Docker has {names} again, but {}", chain(&error));
+    }
     say(format!("Docker has {names} again"));
     Ok(())
 }

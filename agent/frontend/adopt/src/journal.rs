@@ -17,6 +17,7 @@ pub(crate) enum Phase {
     /// Docker's side stops, and the copies are completed.
     Stopping,
     /// The copies are exact and on the disk. From here on, mini's side may write to them.
+    /// The services of a Swarm that run twice stop only at the end of this phase.
     Starting,
     Done,
 }

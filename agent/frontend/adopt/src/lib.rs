@@ -24,6 +24,7 @@ mod host;
 mod journal;
 mod mover;
 mod plan;
+mod ports;
 mod swarm;
 mod volumes;
 

@@ -32,6 +32,8 @@ pub(crate) trait Mover {
     fn missing(&self, journal: &Journal<Self::Group>) -> Result<Option<String>>;
     /// Goes back from any phase.
     fn undo(&self, journal: &Journal<Self::Group>) -> Result<()>;
+    /// After an undo, fails unless Docker's side comes up.
+    fn check_running(&self, journal: &Journal<Self::Group>) -> Result<()>;
 }
 
 /// See `cli/src/adopt.rs`.

@@ -154,6 +154,13 @@ impl Report {
         }
     }
 
+    pub(crate) fn no_pause(&mut self) {
+        self.line(
+            "pause",
+            "none for IPv4 clients; each container runs twice for a while",
+        );
+    }
+
     pub(crate) fn pause<'a>(&mut self, volumes: impl Iterator<Item = &'a Volume>) {
         let mut text = "as long as the programs take to stop and to start".to_owned();
         if let busy @ 1.. = volumes.map(|it| it.busy_bytes).sum::<u64>() {
@@ -303,6 +310,13 @@ pub(crate) fn mount_points(inspect: &Value) -> Vec<PathBuf> {
                 .map(|it| it.0.into()),
         )
         .collect()
+}
+
+/// Whether a container can write to a volume or to a directory of the host.
+pub(crate) fn has_writable_mounts(inspect: &Value) -> bool {
+    inspect["Mounts"]
+        .items()
+        .any(|it| it["RW"] == true && it["Type"] != "tmpfs")
 }
 
 /// Words, separated by commas.

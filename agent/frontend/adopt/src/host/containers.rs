@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use engine::{Container, Engine, HealthStatus, Listeners, LogOptions, NetworkSpec, RunSpec, Stdio};
+use engine::{Container, Engine, HealthStatus, LogOptions, NetworkSpec, RunSpec, Stdio};
 use spec::network::{DEFAULT_NETWORK, NetworkAttach};
 use spec::restart::RestartPolicy;
 use sys::parallel::in_parallel;
@@ -14,7 +14,7 @@ use crate::error::{Result, fail};
 use crate::journal::{Journal, Phase};
 use crate::mover::{SETTLING, wait};
 use crate::volumes::is_from;
-use crate::{LABEL, say};
+use crate::{LABEL, ports, say};
 
 /// The end of the names of stand-ins and their networks.
 pub(super) const STAND_IN: &str = "-stand-in";
@@ -71,7 +71,14 @@ impl Containers<'_> {
                 self.engine.tag_image(&id, tag)?;
                 Ok(tag.clone())
             }
-            _ => Ok(id),
+            Some(tag) => {
+                say(format!(
+                    "  warning: {tag} is another image in mini; {} runs Docker's, until `minictl up` replaces it",
+                    member.name
+                ));
+                Ok(id)
+            }
+            None => Ok(id),
         }
     }
 
@@ -135,13 +142,9 @@ impl Containers<'_> {
         let (group, mut restarts) = (&self.journal.group, BTreeMap::new());
         for mut wave in group.waves() {
             wave.retain(|it| it.was_running());
-            let is_awaited = |other: &&Member| {
-                wave.iter()
-                    .any(|it| it.needs.get(&other.name) == Some(&true))
-            };
             // The first health check may be half a minute away, which would lengthen the pause.
             wait(timeout, Duration::ZERO, || {
-                self.pending(group.running().filter(is_awaited), false, &mut restarts)
+                self.pending(group.awaited_by(&wave), false, &mut restarts)
             })?;
             let started = in_parallel(wave, |member| self.start_one(&self.get(member)?));
             started.into_iter().collect::<Result<()>>()?;
@@ -178,11 +181,6 @@ impl Containers<'_> {
                 && ["healthy", "starting"]
                     .contains(&member.inspect["State"]["Health"]["Status"].text());
             let health = state.health.as_ref().map(|it| it.status);
-            let listens = state
-                .pid
-                .map(Listeners::of_process)
-                .unwrap_or_default()
-                .ports;
             if !container.is_alive() {
                 let why = format!("{name} exits with code {}", state.exit_code.unwrap_or(-1));
                 let count = restarts.entry(name.clone()).or_default();
@@ -197,8 +195,8 @@ impl Containers<'_> {
                 fail!("{name} is unhealthy{}", self.last_lines(&container)?);
             } else if needs_health && health != Some(HealthStatus::Healthy) {
                 pending = Some(format!("{name} is not healthy"));
-            } else if let Some(port) = member.listens.difference(&listens).next() {
-                pending = Some(format!("{name} does not listen on port {port}"));
+            } else if let Some(why) = ports::missing(&container, &member.listens) {
+                pending = Some(why);
             }
         }
         Ok(pending)

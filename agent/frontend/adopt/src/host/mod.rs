@@ -4,6 +4,7 @@
 //! is first started as *stand-ins*, which get the new connections until the final containers are
 //! ready.
 
+mod back;
 mod changes;
 mod containers;
 mod plan;
@@ -13,13 +14,11 @@ mod request;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use engine::{COMPOSE_PROJECT_LABEL, Container, Listeners};
+use engine::{COMPOSE_PROJECT_LABEL, Container, MountKind};
 use serde_json::{Value, json};
 use spec::resources::Resources;
-use spec::restart::RestartPolicy;
 use sys::files::if_there;
 use sys::parallel::in_parallel;
 
@@ -29,13 +28,11 @@ use crate::docker::Json;
 use crate::error::{Error, Result, fail};
 use crate::files::Files;
 use crate::journal::{Journal, Phase};
-use crate::mover::{Context, Mover, wait};
+use crate::mover::{Context, Mover, SETTLING, wait};
 use crate::plan::{Plan, list, own_files, sample, share_data};
+use crate::ports::{drain, listening, pid_of};
 use crate::volumes::{self, Copies, is_from, writes_to};
 use crate::{HOLDER_SUFFIX, LABEL, say};
-
-/// How long open connections may last before their container stops.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) struct Host<'a>(&'a Context);
 
@@ -126,7 +123,7 @@ impl Mover for Host<'_> {
                         .any(|it| *it == member.inspect["Name"]);
                 if is_member && self.0.docker.is_running(running)? {
                     fail!(
-                        "{name} was started again in Docker; it must not run on both sides, so turn off what starts it there"
+                        "{name} was started again in Docker; it must not run on both sides, so run `docker stop {name}`, and turn off what starts it there"
                     );
                 }
             }
@@ -143,7 +140,11 @@ impl Mover for Host<'_> {
             .filter(|it| is_idle || it.was_running())
         {
             if docker.container(member.id())?.is_none() && self.holder(journal, member)?.is_none() {
-                return Ok(Some(format!("the container {}", member.name)));
+                return Ok(Some(format!(
+                    "the container {} with the ID {:.12}",
+                    member.name,
+                    member.id()
+                )));
             }
             // A stopped container doesn't keep its network from being pruned.
             for name in group.networks.iter().map(|it| &it.name) {
@@ -156,27 +157,15 @@ impl Mover for Host<'_> {
         Ok(None)
     }
 
+    fn check_running(&self, journal: &Journal<Group>) -> Result<()> {
+        self.wait_in_docker(&Vec::from_iter(journal.group.running()), SETTLING)
+    }
+
     fn undo(&self, journal: &Journal<Group>) -> Result<()> {
         let engine = &self.0.engine;
-        let successors = self.successors(journal)?;
-        for container in successors
-            .iter()
-            .filter(|it| it.record.spec.restart != RestartPolicy::No)
-        {
-            engine.update(
-                container.id(),
-                &Resources::default(),
-                Some(RestartPolicy::No),
-            )?;
-        }
-        for container in successors.iter().filter(|it| it.is_active()) {
-            engine.stop(container.id(), None)?;
-        }
+        self.retire(&self.successors(journal)?)?;
         if journal.phase > Phase::Preparing {
-            // One that fails must not keep the others down.
-            let members = journal.group.waves().concat();
-            let started = Vec::from_iter(members.iter().map(|it| self.start_docker(journal, it)));
-            started.into_iter().collect::<Result<()>>()?;
+            self.start_in_docker(journal)?;
         }
         self.remove_stand_ins(journal)?;
         for container in self.successors(journal)? {
@@ -283,11 +272,9 @@ impl<'a> Host<'a> {
             && docker
                 .find(&format!("/images/{name}/json"))?
                 .is_some_and(|it| it["Id"] == inspect["Image"]);
-        let mode = inspect["HostConfig"]["NetworkMode"].text();
-        let pid = pid_of(&inspect).filter(|_| mode != "host" && !mode.starts_with("container:"));
         Ok(Observed {
             files: Files::of(docker, &inspect)?,
-            listens: pid.map(Listeners::of_process).unwrap_or_default().ports,
+            listens: listening(&inspect),
             tag: is_current.then_some(name),
             inspect,
         })
@@ -489,33 +476,15 @@ impl<'a> Host<'a> {
 
 fn writes_to_binds_of(container: &Container, member: &Member) -> bool {
     let mut writable = container.record.mounts.iter().filter(|it| !it.read_only);
-    writable.any(|ours| {
-let mut theirs = member.inspect["Mounts"].items().filter(|it| it["RW"] == true && it["Type"] == "bind");
-matches!(&ours.kind, engine::MountKind::Bind { source, .. } if theirs.any(|it| share_data(source, it["Source"].text().as_ref())))
-})
+    writable.any(|ours| match &ours.kind {
+        MountKind::Bind { source, .. } => member.inspect["Mounts"]
+            .items()
+            .filter(|it| it["RW"] == true && it["Type"] == "bind")
+            .any(|it| share_data(source, it["Source"].text().as_ref())),
+        _ => false,
+    })
 }
 
 fn project_of(spec: &engine::RunSpec) -> Option<&String> {
     spec.container.labels.get(COMPOSE_PROJECT_LABEL)
-}
-
-fn pid_of(inspect: &Value) -> Option<i32> {
-    i32::try_from(inspect["State"]["Pid"].as_i64()?)
-        .ok()
-        .filter(|pid| *pid > 0)
-}
-
-/// Waits until the containers with these processes have no clients, or the time is over.
-fn drain(pids: &[i32]) {
-    let began = Instant::now();
-    while began.elapsed() < DRAIN_TIMEOUT {
-        // This also lets connections arrive that were begun just before the switch.
-        sleep(Duration::from_millis(100));
-        if pids
-            .iter()
-            .all(|pid| Listeners::of_process(*pid).connections == 0)
-        {
-            break;
-        }
-    }
 }

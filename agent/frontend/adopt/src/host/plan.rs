@@ -13,13 +13,13 @@ use super::request::{self, NAMESPACES, project};
 use crate::docker::Json;
 use crate::files::Files;
 use crate::plan::{
-    DockerPaths, Loss, Plan, Report, Ties, groups, list, mount_points, own_files, sample, waves,
+    DockerPaths, Loss, Plan, Report, Ties, groups, has_writable_mounts, list, mount_points,
+    own_files, sample, waves,
 };
+use crate::ports::EPHEMERAL_PORTS;
 use crate::volumes::Volume;
 
 pub(super) const THIS_HOST: &str = "this host";
-/// From here up, the kernel chooses ports, so a program may get another one at each start.
-const EPHEMERAL_PORTS: u16 = 32768;
 
 /// What was read from Docker and from mini.
 #[derive(Default)]
@@ -85,6 +85,14 @@ pub(super) struct Network {
 }
 
 impl Group {
+    /// The running members that must listen before those of a wave start.
+    pub(super) fn awaited_by(&self, wave: &[&Member]) -> impl Iterator<Item = &Member> {
+        self.running().filter(move |other| {
+            wave.iter()
+                .any(|it| it.needs.get(&other.name) == Some(&true))
+        })
+    }
+
     /// The members in the order in which they start.
     pub(super) fn waves(&self) -> Vec<Vec<&Member>> {
         waves(&self.members, |one, other| {
@@ -117,9 +125,7 @@ impl Member {
         let host = &self.inspect["HostConfig"];
         let is_shared =
             |field: &&str| host[field] == "host" || host[field].text().starts_with("container:");
-        !self.inspect["Mounts"]
-            .items()
-            .any(|it| it["RW"] == true && it["Type"] != "tmpfs")
+        !has_writable_mounts(&self.inspect)
             && !NAMESPACES.iter().any(is_shared)
             && self.spec.links.is_empty()
             && self.spec.mac_address.is_none()
@@ -259,10 +265,7 @@ impl Survey {
         let publishes = group.running().any(|it| !it.spec.ports.is_empty());
         let overlaps = !stop_first && publishes && group.running().all(Member::can_run_twice);
         if overlaps {
-            report.line(
-                "pause",
-                "none for IPv4 clients; each container runs twice for a while",
-            );
+            report.no_pause();
         } else if !is_idle {
             report.pause(group.volumes.iter());
         }

@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
-use network::conntrack::{self, FlowFilter};
 use network::nft::Nft;
 use network::nft::clause::Clause;
 use network::nft::table::{Chain, Datum, Element, Hook, Point, Set, Table, Type};
@@ -12,6 +11,7 @@ use network::nft::wire::Family;
 use spec::port::PortSpec;
 
 use crate::error::Result;
+use crate::ports::forget_udp_flows;
 
 const TABLE: &str = "mini-adopt";
 
@@ -81,11 +81,7 @@ pub(super) fn remove<'a>(ports: impl Iterator<Item = &'a PortSpec>) -> Result<()
     forget_udp(ports)
 }
 
-/// A UDP flow would stay with its old target for as long as its client keeps sending.
 fn forget_udp<'a>(ports: impl Iterator<Item = &'a PortSpec>) -> Result<()> {
     let udp = ports.filter(|it| it.protocol == spec::port::Protocol::Udp);
-    let ports = BTreeSet::from_iter(udp.flat_map(|it| it.pairs()).map(|it| it.0));
-    Ok(conntrack::forget(FlowFilter::Udp, |flow| {
-        ports.contains(&flow.destination.1)
-    })?)
+    forget_udp_flows(&udp.flat_map(|it| it.pairs()).map(|it| it.0).collect())
 }

@@ -4,6 +4,7 @@
 //! within each node. mini's cluster is changed with `minictl`, as a person would do it.
 
 mod compose;
+mod mesh;
 mod node;
 mod plan;
 mod prepare;
@@ -76,11 +77,15 @@ impl Mover for Swarm<'_> {
         let all_specs = services.to_string();
         for kind in ["secret", "config"] {
             for file in docker.get(&format!("/{kind}s"))?.items() {
-                if !all_specs.contains(file["ID"].text()) {
-                    say(format!(
-                        "No service uses the {kind} {}, so it stays in the Swarm.",
-                        file["Spec"]["Name"].text()
-                    ));
+                let (id, name) = (file["ID"].string(), file["Spec"]["Name"].string());
+                let ours = survey.taken.get(&(kind, name.clone()));
+                if !all_specs.contains(&id) && ours != Some(&id) {
+                    match ours.is_none() && plan::is_plain(&file["Spec"]) {
+                        true => survey.unused.push((kind, id)),
+                        false => say(format!(
+                            "The unused {kind} {name} stays in the Swarm: mini has that name, or it has a template or a driver."
+                        )),
+                    }
                 }
                 survey.objects.insert(file["ID"].string(), file.clone());
             }
@@ -108,7 +113,7 @@ impl Mover for Swarm<'_> {
                 inventory,
             });
         }
-        Ok(survey.plans())
+        Ok(survey.plans(self.context.options.stop_first))
     }
 
     fn free_bytes(&self) -> Result<BTreeMap<String, u64>> {
@@ -132,16 +137,10 @@ impl Mover for Swarm<'_> {
             if !now.is_subset(&planned) || (journal.phase == Phase::Preparing && now != planned) {
                 fail!("Swarm has replaced tasks after the plan was made; try again");
             }
-            journal.enter(Phase::Stopping)?;
-            say("  stopping Swarm's services");
-            for service in &journal.group.services {
-                self.update(service, &stopped(&service.spec, &journal.id))?;
+            if !journal.group.overlaps() {
+                journal.enter(Phase::Stopping)?;
+                self.stop_swarm(journal)?;
             }
-            journal
-                .group
-                .services
-                .iter()
-                .try_for_each(|it| self.wait_for_swarm(it, 0))?;
             journal.group.completed = self.ask_all(|_| Request::Complete)?;
             journal.enter(Phase::Starting)?;
         } else {
@@ -153,17 +152,27 @@ impl Mover for Swarm<'_> {
                 }
             }
         }
-        self.check_stopped(journal)?;
+        let group = &journal.group;
+        if !group.overlaps() {
+            self.check_stopped(journal)?;
+        }
         say("  starting mini's services");
-        self.deploy(&journal.group, "--detach")?;
+        self.deploy(group, "--detach")?;
         wait(self.context.options.wait_timeout, SETTLING, || {
-            let tasks = self.rows(&["task", "ls", "--no-trunc"])?;
-            Ok(journal
-                .group
-                .services
-                .iter()
-                .find_map(|it| pending(it, &tasks)))
+            self.pending(group)
         })?;
+        if group.overlaps() {
+            say("  leading new connections to them");
+            self.set_bypass(group, true)?;
+            let tasks = Vec::from_iter(
+                group
+                    .services
+                    .iter()
+                    .flat_map(|it| it.tasks.keys().cloned()),
+            );
+            self.ask_all::<()>(|_| Request::Drain(tasks.clone()))?;
+            self.stop_swarm(journal)?;
+        }
         self.check_stopped(journal)
     }
 
@@ -211,11 +220,22 @@ impl Mover for Swarm<'_> {
         Ok(None)
     }
 
+    fn check_running(&self, journal: &Journal<Group>) -> Result<()> {
+        journal
+            .group
+            .services
+            .iter()
+            .try_for_each(|it| self.wait_for_swarm(it, it.tasks.len()))
+    }
+
     fn undo(&self, journal: &Journal<Group>) -> Result<()> {
         let Journal {
             id, group, phase, ..
         } = journal;
         if *phase >= Phase::Starting {
+            if group.overlaps() {
+                self.set_bypass(group, false)?;
+            }
             let timeout = format!(
                 "--wait-timeout={}",
                 self.context.options.wait_timeout.as_secs()
@@ -241,7 +261,6 @@ impl Mover for Swarm<'_> {
                 }
             }
         }
-        let mut restored = Vec::new();
         for service in group.services.iter().filter(|_| *phase > Phase::Preparing) {
             if self
                 .context
@@ -253,12 +272,8 @@ impl Mover for Swarm<'_> {
                 self.update(service, &stopped(&service.spec, id))?;
                 self.wait_for_swarm(service, 0)?;
                 self.update(service, &service.spec)?;
-                restored.push(service);
             }
         }
-        restored
-            .iter()
-            .try_for_each(|it| self.wait_for_swarm(it, it.tasks.len()))?;
         let release = |node: &str| Request::Release {
             attempt: id.clone(),
             completed: group.completed.get(node).copied(),
@@ -353,6 +368,37 @@ impl<'a> Swarm<'a> {
             .iter()
             .flat_map(|(node, ids)| ids.iter().map(|id| (id.clone(), node.clone())))
             .collect())
+    }
+
+    fn set_bypass(&self, group: &Group, is_wanted: bool) -> Result<()> {
+        self.ask_all::<()>(|_| Request::Bypass(group.handed_over.clone(), is_wanted))
+            .map(drop)
+    }
+
+    /// Says why a group is not ready in mini yet.
+    fn pending(&self, Group { services, .. }: &Group) -> Result<Option<String>> {
+        let tasks = self.rows(&["task", "ls", "--no-trunc"])?;
+        if let Some(why) = services.iter().find_map(|it| pending(it, &tasks)) {
+            return Ok(Some(why));
+        }
+        let ports = BTreeMap::from_iter(
+            services
+                .iter()
+                .map(|it| (it.name.clone(), it.listens.clone())),
+        );
+        let by_node = self.ask_all::<Option<String>>(|_| Request::NotListening(ports.clone()))?;
+        Ok(by_node.into_values().flatten().next())
+    }
+
+    fn stop_swarm(&self, Journal { id, group, .. }: &Journal<Group>) -> Result<()> {
+        say("  stopping Swarm's services");
+        for service in &group.services {
+            self.update(service, &stopped(&service.spec, id))?;
+        }
+        group
+            .services
+            .iter()
+            .try_for_each(|it| self.wait_for_swarm(it, 0))
     }
 
     fn wait_for_swarm(&self, service: &Service, count: usize) -> Result<()> {

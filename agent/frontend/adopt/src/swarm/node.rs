@@ -15,13 +15,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sys::lock::Lock;
 
-use crate::HOLDER_SUFFIX;
+use super::mesh;
 use crate::docker::{Json, load_image};
 use crate::error::{Error, Result, fail};
 use crate::files::{self, Files};
 use crate::mover::Context;
 use crate::plan::DockerPaths;
 use crate::volumes::{self, Copies, Volume, is_from, writes_to};
+use crate::{HOLDER_SUFFIX, ports};
 
 /// The label of a task's container with the ID of its service.
 pub(super) const SERVICE_ID: &str = "com.docker.swarm.service.id";
@@ -36,6 +37,12 @@ pub(super) enum Request {
     FreeBytes,
     /// Answers with the IDs of the containers that run for these services of the Swarm.
     Tasks(BTreeSet<String>),
+    /// Names a task of mini that does not listen yet on the TCP ports given for its service.
+    NotListening(BTreeMap<String, BTreeSet<u16>>),
+    /// See [`mesh::set_bypass`].
+    Bypass(mesh::Ports, bool),
+    /// Waits for the clients of those of these containers of Docker that run here.
+    Drain(Vec<String>),
     /// Answers with the content of a file in a running container.
     Read {
         container: String,
@@ -69,6 +76,8 @@ pub(super) enum Request {
 pub(super) struct Inventory {
     /// The output of `docker inspect` for each running container, and its files.
     pub(super) containers: Vec<(Value, Files)>,
+    /// The TCP ports on which each of them listens, by its ID.
+    pub(super) listens: BTreeMap<String, BTreeSet<u16>>,
     pub(super) volumes: BTreeMap<String, Volume>,
     pub(super) docker: DockerPaths,
 }
@@ -187,6 +196,10 @@ impl Server<'_> {
                     }
                 }
                 serde_json::to_value(Inventory {
+                    listens: containers
+                        .iter()
+                        .map(|(it, _)| (it["Id"].string(), ports::listening(it)))
+                        .collect(),
                     containers,
                     volumes: volumes::survey(docker, engine)?,
                     docker: self.context.docker_paths(),
@@ -199,6 +212,25 @@ impl Server<'_> {
                     .filter(|it| services.contains(it["Labels"][SERVICE_ID].text()))
                     .map(|it| it["Id"].text())
                     .collect()
+            }
+            Request::NotListening(services) => {
+                let running = engine.containers(false)?;
+                running
+                    .iter()
+                    .find_map(|it| ports::missing(it, services.get(service_of(it)?)?))
+                    .into()
+            }
+            Request::Bypass(ports, is_wanted) => {
+                mesh::set_bypass(&ports, is_wanted)?;
+                Value::Null
+            }
+            Request::Drain(containers) => {
+                let mut pids = Vec::new();
+                for id in &containers {
+                    pids.extend(docker.container(id)?.as_ref().and_then(ports::pid_of));
+                }
+                ports::drain(&pids);
+                Value::Null
             }
             Request::Read { container, path } => {
                 let inspect = docker.get(&format!("/containers/{container}/json"))?;
@@ -237,13 +269,9 @@ impl Server<'_> {
                 let mut copies = engine.volumes()?;
                 copies.retain(|it| is_from(&it.labels, &attempt));
                 let running = engine.containers(false)?;
-                let is_task = |name: &str| {
-                    services
-                        .iter()
-                        .any(|it| name.starts_with(&format!("{it}.")))
-                };
                 let writer = running.iter().find(|it| {
-                    is_task(it.name()) || copies.iter().any(|copy| writes_to(it, &copy.name))
+                    service_of(it).is_some_and(|name| services.contains(name))
+                        || copies.iter().any(|copy| writes_to(it, &copy.name))
                 });
                 json!(writer.map(|it| it.name()))
             }
@@ -264,4 +292,9 @@ impl Server<'_> {
         }
         Ok(())
     }
+}
+
+/// The name of the service of a task of mini.
+fn service_of(container: &engine::Container) -> Option<&String> {
+    container.record.labels.get("com.docker.swarm.service.name")
 }

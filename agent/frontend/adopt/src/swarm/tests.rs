@@ -52,7 +52,7 @@ fn survey(nodes: &str, change: fn(&mut Value)) -> Survey {
 #[rustfmt::skip]
 fn tasks_find_their_data_again_or_the_plan_says_why_not() {
     let check = |nodes, change, expected: &[&str]| {
-        let plan = survey(nodes, change).plans().remove(0);
+        let plan = survey(nodes, change).plans(false).remove(0);
         let text = format!("{}{}", plan.report, plan.group.files["shop"]);
         expected.iter().for_each(|it| assert!(text.contains(it), "{it}\n{text}"));
     };
@@ -66,6 +66,24 @@ fn tasks_find_their_data_again_or_the_plan_says_why_not() {
     check("a", |it| it["Mode"] = json!({"GlobalJob": {}}), &["can't move: shop_db is a running job"]);
     check("a", |it| it["TaskTemplate"]["Placement"]["Constraints"] = json!(["node.id==old-a"]), &["node.id==new-a"]);
     check("ab", |it| it["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Source"] = json!("v{{.Task.Slot}}"), &["can't move: new tasks"]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn only_services_that_can_run_twice_move_without_a_pause() {
+    let overlaps = |stop_first, change: fn(&mut Value, &mut Value)| {
+        let mut survey = survey("a", |_| {});
+        let task = &mut survey.nodes[0].inventory.containers[0].0;
+        task["Mounts"] = json!([{"Type": "bind", "Source": "/srv", "RW": false}]);
+        change(&mut survey.services[0]["Endpoint"]["Ports"], task);
+        survey.plans(stop_first)[0].group.overlaps()
+    };
+    assert!(overlaps(false, |_, _| {}));
+    assert!(!overlaps(true, |_, _| {}));
+    assert!(!overlaps(false, |ports, _| *ports = json!([])));
+    assert!(!overlaps(false, |ports, _| ports[0]["PublishMode"] = json!("host")));
+    assert!(!overlaps(false, |_, task| task["Mounts"][0]["RW"] = json!(true)));
+    assert!(!overlaps(false, |_, task| task["HostConfig"]["NetworkMode"] = json!("host")));
 }
 
 #[test]

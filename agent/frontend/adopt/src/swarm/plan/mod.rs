@@ -1,6 +1,7 @@
 //! Divides the services of a Swarm into groups, and plans the move of each. Pure.
 
 mod data;
+mod ports;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::compose::{add_service, render};
+use super::mesh;
 use super::node::{Inventory, SERVICE_ID, Work};
 use crate::docker::Json;
 use crate::files::Files;
@@ -25,6 +27,8 @@ pub(super) struct Survey {
     pub(super) completed: BTreeSet<String>,
     /// Networks, secrets and configs, by ID.
     pub(super) objects: BTreeMap<String, Value>,
+    /// The kinds and IDs of the secrets and configs that no service uses, and that can be copied.
+    pub(super) unused: Vec<(&'static str, String)>,
     pub(super) nodes: Vec<Node>,
     /// The kinds and names of mini's objects, each with its [`crate::LABEL`].
     pub(super) taken: BTreeMap<(&'static str, String), String>,
@@ -51,8 +55,17 @@ pub(crate) struct Group {
     pub(super) images: BTreeMap<String, (String, String)>,
     /// By node.
     pub(super) work: BTreeMap<String, Work>,
+    /// The ports that pass to mini while both sides run. If there are none, the group pauses.
+    pub(super) handed_over: mesh::Ports,
     /// When the copies of each node were complete, by its own clock.
     pub(super) completed: BTreeMap<String, Timestamp>,
+}
+
+impl Group {
+    /// Whether mini's services start before Swarm's stop.
+    pub(super) fn overlaps(&self) -> bool {
+        !self.handed_over.is_empty()
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -66,6 +79,8 @@ pub(super) struct Service {
     /// The node of each of its containers.
     pub(super) tasks: BTreeMap<String, String>,
     pub(super) has_data: bool,
+    /// The TCP ports that a task listens on when it is ready.
+    pub(super) listens: BTreeSet<u16>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -107,13 +122,19 @@ pub(super) fn add(list: &mut Value, item: Value) {
         .collect();
 }
 
+/// Whether the spec of a secret or config has neither a template nor a driver.
+pub(super) fn is_plain(file: &Value) -> bool {
+    file.get("Templating").or(file.get("Driver")).is_none()
+}
+
 /// The path of a mounted secret.
 pub(super) fn secret_path(reference: &Value) -> PathBuf {
     Path::new("/run/secrets").join(reference["File"]["Name"].text())
 }
 
 impl Survey {
-    pub(super) fn plans(&self) -> Vec<Plan<Group>> {
+    pub(super) fn plans(&self, stop_first: bool) -> Vec<Plan<Group>> {
+        let mut unused = &self.unused[..];
         let plan = |services: Vec<&Value>| {
             let mut planner = Planner {
                 survey: self,
@@ -126,13 +147,26 @@ impl Survey {
             services
                 .iter()
                 .for_each(|it| planner.unused_volumes(&it["Spec"]));
+            // A secret can only be read with an image, so the first group with one takes these.
+            if !planner.group.images.is_empty() {
+                for (kind, id) in std::mem::take(&mut unused) {
+                    planner.external(kind, id, &self.objects[id]["Spec"], Vec::new());
+                }
+            }
             let Planner {
                 mut report,
                 mut group,
                 files,
                 ..
             } = planner;
-            report.pause(group.work.values().flat_map(|it| &it.volumes));
+            let tasks = Vec::from_iter(services.iter().flat_map(|it| self.tasks(it)));
+            if !stop_first {
+                group.handed_over = ports::handed_over(&group, &tasks);
+            }
+            match group.overlaps() {
+                true => report.no_pause(),
+                false => report.pause(group.work.values().flat_map(|it| &it.volumes)),
+            }
             let names = files.keys().cloned().collect();
             group.files = files
                 .into_iter()
@@ -140,7 +174,7 @@ impl Survey {
                 .collect();
             Plan {
                 names,
-                is_idle: services.iter().all(|it| self.tasks(it).is_empty()),
+                is_idle: tasks.is_empty(),
                 report,
                 group,
             }
@@ -287,6 +321,7 @@ impl Planner<'_> {
         if has_ended {
             file["services"][key]["profiles"] = json!(["jobs"]);
         } else {
+            let listens = ports::listening(&spec, &tasks);
             let tasks = tasks
                 .iter()
                 .map(|it| (it.1["Id"].string(), it.0.name.clone()))
@@ -298,6 +333,7 @@ impl Planner<'_> {
                 spec,
                 tasks,
                 has_data,
+                listens,
             });
         }
         self.files.insert(stack.to_owned(), file);
@@ -376,7 +412,7 @@ impl Planner<'_> {
         ] {
             for reference in container_of(spec)[field].items() {
                 let file = &self.survey.object(&reference[id])["Spec"];
-                if file.get("Templating").or(file.get("Driver")).is_some() {
+                if !is_plain(file) {
                     self.report.refuse(format!(
                         "{kind} {} is a template or has a driver; use a plain one",
                         file["Name"].text()

@@ -1,0 +1,46 @@
+//! Leads new connections past Swarm's routing mesh.
+//!
+//! Docker's rules come before those of mini's cluster, and stay until the last task of a service is
+//! gone. A rule at the top of its chain leaves a port to mini while these tasks still serve.
+
+use std::collections::BTreeSet;
+use std::process::{Command, Stdio};
+
+use crate::error::{Error, Result, fail};
+use crate::ports::forget_udp_flows;
+
+const CHAIN: &str = "DOCKER-INGRESS";
+
+/// Published ports, each with its protocol.
+pub(super) type Ports = BTreeSet<(u16, String)>;
+
+/// Leaves these ports of this node to mini, or gives them back. It can be repeated.
+pub(super) fn set_bypass(ports: &Ports, is_wanted: bool) -> Result<()> {
+    let listed = iptables("-S")?;
+    let has = |line: String| listed.lines().any(|it| it == line);
+    if !has(format!("-N {CHAIN}")) {
+        return Ok(());
+    }
+    for (port, protocol) in ports {
+        let rule = format!("{CHAIN} -p {protocol} -m {protocol} --dport {port} -j RETURN");
+        if has(format!("-A {rule}")) != is_wanted {
+            iptables(&format!("{} {rule}", if is_wanted { "-I" } else { "-D" }))?;
+        }
+    }
+    let udp = ports.iter().filter(|it| it.1 == "udp");
+    forget_udp_flows(&udp.map(|it| it.0).collect())
+}
+
+/// Uses the same program as dockerd, which may be for nftables or for the legacy tables.
+fn iptables(words: &str) -> Result<String> {
+    let output = Command::new("iptables")
+        .args(["--wait", "--table", "nat"])
+        .args(words.split(' '))
+        .stderr(Stdio::inherit())
+        .output()
+        .map_err(Error::io("run", "iptables"))?;
+    if !output.status.success() {
+        fail!("`iptables --table nat {words}` has failed");
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
