@@ -113,7 +113,16 @@ impl Mover for Swarm<'_> {
                 inventory,
             });
         }
-        Ok(survey.plans(self.context.options.stop_first))
+        let plans = survey.plans(self.context.options.stop_first);
+        for (kind, id) in &survey.unused {
+            if !plans.iter().any(|it| it.group.external.contains_key(id)) {
+                let name = survey.objects[id]["Spec"]["Name"].text();
+                say(format!(
+                    "The unused {kind} {name} stays in the Swarm: no running service is left to move."
+                ));
+            }
+        }
+        Ok(plans)
     }
 
     fn free_bytes(&self) -> Result<BTreeMap<String, u64>> {
