@@ -204,6 +204,9 @@ fn a_build_may_be_killed_at_any_moment() {
         host.minictl(command).ok();
     }
     host.minictl("image verify").ok().prints("No damage found");
+    // A rare kill leaves a partial blob like this one, which is kept for a day.
+    let partial = "0".repeat(64);
+    host.sh(&format!("cd $MINI_DATA_ROOT/images/ingest && mkdir {partial} && touch {partial}/data && find . -exec touch -d '2 days ago' {{}} +")).ok();
     host.minictl("system prune -af").ok();
     inside(&host, pushed, "cmp copy /l/Dockerfile");
 }
