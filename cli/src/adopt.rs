@@ -14,6 +14,14 @@ use crate::failure::{Failure, Outcome};
 #[command(after_help = "\
 Without --apply or --undo, it prints a plan and changes nothing. If it is interrupted, the same command continues.
 
+Values of --accept:
+  addresses  fixed addresses of containers
+  files      files that a container has written outside its volumes
+  options    options that have no effect in mini
+  rm         Docker's own container, if it was started with --rm
+  socket     Docker's socket in a container, which does not show mini's containers
+  volumes    volumes that are not copied; the plan says why
+
 Examples:
   minictl adopt
   minictl adopt --apply --accept files shop

@@ -19,6 +19,12 @@ pub(crate) struct Docker {
 impl Docker {
     /// Connects, and refuses a daemon whose containers can't be moved.
     pub(crate) fn open(socket: PathBuf) -> Result<Docker> {
+        if let Err(error) = UnixStream::connect(&socket) {
+            fail!(
+                "connect to Docker at {}: {error}; start dockerd, or name its socket with --docker-socket",
+                socket.display()
+            );
+        }
         let mut docker = Docker {
             socket,
             info: Value::Null,
