@@ -14,11 +14,24 @@ const CHAIN: &str = "DOCKER-INGRESS";
 /// Published ports, each with its protocol.
 pub(super) type Ports = BTreeSet<(u16, String)>;
 
+/// Whether `iptables` shows the rules of the mesh on this node. It doesn't if dockerd brings its
+/// own program for other tables.
+pub(super) fn can_bypass() -> Result<bool> {
+    Ok(sys::program::find("iptables").is_some() && has_chain(&iptables("-S")?))
+}
+
+fn has_chain(rules: &str) -> bool {
+    rules
+        .lines()
+        .any(|it| it.strip_prefix("-N ") == Some(CHAIN))
+}
+
 /// Leaves these ports of this node to mini, or gives them back. It can be repeated.
 pub(super) fn set_bypass(ports: &Ports, is_wanted: bool) -> Result<()> {
     let listed = iptables("-S")?;
     let has = |line: String| listed.lines().any(|it| it == line);
-    if !has(format!("-N {CHAIN}")) {
+    // After a reboot, the chain is gone if no service has ports any more.
+    if !has_chain(&listed) {
         return Ok(());
     }
     for (port, protocol) in ports {

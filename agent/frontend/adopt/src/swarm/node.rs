@@ -80,6 +80,8 @@ pub(super) struct Inventory {
     pub(super) listens: BTreeMap<String, BTreeSet<u16>>,
     pub(super) volumes: BTreeMap<String, Volume>,
     pub(super) docker: DockerPaths,
+    /// See [`mesh::can_bypass`].
+    pub(super) can_bypass_mesh: bool,
 }
 
 /// What a node does for a group before its services stop.
@@ -203,6 +205,7 @@ impl Server<'_> {
                     containers,
                     volumes: volumes::survey(docker, engine)?,
                     docker: self.context.docker_paths(),
+                    can_bypass_mesh: mesh::can_bypass()?,
                 })?
             }
             Request::Tasks(services) => {

@@ -163,6 +163,11 @@ impl Survey {
             if !stop_first {
                 group.handed_over = ports::handed_over(&group, &tasks);
             }
+            if group.overlaps()
+                && let Some(node) = self.nodes.iter().find(|it| !it.inventory.can_bypass_mesh)
+            {
+                report.refuse(format!("`iptables` on {} does not show the rules of Swarm's mesh, so a pause is needed; add --stop-first", node.name));
+            }
             match group.overlaps() {
                 true => report.no_pause(),
                 false => report.pause(group.work.values().flat_map(|it| &it.volumes)),
