@@ -36,7 +36,7 @@ pub(crate) struct Args {
     #[arg(long)]
     apply: bool,
     /// Go back to Docker, whose volumes have the data from before the move
-    #[arg(long, conflicts_with_all = ["apply", "accept", "stop_first"])]
+    #[arg(long, conflicts_with_all = ["apply", "stop_first"])]
     undo: bool,
     /// Move the services of the Swarm that this host manages; needs ssh to its other nodes
     #[arg(long)]

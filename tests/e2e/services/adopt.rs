@@ -8,3 +8,10 @@ fn a_swarm_moves_with_its_data_and_secrets_and_goes_back() {
         tests::adoption::run(lab.host(), &format!("swarm {}", lab.lab_name()));
     }
 }
+
+#[test]
+fn changes_in_a_swarm_after_the_plan_are_noticed() {
+    if let Some(lab) = Cluster::unjoined_hosts(2) {
+        tests::adoption::run(lab.host(), &format!("swarm-changes {}", lab.lab_name()));
+    }
+}

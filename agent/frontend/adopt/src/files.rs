@@ -1,16 +1,18 @@
-//! Looks at the files of Docker's containers, through the root directories of their processes.
+//! Looks at the files of containers; at those of Docker through the roots of their processes.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use engine::{Container, Engine};
 use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::docker::{Docker, Json};
 use crate::error::Result;
+use crate::plan::own_files;
 
 /// The facts about a container's files that a plan needs.
 #[derive(Default, Serialize, Deserialize)]
@@ -85,6 +87,25 @@ impl Files {
 pub(crate) fn changes(docker: &Docker, id: &str) -> Result<Vec<PathBuf>> {
     let changes = docker.get(&format!("/containers/{id}/changes"))?;
     Ok(changes.items().map(|it| it["Path"].text().into()).collect())
+}
+
+/// What a container of mini has written outside its volumes.
+pub(crate) fn written_in_mini(
+    engine: &Engine,
+    container: &Container,
+) -> engine::Result<Vec<String>> {
+    let mut changes = Vec::from_iter(
+        engine
+            .changes(container.id())?
+            .into_iter()
+            .map(|it| it.path),
+    );
+    // Its files can't be opened if a bind mount is missing. Directories then count as written.
+    if let Ok(files) = engine.files(container.id()) {
+        changes.retain(|it| !files.stat(it).is_ok_and(|it| it.metadata.is_dir()));
+    }
+    let mounts = Vec::from_iter(container.record.mounts.iter().map(|it| it.target.clone()));
+    Ok(own_files(&changes, &mounts))
 }
 
 /// Reads a file of a running container. For a secret, `docker cp` would give an empty file.

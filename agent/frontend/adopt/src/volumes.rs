@@ -216,24 +216,31 @@ pub(crate) fn release(
         .filter(|it| is_from(&it.labels, attempt))
     {
         let name = &volume.name;
-        let written = match completed {
-            Some(_) if !volume.options.is_empty() => "Docker mounts the same files".to_owned(),
-            Some(time) => match changed_since(&volume.path, time)?.0 {
-                paths if paths.is_empty() => "nothing was written to it".to_owned(),
-                paths => format!(
-                    "written since {time:.0}, and missing in Docker: {}",
-                    sample(&paths)
-                ),
-            },
-            None if was_written(engine, name)? => "it was used before it was complete".to_owned(),
-            None => {
-                engine.remove_volume(name, false)?;
-                continue;
-            }
-        };
-        kept.push(format!("mini keeps its volume {name}; {written}"));
+        match completed {
+            Some(time) => kept.push(describe_kept(volume, time)?),
+            None if was_written(engine, name)? => kept.push(format!(
+                "mini keeps its volume {name}; it was used before it was complete"
+            )),
+            None => engine.remove_volume(name, false)?,
+        }
     }
     Ok(kept)
+}
+
+/// Says that mini keeps a volume after an undo, and what was written to it since a time.
+pub(crate) fn describe_kept(volume: &engine::Volume, time: Timestamp) -> Result<String> {
+    let written = if volume.options.is_empty() {
+        match &changed_since(&volume.path, time)?.0[..] {
+            [] => "nothing was written to it".to_owned(),
+            paths => format!(
+                "written since {time:.0}, and missing in Docker: {}",
+                sample(paths)
+            ),
+        }
+    } else {
+        "Docker mounts the same files".to_owned()
+    };
+    Ok(format!("mini keeps its volume {}; {written}", volume.name))
 }
 
 /// The paths in a tree that have changed since a time, and the size of these files. A removal shows

@@ -26,10 +26,10 @@ use self::containers::{Containers, STAND_IN};
 use self::plan::{Group, Member, Observed, Survey, THIS_HOST};
 use crate::docker::Json;
 use crate::error::{Error, Result, fail};
-use crate::files::Files;
+use crate::files::{Files, written_in_mini};
 use crate::journal::{Journal, Phase};
 use crate::mover::{Context, Mover, SETTLING, wait};
-use crate::plan::{Plan, list, own_files, sample, share_data};
+use crate::plan::{Plan, list, sample, share_data};
 use crate::ports::{drain, listening, pid_of};
 use crate::volumes::{self, Copies, is_from, writes_to};
 use crate::{HOLDER_SUFFIX, LABEL, say};
@@ -155,6 +155,11 @@ impl Mover for Host<'_> {
             }
         }
         Ok(None)
+    }
+
+    fn discarded(&self, _: &Journal<Group>) -> Result<Vec<String>> {
+        // Containers that have written files are kept.
+        Ok(Vec::new())
     }
 
     fn check_running(&self, journal: &Journal<Group>) -> Result<()> {
@@ -335,18 +340,7 @@ impl<'a> Host<'a> {
     /// Removes a stopped container of mini, unless it has written files of its own.
     fn remove_unless_written(&self, container: &Container) -> Result<()> {
         let (engine, name) = (&self.0.engine, container.name());
-        let mut changes = Vec::from_iter(
-            engine
-                .changes(container.id())?
-                .into_iter()
-                .map(|it| it.path),
-        );
-        // Its files can't be opened if a bind mount is missing. Directories then count as written.
-        if let Ok(files) = engine.files(container.id()) {
-            changes.retain(|it| !files.stat(it).is_ok_and(|it| it.metadata.is_dir()));
-        }
-        let mounts = Vec::from_iter(container.record.mounts.iter().map(|it| it.target.clone()));
-        match &own_files(&changes, &mounts)[..] {
+        match &written_in_mini(engine, container)?[..] {
             [] => engine.remove(container.id(), false, false)?,
             files => say(format!(
                 "  mini keeps its stopped container {name}, which has written {}",

@@ -3,6 +3,8 @@
 //! The Swarm stays as it is, with services that have no tasks and no ports. Volumes are copied
 //! within each node. mini's cluster is changed with `minictl`, as a person would do it.
 
+mod back;
+mod changes;
 mod compose;
 mod mesh;
 mod node;
@@ -74,7 +76,7 @@ impl Mover for Swarm<'_> {
         survey
             .services
             .sort_by_key(|it| it["Spec"]["Name"].string());
-        let all_specs = services.to_string();
+        let all_specs = String::from_iter(services.items().map(|it| it["Spec"].to_string()));
         for kind in ["secret", "config"] {
             for file in docker.get(&format!("/{kind}s"))?.items() {
                 let (id, name) = (file["ID"].string(), file["Spec"]["Name"].string());
@@ -132,20 +134,7 @@ impl Mover for Swarm<'_> {
     fn apply(&self, journal: &mut Journal<Group>) -> Result<()> {
         if journal.phase < Phase::Starting {
             self.prepare(journal)?;
-            let planned = BTreeSet::from_iter(
-                journal
-                    .group
-                    .services
-                    .iter()
-                    .flat_map(|it| it.tasks.keys().cloned()),
-            );
-            let now = BTreeSet::from_iter(
-                self.tasks(journal.group.services.iter().map(|it| &it.id))?
-                    .into_keys(),
-            );
-            if !now.is_subset(&planned) || (journal.phase == Phase::Preparing && now != planned) {
-                fail!("Swarm has replaced tasks after the plan was made; try again");
-            }
+            self.check_unchanged(journal)?;
             if !journal.group.overlaps() {
                 journal.enter(Phase::Stopping)?;
                 self.stop_swarm(journal)?;
@@ -171,6 +160,7 @@ impl Mover for Swarm<'_> {
             self.pending(group)
         })?;
         if group.overlaps() {
+            self.check_unchanged(journal)?;
             say("  leading new connections to them");
             self.set_bypass(group, true)?;
             let tasks = Vec::from_iter(
@@ -180,19 +170,17 @@ impl Mover for Swarm<'_> {
                     .flat_map(|it| it.tasks.keys().cloned()),
             );
             self.ask_all::<()>(|_| Request::Drain(tasks.clone()))?;
+            // Their last requests may have written files.
+            self.check_unchanged(journal)?;
             self.stop_swarm(journal)?;
         }
         self.check_stopped(journal)
     }
 
     fn check_stopped(&self, journal: &Journal<Group>) -> Result<()> {
-        match self
-            .tasks(journal.group.services.iter().map(|it| &it.id))?
-            .values()
-            .next()
-        {
+        match self.tasks_of_stacks(journal)?.values().next() {
             Some(node) => fail!(
-                "Swarm runs a task of {} again, on {node}; it must not run on both sides",
+                "Swarm runs a task of {} on {node}; a stack must not run on both sides, so find it with `docker service ls`, and stop it",
                 list(&journal.names)
             ),
             None => Ok(()),
@@ -229,12 +217,21 @@ impl Mover for Swarm<'_> {
         Ok(None)
     }
 
+    fn discarded(&self, journal: &Journal<Group>) -> Result<Vec<String>> {
+        if journal.phase < Phase::Starting {
+            return Ok(Vec::new());
+        }
+        let by_node = self.ask_all::<Vec<String>>(|_| Request::Written(journal.names.clone()))?;
+        Ok(by_node.into_values().flatten().collect())
+    }
+
     fn check_running(&self, journal: &Journal<Group>) -> Result<()> {
-        journal
-            .group
-            .services
-            .iter()
-            .try_for_each(|it| self.wait_for_swarm(it, it.tasks.len()))
+        wait(self.context.options.wait_timeout, SETTLING, || {
+            let mut services = journal.group.services.iter();
+            services
+                .find_map(|it| self.pending_in_swarm(it).transpose())
+                .transpose()
+        })
     }
 
     fn undo(&self, journal: &Journal<Group>) -> Result<()> {
@@ -242,50 +239,18 @@ impl Mover for Swarm<'_> {
             id, group, phase, ..
         } = journal;
         if *phase >= Phase::Starting {
-            if group.overlaps() {
-                self.set_bypass(group, false)?;
-            }
-            let timeout = format!(
-                "--wait-timeout={}",
-                self.context.options.wait_timeout.as_secs()
-            );
-            for stack in self
-                .rows(&["stack", "ls"])?
-                .iter()
-                .map(|it| it["Name"].text())
-                .filter(|it| journal.names.contains(*it))
-            {
-                self.minictl(&["stack", "down", "--quiet", &timeout, stack], &[])?;
-            }
-            // The managers don't wait for a node whose daemon is down.
-            let services = BTreeSet::from_iter(group.services.iter().map(|it| it.name.clone()));
-            for (node, writer) in self.ask_all::<Option<String>>(|_| Request::Writer {
-                attempt: id.clone(),
-                services: services.clone(),
-            })? {
-                if let Some(name) = writer {
-                    fail!(
-                        "mini's container {name} still runs on {node}; stop it, and use --undo again"
-                    );
-                }
-            }
+            self.remove_stacks(journal)?;
         }
         for service in group.services.iter().filter(|_| *phase > Phase::Preparing) {
-            if self
-                .context
-                .docker
-                .get(&format!("/services/{}", service.id))?["Spec"]["Labels"][LABEL]
-                == *id
-            {
-                // Stop the service first, because an old or manually started task may still run.
-                self.update(service, &stopped(&service.spec, id))?;
-                self.wait_for_swarm(service, 0)?;
-                self.update(service, &service.spec)?;
-            }
+            self.restore(service, id)?;
+        }
+        for (secret, _) in group.external.iter().filter(|it| it.1.kind == "secret") {
+            self.remove_reader(secret)?;
         }
         let release = |node: &str| Request::Release {
             attempt: id.clone(),
             completed: group.completed.get(node).copied(),
+            stacks: journal.names.clone(),
         };
         for (node, lines) in self.ask_all::<Vec<String>>(release)? {
             lines
@@ -402,15 +367,18 @@ impl<'a> Swarm<'a> {
     fn stop_swarm(&self, Journal { id, group, .. }: &Journal<Group>) -> Result<()> {
         say("  stopping Swarm's services");
         for service in &group.services {
-            self.update(service, &stopped(&service.spec, id))?;
+            self.update(service, |spec| {
+                changes::check_spec(service, spec, id)?;
+                Ok(stopped(&service.spec, id))
+            })?;
         }
         group
             .services
             .iter()
-            .try_for_each(|it| self.wait_for_swarm(it, 0))
+            .try_for_each(|it| self.wait_until_stopped(it))
     }
 
-    fn wait_for_swarm(&self, service: &Service, count: usize) -> Result<()> {
+    fn wait_until_stopped(&self, service: &Service) -> Result<()> {
         let grace = container_of(&service.spec)["StopGracePeriod"]
             .as_u64()
             .map_or(Duration::from_secs(10), Duration::from_nanos);
@@ -419,9 +387,9 @@ impl<'a> Swarm<'a> {
             Duration::ZERO,
             || {
                 let running = self.tasks([&service.id])?.len();
-                Ok((running != count).then(|| {
+                Ok((running > 0).then(|| {
                     format!(
-                        "Swarm runs {running} tasks of {} and not {count}",
+                        "Swarm still runs {running} tasks of {}",
                         service.spec["Name"].text()
                     )
                 }))
@@ -429,14 +397,24 @@ impl<'a> Swarm<'a> {
         )
     }
 
-    fn update(&self, service: &Service, spec: &Value) -> Result<()> {
-        let (docker, path) = (&self.context.docker, format!("/services/{}", service.id));
-        let version = || Result::Ok(docker.get(&path)?["Version"]["Index"].take());
+    fn inspect(&self, service: &Service) -> Result<Value> {
+        self.context
+            .docker
+            .get(&format!("/services/{}", service.id))
+    }
+
+    /// Replaces the spec of a service atomically. `change` gets the current one.
+    fn update(&self, service: &Service, change: impl Fn(&Value) -> Result<Value>) -> Result<()> {
         loop {
-            let read = version()?;
-            match docker.post(&format!("{path}/update?version={read}"), spec) {
+            let read = self.inspect(service)?;
+            let path = format!(
+                "/services/{}/update?version={}",
+                service.id, read["Version"]["Index"]
+            );
+            match self.context.docker.post(&path, &change(&read["Spec"])?) {
                 // Swarm has changed the service's status meanwhile.
-                Err(Error::Docker { .. }) if version()? != read => {}
+                Err(Error::Docker { .. })
+                    if self.inspect(service)?["Version"] != read["Version"] => {}
                 other => return other,
             }
         }

@@ -16,11 +16,12 @@ use serde_json::{Value, json};
 use sys::lock::Lock;
 
 use super::mesh;
+use super::plan::STACK;
 use crate::docker::{Json, load_image};
-use crate::error::{Error, Result, fail};
+use crate::error::{Error, Result, fail, if_found};
 use crate::files::{self, Files};
 use crate::mover::Context;
-use crate::plan::DockerPaths;
+use crate::plan::{DockerPaths, sample};
 use crate::volumes::{self, Copies, Volume, is_from, writes_to};
 use crate::{HOLDER_SUFFIX, ports};
 
@@ -37,6 +38,12 @@ pub(super) enum Request {
     FreeBytes,
     /// Answers with the IDs of the containers that run for these services of the Swarm.
     Tasks(BTreeSet<String>),
+    /// Answers with one item of [`Inventory::containers`], unless that container is gone.
+    Observe(String),
+    /// Answers with the TCP ports on which a container of Docker listens.
+    Listening(String),
+    /// Describes what mini's tasks of these stacks have written outside their volumes.
+    Written(BTreeSet<String>),
     /// Names a task of mini that does not listen yet on the TCP ports given for its service.
     NotListening(BTreeMap<String, BTreeSet<u16>>),
     /// See [`mesh::set_bypass`].
@@ -64,10 +71,11 @@ pub(super) enum Request {
         attempt: String,
         services: BTreeSet<String>,
     },
-    /// See [`volumes::release`].
+    /// See [`volumes::release`]. Also names the volumes that mini has created for these stacks.
     Release {
         attempt: String,
         completed: Option<Timestamp>,
+        stacks: BTreeSet<String>,
     },
 }
 
@@ -192,10 +200,7 @@ impl Server<'_> {
                     .items()
                     .map(|it| it["Id"].text())
                 {
-                    if let Some(inspect) = docker.container(id)? {
-                        let files = Files::of(docker, &inspect)?;
-                        containers.push((inspect, files));
-                    }
+                    containers.extend(self.observe(id)?);
                 }
                 serde_json::to_value(Inventory {
                     listens: containers
@@ -216,6 +221,15 @@ impl Server<'_> {
                     .map(|it| it["Id"].text())
                     .collect()
             }
+            Request::Observe(id) => serde_json::to_value(self.observe(&id)?)?,
+            Request::Listening(id) => json!(
+                docker
+                    .container(&id)?
+                    .as_ref()
+                    .map(ports::listening)
+                    .unwrap_or_default()
+            ),
+            Request::Written(stacks) => json!(self.written(&stacks)?),
             Request::NotListening(services) => {
                 let running = engine.containers(false)?;
                 running
@@ -278,11 +292,57 @@ impl Server<'_> {
                 });
                 json!(writer.map(|it| it.name()))
             }
-            Request::Release { attempt, completed } => {
+            Request::Release {
+                attempt,
+                completed,
+                stacks,
+            } => {
                 self.lock()?;
-                json!(volumes::release(engine, &attempt, completed)?)
+                let mut kept = volumes::release(engine, &attempt, completed)?;
+                for volume in engine.volumes()? {
+                    let is_of_stack = stacks
+                        .iter()
+                        .any(|it| volume.name.starts_with(&format!("{it}_")));
+                    if let Some(time) = completed
+                        && is_of_stack
+                        && !is_from(&volume.labels, &attempt)
+                    {
+                        kept.push(volumes::describe_kept(&volume, time)?);
+                    }
+                }
+                json!(kept)
             }
         })
+    }
+
+    fn observe(&self, id: &str) -> Result<Option<(Value, Files)>> {
+        let docker = &self.context.docker;
+        let Some(inspect) = docker.container(id)? else {
+            return Ok(None);
+        };
+        let files = Files::of(docker, &inspect)?;
+        Ok(Some((inspect, files)))
+    }
+
+    fn written(&self, stacks: &BTreeSet<String>) -> Result<Vec<String>> {
+        let (engine, mut lines) = (&self.context.engine, Vec::new());
+        for task in engine.containers(false)? {
+            if task
+                .record
+                .labels
+                .get(STACK)
+                .is_some_and(|it| stacks.contains(it))
+                && let Some(files) = if_found(files::written_in_mini(engine, &task))?
+                && !files.is_empty()
+            {
+                lines.push(format!(
+                    "what {} has written outside its volumes: {}",
+                    task.name(),
+                    sample(&files)
+                ));
+            }
+        }
+        Ok(lines)
     }
 
     /// Waits for the process of a manager that was killed, which may still be copying.

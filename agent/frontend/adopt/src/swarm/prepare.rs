@@ -125,7 +125,7 @@ impl Swarm<'_> {
         };
         let reference = json!({"SecretID": id, "SecretName": name, "File": {"Name": "secret", "UID": "0", "GID": "0", "Mode": 0o400}});
         let (reader, container) = (
-            format!("mini-adopt-{id}"),
+            reader_name(id),
             json!({
                 "Image": image, "Command": ["sleep", "3600"], "StopSignal": "SIGKILL",
                 "Healthcheck": {"Test": ["NONE"]}, "Secrets": [reference],
@@ -133,7 +133,7 @@ impl Swarm<'_> {
         );
         let task = json!({"ContainerSpec": container, "Placement": {"Constraints": [format!("node.hostname=={node}")]}});
         let path = format!("/services/{reader}");
-        docker.delete(&path)?;
+        self.remove_reader(id)?;
         docker.post(
             "/services/create",
             &json!({"Name": reader, "Labels": {LABEL: id}, "TaskTemplate": task}),
@@ -146,6 +146,17 @@ impl Swarm<'_> {
             }
             Ok(None)
         });
-        docker.delete(&path).and(waited).map(|()| content)
+        self.remove_reader(id).and(waited).map(|()| content)
     }
+
+    /// Removes the temporary service for a secret, if there is one.
+    pub(super) fn remove_reader(&self, secret: &str) -> Result<()> {
+        self.context
+            .docker
+            .delete(&format!("/services/{}", reader_name(secret)))
+    }
+}
+
+fn reader_name(secret: &str) -> String {
+    format!("mini-adopt-{secret}")
 }

@@ -60,7 +60,7 @@ fn tasks_find_their_data_again_or_the_plan_says_why_not() {
         "node.hostname==b", "shop_data on b: 0B", "f00d on b: 0B", "shop_data on a, c: not in use",
         r#""source":"f00d""#, "A=$$1", "B={{.Task.Slot}}", "cluster.local/adopted/app:1234",
     ]);
-    check("ab", |_| {}, &["node.hostname!=c", "--accept volumes: the tasks of shop_db start with new"]);
+    check("ab", |_| {}, &["node.hostname!=c", "--accept volumes: the tasks of shop_db start with other"]);
     check("", |_| {}, &["--accept volumes: volume shop_data on a, b, c"]);
     check("", |it| it["Mode"] = json!({"GlobalJob": {}}), &["not run again", "profiles:"]);
     check("a", |it| it["Mode"] = json!({"GlobalJob": {}}), &["can't move: shop_db is a running job"]);

@@ -48,7 +48,7 @@ impl Planner<'_> {
                 } else if pattern.is_empty() {
                     self.work(node).held.insert(volume.to_owned());
                     if tasks.len() > 1 {
-                        self.report.lose(Loss::Volumes, format!("the tasks of {name} start with new anonymous volumes at {target}, also after --undo; Docker keeps the old ones"));
+                        self.report.lose(Loss::Volumes, format!("the tasks of {name} start with other anonymous volumes at {target}, also after --undo; Docker keeps the old ones"));
                         continue;
                     }
                     let named = json!({"Type": "volume", "Source": volume, "Target": target, "ReadOnly": mount["RW"] == false});

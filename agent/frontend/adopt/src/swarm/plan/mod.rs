@@ -17,7 +17,7 @@ use crate::docker::Json;
 use crate::files::Files;
 use crate::plan::{Loss, Plan, Report, Ties, groups, list, mount_points, own_files, sample};
 
-const STACK: &str = "com.docker.stack.namespace";
+pub(super) const STACK: &str = "com.docker.stack.namespace";
 
 /// What was read from the Swarm and from mini's cluster. Objects are in Docker's JSON.
 #[derive(Default)]
@@ -74,6 +74,8 @@ pub(super) struct Service {
     pub(super) stack: String,
     /// Its name in mini.
     pub(super) name: String,
+    /// Its spec when the plan was made.
+    pub(super) original: Value,
     /// The spec with which it finds its data and its ports again.
     pub(super) spec: Value,
     /// The node of each of its containers.
@@ -130,6 +132,16 @@ pub(super) fn is_plain(file: &Value) -> bool {
 /// The path of a mounted secret.
 pub(super) fn secret_path(reference: &Value) -> PathBuf {
     Path::new("/run/secrets").join(reference["File"]["Name"].text())
+}
+
+/// What a task has written outside its volumes.
+pub(super) fn task_files(spec: &Value, inspect: &Value, files: &Files) -> Vec<String> {
+    let references = ["Secrets", "Configs"]
+        .into_iter()
+        .flat_map(|it| container_of(spec)[it].items());
+    let mut mounted = mount_points(inspect);
+    mounted.extend(references.map(|it| Path::new("/").join(it["File"]["Name"].text())));
+    own_files(&files.changes, &mounted)
 }
 
 impl Survey {
@@ -335,6 +347,7 @@ impl Planner<'_> {
                 id: service["ID"].string(),
                 stack: stack.to_owned(),
                 name,
+                original: service["Spec"].clone(),
                 spec,
                 tasks,
                 has_data,
@@ -410,7 +423,6 @@ impl Planner<'_> {
 
     /// Plans the secrets and configs, and names the other files that tasks have beside their image.
     fn mounted_files(&mut self, spec: &Value, tasks: &[Task<'_>]) {
-        let mut mounted = Vec::new();
         for (kind, field, id) in [
             ("secret", "Secrets", "SecretID"),
             ("config", "Configs", "ConfigID"),
@@ -424,7 +436,6 @@ impl Planner<'_> {
                     ));
                 }
                 self.external(kind, reference[id].text(), file, Vec::new());
-                mounted.push(Path::new("/").join(reference["File"]["Name"].text()));
             }
         }
         for (node, inspect, files) in tasks {
@@ -436,10 +447,7 @@ impl Planner<'_> {
                     files.image_bytes,
                 );
             }
-            let files = own_files(
-                &files.changes,
-                &[mount_points(inspect), mounted.clone()].concat(),
-            );
+            let files = task_files(spec, inspect, files);
             if !files.is_empty() {
                 self.report.lose(
                     Loss::Files,

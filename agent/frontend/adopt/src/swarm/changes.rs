@@ -1,0 +1,87 @@
+//! Notices what has changed in the Swarm since the plan was made. Swarm deletes the tasks that it
+//! stops, so this can only be checked before.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::Swarm;
+use super::node::Request;
+use super::plan::{Group, Service, stack_of, task_files};
+use crate::LABEL;
+use crate::docker::Json;
+use crate::error::{Result, fail};
+use crate::files::Files;
+use crate::journal::{Journal, Phase};
+use crate::plan::{Loss, sample};
+
+impl Swarm<'_> {
+    /// Fails if stopping the services would discard something that the plan has not named.
+    pub(super) fn check_unchanged(&self, journal: &Journal<Group>) -> Result<()> {
+        let services = &journal.group.services;
+        for service in services {
+            let spec = &self.inspect(service)?["Spec"];
+            check_spec(service, spec, &journal.id)?;
+            if *spec == service.original && !self.context.options.accept.contains(&Loss::Files) {
+                self.check_late_files(service)?;
+            }
+        }
+        let planned = BTreeSet::from_iter(services.iter().flat_map(|it| it.tasks.keys().cloned()));
+        let now = BTreeSet::from_iter(self.tasks_of_stacks(journal)?.into_keys());
+        if !now.is_subset(&planned) || (journal.phase == Phase::Preparing && now != planned) {
+            fail!(
+                "Swarm has started or stopped tasks after the plan was made, so a new plan is needed"
+            );
+        }
+        Ok(())
+    }
+
+    /// Like [`Swarm::tasks`], also for services that were added to the stacks after the plan.
+    pub(super) fn tasks_of_stacks(
+        &self,
+        journal: &Journal<Group>,
+    ) -> Result<BTreeMap<String, String>> {
+        let all = self.context.docker.get("/services")?;
+        let current = all
+            .items()
+            .filter(|it| journal.names.contains(stack_of(it)));
+        let current = Vec::from_iter(current.map(|it| it["ID"].string()));
+        self.tasks(
+            journal
+                .group
+                .services
+                .iter()
+                .map(|it| &it.id)
+                .chain(&current),
+        )
+    }
+
+    fn check_late_files(&self, service: &Service) -> Result<()> {
+        for (container, node) in &service.tasks {
+            let task: Option<(Value, Files)> = self
+                .node(node)?
+                .1
+                .ask(&Request::Observe(container.clone()))?;
+            let written = task.map(|(inspect, files)| task_files(&service.spec, &inspect, &files));
+            if let Some(files) = written.filter(|it| !it.is_empty()) {
+                fail!(
+                    "{} has written outside its volumes on {node} after the plan was made: {}; use a volume, or add --accept files",
+                    service.spec["Name"].text(),
+                    sample(&files)
+                );
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Fails unless `spec` is the one that was planned with, or one that this attempt has stopped.
+pub(super) fn check_spec(service: &Service, spec: &Value, attempt: &str) -> Result<()> {
+    if *spec != service.original && spec["Labels"][LABEL] != attempt {
+        fail!(
+            "{} was updated in the Swarm after the plan was made, so a new plan is needed",
+            spec["Name"].text()
+        );
+    }
+    Ok(())
+}
