@@ -24,13 +24,14 @@ const AVOIDED: Duration = Duration::from_secs(3);
 /// Runs gossip while the host is a node and has the key.
 pub(crate) async fn run(member: Member, port: u16, interval: Duration) {
     let mut keys = member.gossip_keys();
+    let mut has_warned = false;
     loop {
         // Forget the suspicions of the previous gossip.
         member.worker().avoid(AvoidedNodes::default());
         if keys.wait_for(Option::is_some).await.is_err() {
             return;
         }
-        if !take_part(&member, &mut keys, port, interval).await {
+        if !take_part(&member, &mut keys, port, interval, &mut has_warned).await {
             tokio::time::sleep(AGAIN).await;
         }
     }
@@ -42,6 +43,7 @@ async fn take_part(
     keys: &mut watch::Receiver<Option<Keys>>,
     port: u16,
     interval: Duration,
+    has_warned: &mut bool,
 ) -> bool {
     let Some(key) = keys.borrow_and_update().clone() else {
         return true;
@@ -62,10 +64,13 @@ async fn take_part(
     let gossip = match Gossip::start(options, seen).await {
         Ok(gossip) => gossip,
         Err(error) => {
-            tracing::warn!(port, %error, "this node takes no part in the gossip: is the port taken?");
+            if !std::mem::replace(has_warned, true) {
+                tracing::warn!(port, %error, "this node takes no part in the gossip: is the port taken?");
+            }
             return false;
         }
     };
+    *has_warned = false;
     let mut liveness = gossip.liveness();
     let mut report_again = tokio::time::interval(REPORT_AGAIN);
     let mut suspicions = Suspicions::default();
