@@ -65,6 +65,7 @@ mod outages;
 mod snapshot;
 mod table;
 mod tables;
+pub mod takeover;
 mod wireguard;
 
 #[cfg(test)]

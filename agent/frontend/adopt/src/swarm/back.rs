@@ -16,6 +16,7 @@ impl Swarm<'_> {
         let Journal { id, group, .. } = journal;
         if group.overlaps() {
             self.set_bypass(group, false)?;
+            self.ask_all::<()>(|_| Request::Share(group.handed_over.clone(), false))?;
         }
         for files in self.discarded(journal)? {
             say(format!("  deleting {files}"));

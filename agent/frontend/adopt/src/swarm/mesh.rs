@@ -6,13 +6,16 @@
 use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 
+use fabric::takeover;
+use network::{Networks, Protocol};
+
 use crate::error::{Error, Result, fail};
 use crate::ports::forget_udp_flows;
 
 const CHAIN: &str = "DOCKER-INGRESS";
 
 /// Published ports, each with its protocol.
-pub(super) type Ports = BTreeSet<(u16, String)>;
+pub(super) type Ports = BTreeSet<(Protocol, u16)>;
 
 /// Whether `iptables` shows the rules of the mesh on this node. It doesn't if dockerd brings its
 /// own program for other tables.
@@ -26,6 +29,23 @@ fn has_chain(rules: &str) -> bool {
         .any(|it| it.strip_prefix("-N ") == Some(CHAIN))
 }
 
+/// Lets mini's node prepare its rules for these ports while dockerd holds them, or ends that.
+pub(super) fn share(networks: &Networks, ports: &Ports, is_wanted: bool) -> Result<()> {
+    ports.iter().try_for_each(|port| {
+        takeover::set_allowed(networks, *port, is_wanted).map_err(Error::io("share port", port.1))
+    })
+}
+
+/// One of these ports for which mini's node has no rules yet.
+pub(super) fn not_forwarded(ports: &Ports) -> Result<Option<u16>> {
+    for port in ports {
+        if !takeover::is_forwarded(*port)? {
+            return Ok(Some(port.1));
+        }
+    }
+    Ok(None)
+}
+
 /// Leaves these ports of this node to mini, or gives them back. It can be repeated.
 pub(super) fn set_bypass(ports: &Ports, is_wanted: bool) -> Result<()> {
     let listed = iptables("-S")?;
@@ -34,14 +54,14 @@ pub(super) fn set_bypass(ports: &Ports, is_wanted: bool) -> Result<()> {
     if !has_chain(&listed) {
         return Ok(());
     }
-    for (port, protocol) in ports {
+    for (protocol, port) in ports {
         let rule = format!("{CHAIN} -p {protocol} -m {protocol} --dport {port} -j RETURN");
         if has(format!("-A {rule}")) != is_wanted {
             iptables(&format!("{} {rule}", if is_wanted { "-I" } else { "-D" }))?;
         }
     }
-    let udp = ports.iter().filter(|it| it.1 == "udp");
-    forget_udp_flows(&udp.map(|it| it.0).collect())
+    let udp = ports.iter().filter(|it| it.0 == Protocol::Udp);
+    forget_udp_flows(&udp.map(|it| it.1).collect())
 }
 
 /// Uses the same program as dockerd, which may be for nftables or for the legacy tables.

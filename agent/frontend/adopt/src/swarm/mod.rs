@@ -151,7 +151,9 @@ impl Mover for Swarm<'_> {
             }
         }
         let group = &journal.group;
-        if !group.overlaps() {
+        if group.overlaps() {
+            self.ask_all::<()>(|_| Request::Share(group.handed_over.clone(), true))?;
+        } else {
             self.check_stopped(journal)?;
         }
         say("  starting mini's services");
@@ -350,10 +352,26 @@ impl<'a> Swarm<'a> {
     }
 
     /// Says why a group is not ready in mini yet.
-    fn pending(&self, Group { services, .. }: &Group) -> Result<Option<String>> {
+    fn pending(
+        &self,
+        Group {
+            services,
+            handed_over,
+            ..
+        }: &Group,
+    ) -> Result<Option<String>> {
         let tasks = self.rows(&["task", "ls", "--no-trunc"])?;
         if let Some(why) = services.iter().find_map(|it| pending(it, &tasks)) {
             return Ok(Some(why));
+        }
+        for (node, port) in
+            self.ask_all::<Option<u16>>(|_| Request::NotForwarded(handed_over.clone()))?
+        {
+            if let Some(port) = port {
+                return Ok(Some(format!(
+                    "mini does not forward port {port} on {node} (see `minictl doctor`)"
+                )));
+            }
         }
         let ports = BTreeMap::from_iter(
             services

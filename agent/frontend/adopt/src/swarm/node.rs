@@ -46,6 +46,10 @@ pub(super) enum Request {
     Written(BTreeSet<String>),
     /// Names a task of mini that does not listen yet on the TCP ports given for its service.
     NotListening(BTreeMap<String, BTreeSet<u16>>),
+    /// See [`mesh::share`].
+    Share(mesh::Ports, bool),
+    /// See [`mesh::not_forwarded`].
+    NotForwarded(mesh::Ports),
     /// See [`mesh::set_bypass`].
     Bypass(mesh::Ports, bool),
     /// Waits for the clients of those of these containers of Docker that run here.
@@ -237,6 +241,11 @@ impl Server<'_> {
                     .find_map(|it| ports::missing(it, services.get(service_of(it)?)?))
                     .into()
             }
+            Request::Share(ports, is_wanted) => {
+                mesh::share(engine.node_networks(), &ports, is_wanted)?;
+                Value::Null
+            }
+            Request::NotForwarded(ports) => json!(mesh::not_forwarded(&ports)?),
             Request::Bypass(ports, is_wanted) => {
                 mesh::set_bypass(&ports, is_wanted)?;
                 Value::Null

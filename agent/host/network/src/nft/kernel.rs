@@ -10,7 +10,7 @@ use nix::sys::socket::{MsgFlags, recv, setsockopt, sockopt};
 
 use super::delta::delta;
 use super::ruleset::Ruleset;
-use super::table::{self, Element, NAME, Table};
+use super::table::{self, Datum, Element, NAME, Table};
 use super::wire::{self, Attributes, Batch, DUMP, Family, Kind};
 use crate::error::{Error, Result};
 use crate::model::Network;
@@ -147,12 +147,14 @@ impl Nft {
 
     /// Whether a set or map of our table has this key.
     pub(crate) fn has_element(&mut self, set: &str, element: &Element) -> Result<bool> {
-        let key = Element {
-            key: element.key.clone(),
-            value: vec![],
-        };
+        self.has_key(NAME, set, element.key.clone())
+    }
+
+    /// Whether a set or map of an IPv4 table has this key. A missing table has none.
+    pub fn has_key(&mut self, table: &str, set: &str, key: Vec<Datum>) -> Result<bool> {
+        let key = Element { key, value: vec![] };
         let mut question = Attributes::default();
-        question.put_str(1, NAME).put_str(2, set).nest(3, |list| {
+        question.put_str(1, table).put_str(2, set).nest(3, |list| {
             key.list(list);
         });
         self.is_found(Kind::GetSetElem, Family::Ip, &question.bytes)

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;
 
 use api::v1::Problem;
-use fabric::PublishedPort;
+use fabric::{PublishedPort, takeover};
 use network::{Error, Holder, Networks, Protocol};
 
 /// A port of this node.
@@ -54,7 +54,9 @@ impl Reservations {
                     };
                     let is_published = matches!(holder, Some(Holder::Endpoint(_)));
                     let is_foreign = is_published || networks.is_listened_on(port.0, port.1);
-                    if is_foreign {
+                    let is_taken_over =
+                        holder.is_some_and(|it| takeover::is_allowed(networks, *port, it));
+                    if is_foreign && !is_taken_over {
                         let holder = holder.map(Holder::to_string);
                         let holder = holder.unwrap_or_else(|| "another process".to_owned());
                         taken.foreign.insert(*port, holder);

@@ -10,21 +10,23 @@ use crate::plan::has_writable_mounts;
 use crate::ports::EPHEMERAL_PORTS;
 use crate::swarm::mesh;
 
-/// The published ports of a group if all its tasks can run twice, and none otherwise.
+/// The ports that a group serves if all its tasks can run twice, and none otherwise.
 pub(super) fn handed_over(group: &Group, tasks: &[Task<'_>]) -> mesh::Ports {
-    let ports = || group.services.iter().flat_map(|it| published(&it.spec));
+    let mut ports = group.services.iter().flat_map(|it| published(&it.spec));
     let is_exclusive = |(_, inspect, _): &Task<'_>| {
         has_writable_mounts(inspect) || inspect["HostConfig"]["NetworkMode"] == "host"
     };
     if tasks.is_empty()
         || tasks.iter().any(is_exclusive)
-        || ports().any(|it| it["PublishMode"] == "host")
+        || ports.any(|it| it["PublishMode"] == "host")
     {
         return mesh::Ports::new();
     }
     let number = |port: &Value| u16::try_from(port["PublishedPort"].as_u64()?).ok();
-    ports()
-        .filter_map(|it| Some((number(it)?, it["Protocol"].string())))
+    let serving = group.services.iter().filter(|it| !it.tasks.is_empty());
+    serving
+        .flat_map(|it| published(&it.spec))
+        .filter_map(|it| Some((it["Protocol"].text().parse().ok()?, number(it)?)))
         .collect()
 }
 
