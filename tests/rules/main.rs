@@ -59,7 +59,15 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("lab", &["network"]),
     (
         "adopt",
-        &["docker-api", "engine", "mirror", "model", "network", "spec"],
+        &[
+            "docker-api",
+            "engine",
+            "fabric",
+            "mirror",
+            "model",
+            "network",
+            "spec",
+        ],
     ),
     ("model", &["spec"]),
     ("wal", &[]),
