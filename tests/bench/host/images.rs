@@ -264,7 +264,7 @@ fn base_image(bench: &Bench<'_>) -> String {
 fn write_context(bench: &Bench<'_>, base: &str) -> PathBuf {
     let context = bench.host.path("context");
     let original = repository().join("tests/images/blog-app");
-    let copy = format!("cp -r {} {}", original.display(), context.display());
+    let copy = format!("cp -rT {} {}", original.display(), context.display());
     bench.host.sh(&copy).ok();
     let recipe = fs::read_to_string(original.join("Containerfile")).expect("the Containerfile");
     let recipe = recipe.replace("localhost/debian", base);
