@@ -32,6 +32,7 @@ services and stacks of compose files.
 
 %pre
 @setting@
+@check-archive@
 @check-level@
 
 %post

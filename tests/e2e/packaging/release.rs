@@ -36,6 +36,11 @@ fn each_format_is_installed_but_no_damaged_file_and_no_version_that_is_too_old()
     rpm("--erase mini").ok();
     found().prints("");
 
+    let refused = debian
+        .sh("cp -al /mini-* /part; rm /part/bin/minirun; /part/install")
+        .code(1);
+    assert!(refused.stderr.contains("incomplete"), "{refused}");
+
     // The script upgrades an installed archive with the archive.
     debian.sh("/mini-*/install; rm /usr/local/bin/minirun").ok();
     install("/release").ok();
@@ -43,6 +48,17 @@ fn each_format_is_installed_but_no_damaged_file_and_no_version_that_is_too_old()
         .sh("/usr/local/bin/minirun --version")
         .ok()
         .has(VERSION);
+    debian.sh("test -d /etc/mini").ok();
+    for refused in [
+        debian.sh("dpkg --install /release/*.deb"),
+        rpm("--install debian/release/*.rpm"),
+    ] {
+        assert!(
+            refused.stderr.contains("installed in /usr/local"),
+            "{refused}"
+        );
+        refused.code(1);
+    }
     debian
         .sh("xargs rm </usr/local/share/doc/mini/installed-files")
         .ok();
