@@ -89,7 +89,7 @@ pub(crate) fn changes(docker: &Docker, id: &str) -> Result<Vec<PathBuf>> {
     Ok(changes.items().map(|it| it["Path"].text().into()).collect())
 }
 
-/// What a container of mini has written outside its volumes.
+/// Lists the files that a container of mini has written outside its volumes.
 pub(crate) fn written_in_mini(
     engine: &Engine,
     container: &Container,

@@ -81,6 +81,7 @@ fn only_services_that_can_run_twice_move_without_a_pause() {
     assert!(overlaps(false, |_, _| {}));
     assert!(!overlaps(true, |_, _| {}));
     assert!(!overlaps(false, |ports, _| *ports = json!([])));
+    assert!(!overlaps(false, |ports, _| *ports = json!([ports[0], {"Protocol": "sctp", "PublishedPort": 9}])));
     assert!(!overlaps(false, |ports, _| ports[0]["PublishMode"] = json!("host")));
     assert!(!overlaps(false, |_, task| task["Mounts"][0]["RW"] = json!(true)));
     assert!(!overlaps(false, |_, task| task["HostConfig"]["NetworkMode"] = json!("host")));

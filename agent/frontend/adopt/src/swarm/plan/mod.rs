@@ -134,7 +134,7 @@ pub(super) fn secret_path(reference: &Value) -> PathBuf {
     Path::new("/run/secrets").join(reference["File"]["Name"].text())
 }
 
-/// What a task has written outside its volumes.
+/// Lists the files that a task has written outside its volumes.
 pub(super) fn task_files(spec: &Value, inspect: &Value, files: &Files) -> Vec<String> {
     let references = ["Secrets", "Configs"]
         .into_iter()

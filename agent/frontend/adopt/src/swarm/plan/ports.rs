@@ -26,8 +26,10 @@ pub(super) fn handed_over(group: &Group, tasks: &[Task<'_>]) -> mesh::Ports {
     let serving = group.services.iter().filter(|it| !it.tasks.is_empty());
     serving
         .flat_map(|it| published(&it.spec))
-        .filter_map(|it| Some((it["Protocol"].text().parse().ok()?, number(it)?)))
-        .collect()
+        .map(|it| Some((it["Protocol"].text().parse().ok()?, number(it)?)))
+        .collect::<Option<_>>()
+        // The group pauses if one port can't be handed over, as with SCTP.
+        .unwrap_or_default()
 }
 
 /// The TCP ports on which all tasks of a service listen, without those that the kernel has chosen.
