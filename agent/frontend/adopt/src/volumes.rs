@@ -4,12 +4,16 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt;
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
 use std::time::Duration;
 
 use engine::{Container, Engine, MountKind};
 use jiff::Timestamp;
 use mirror::{Mirror, Pass};
+use rustix::fs::syncfs;
 use serde::{Deserialize, Serialize};
 use spec::volume::{VolumeOptions, VolumeSpec};
 use sys::files::if_there;
@@ -23,6 +27,8 @@ use crate::plan::sample;
 const BUSY: Duration = Duration::from_secs(60);
 /// Each pass is shorter than the one before, and so leaves less for the pause.
 const EARLY_PASSES: usize = 3;
+/// How often the last pass writes its changes to the disk.
+const SYNC_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A volume of Docker.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -160,14 +166,39 @@ impl Copies {
                     "a container of mini was started with volume {name} before its copy was complete"
                 );
             }
-            mirror
-                .update(path, pass)
+            // Constant syncing would slow down the containers that run during an early pass.
+            let interval = match pass {
+                Pass::Early => Duration::MAX,
+                Pass::Last => SYNC_INTERVAL,
+            };
+            synced(copy, interval, || mirror.update(path, pass))
                 .map_err(Error::io("copy volume", &name))?;
-            let synced = File::open(copy).and_then(|it| Ok(rustix::fs::syncfs(it)?));
-            synced.map_err(Error::io("sync volume", &name))?;
         }
         Ok(())
     }
+}
+
+/// Runs `write`, and then syncs the file system of `directory`. It also syncs at each `interval`
+/// meanwhile, which leaves less for the end.
+fn synced(
+    directory: &Path,
+    interval: Duration,
+    write: impl FnOnce() -> io::Result<()>,
+) -> io::Result<()> {
+    // syncfs(2) reports the write errors that have occurred since its file was opened.
+    let directory = &File::open(directory)?;
+    thread::scope(|scope| {
+        let (writing, written) = mpsc::channel::<()>();
+        let syncer = scope.spawn(move || {
+            while written.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+                syncfs(directory)?;
+            }
+            syncfs(directory)
+        });
+        write()?;
+        drop(writing);
+        Ok(syncer.join().unwrap_or_else(|panic| resume_unwind(panic))?)
+    })
 }
 
 /// Fails if Docker's volumes were written to after their copies were `completed`.
