@@ -16,6 +16,8 @@ use crate::measure::{Cost, cost, median, peak_memory, scaled};
 use crate::row::{Bar, Row};
 
 const ROUNDS: usize = 5;
+/// The peers need minutes for each round of builds.
+const BUILD_ROUNDS: usize = 3;
 /// The number of source files in the context of a build, 100 in each directory.
 const FILES: usize = 20_000;
 /// Where builds get their Debian packages.
@@ -30,7 +32,7 @@ pub(crate) fn build(bench: &Bench<'_>) -> Vec<Row> {
     let base = base_image(bench);
     let original = write_context(bench, &base).display().to_string();
 
-    let rounds: Vec<[[Cost; 3]; 3]> = (0..scaled(ROUNDS))
+    let rounds: Vec<[[Cost; 3]; 3]> = (0..scaled(BUILD_ROUNDS))
         .map(|round| {
             bench.host.minictl(format!("pull -q {base}")).ok();
             run(buildah(bench, &["pull", "--tls-verify=false", &base])).ok();
@@ -112,7 +114,7 @@ pub(crate) fn docker_build(bench: &Bench<'_>) -> Vec<Row> {
     };
     let forget = || ["rmi NAME", "image prune -f", "builder prune -af"].map(both);
     both(&format!("pull {base}"));
-    let rounds = Vec::from_iter((0..scaled(ROUNDS)).map(|_| {
+    let rounds = Vec::from_iter((0..scaled(BUILD_ROUNDS)).map(|_| {
         let (from_nothing, unchanged) = (build(""), build(""));
         change();
         let changed = build("");
@@ -140,7 +142,7 @@ pub(crate) fn docker_build(bench: &Bench<'_>) -> Vec<Row> {
     works.into_iter().enumerate().map(row).collect()
 }
 
-/// Removes the images, caches and context of a round. Five rounds would fill the disk.
+/// Removes the images, caches and context of a round. Several rounds would fill the disk.
 fn remove_builds(bench: &Bench<'_>, context: &str) {
     let host = bench.host;
     for words in [&["rmi", "app"][..], &["image", "prune", "-f"]] {
