@@ -9,6 +9,7 @@ use crate::docker::Json;
 use crate::error::{Result, fail};
 use crate::journal::Journal;
 use crate::mover::Mover;
+use crate::plan::Loss;
 use crate::{LABEL, say};
 
 impl Swarm<'_> {
@@ -18,13 +19,16 @@ impl Swarm<'_> {
             self.set_bypass(group, false)?;
             self.ask_all::<()>(|_| Request::Share(group.handed_over.clone(), false))?;
         }
-        for files in self.discarded(journal)? {
-            say(format!("  deleting {files}"));
+        let options = &self.context.options;
+        // With --apply, the caller has only accepted to lose the files that the plan named.
+        if options.undo && options.accept.contains(&Loss::Files) {
+            for files in self.discarded(journal)? {
+                say(format!("  deleting {files}"));
+            }
+        } else {
+            self.report_all(|_| Request::SaveWritten(journal.names.clone()))?;
         }
-        let timeout = format!(
-            "--wait-timeout={}",
-            self.context.options.wait_timeout.as_secs()
-        );
+        let timeout = format!("--wait-timeout={}", options.wait_timeout.as_secs());
         for stack in self
             .rows(&["stack", "ls"])?
             .iter()
@@ -43,6 +47,16 @@ impl Swarm<'_> {
                 fail!(
                     "mini's container {name} still runs on {node}; stop it, and use --undo again"
                 );
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends a request to all nodes, and prints the lines of their answers.
+    pub(super) fn report_all(&self, request: impl Fn(&str) -> Request + Sync) -> Result<()> {
+        for (node, lines) in self.ask_all::<Vec<String>>(request)? {
+            for line in lines {
+                say(format!("  {node}: {line}"));
             }
         }
         Ok(())

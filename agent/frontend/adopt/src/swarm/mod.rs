@@ -249,17 +249,11 @@ impl Mover for Swarm<'_> {
         for (secret, _) in group.external.iter().filter(|it| it.1.kind == "secret") {
             self.remove_reader(secret)?;
         }
-        let release = |node: &str| Request::Release {
+        self.report_all(|node| Request::Release {
             attempt: id.clone(),
             completed: group.completed.get(node).copied(),
             stacks: journal.names.clone(),
-        };
-        for (node, lines) in self.ask_all::<Vec<String>>(release)? {
-            lines
-                .iter()
-                .for_each(|line| say(format!("  {node}: {line}")));
-        }
-        Ok(())
+        })
     }
 }
 

@@ -13,6 +13,7 @@ use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use sys::files::{Draft, Durable};
 use sys::lock::Lock;
 
 use super::mesh;
@@ -44,6 +45,8 @@ pub(super) enum Request {
     Listening(String),
     /// Describes what mini's tasks of these stacks have written outside their volumes.
     Written(BTreeSet<String>),
+    /// Exports those tasks to archives on this node, and describes them.
+    SaveWritten(BTreeSet<String>),
     /// Names a task of mini that does not listen yet on the TCP ports given for its service.
     NotListening(BTreeMap<String, BTreeSet<u16>>),
     /// See [`mesh::share`].
@@ -233,7 +236,14 @@ impl Server<'_> {
                     .map(ports::listening)
                     .unwrap_or_default()
             ),
-            Request::Written(stacks) => json!(self.written(&stacks)?),
+            Request::Written(stacks) => self.written(&stacks)?.into_values().collect(),
+            Request::SaveWritten(stacks) => {
+                let mut lines = Vec::new();
+                for (task, files) in self.written(&stacks)? {
+                    lines.push(format!("{} has {files}", self.export(&task)?.display()));
+                }
+                json!(lines)
+            }
             Request::NotListening(services) => {
                 let running = engine.containers(false)?;
                 running
@@ -333,8 +343,9 @@ impl Server<'_> {
         Ok(Some((inspect, files)))
     }
 
-    fn written(&self, stacks: &BTreeSet<String>) -> Result<Vec<String>> {
-        let (engine, mut lines) = (&self.context.engine, Vec::new());
+    /// See [`Request::Written`]. The keys are the names of the containers.
+    fn written(&self, stacks: &BTreeSet<String>) -> Result<BTreeMap<String, String>> {
+        let (engine, mut lines) = (&self.context.engine, BTreeMap::new());
         for task in engine.containers(false)? {
             if task
                 .record
@@ -344,14 +355,24 @@ impl Server<'_> {
                 && let Some(files) = if_found(files::written_in_mini(engine, &task))?
                 && !files.is_empty()
             {
-                lines.push(format!(
-                    "what {} has written outside its volumes: {}",
-                    task.name(),
-                    sample(&files)
-                ));
+                let (name, files) = (task.name(), sample(&files));
+                let line = format!("what {name} has written outside its volumes: {files}");
+                lines.insert(name.to_owned(), line);
             }
         }
         Ok(lines)
+    }
+
+    /// Writes the root file system of a container of mini to an archive, and returns its path.
+    fn export(&mut self, container: &str) -> Result<PathBuf> {
+        self.lock()?;
+        let path = self.context.directory().join(format!("{container}.tar"));
+        let mut archive = Draft::new(&path).map_err(Error::io("create", path.display()))?;
+        self.context.engine.export(container, &mut *archive)?;
+        archive
+            .publish(Durable::Yes)
+            .map_err(Error::io("write", path.display()))?;
+        Ok(path)
     }
 
     /// Waits for the process of a manager that was killed, which may still be copying.
