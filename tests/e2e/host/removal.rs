@@ -220,3 +220,23 @@ fn directory(host: &Host, part: &str, container: &str) -> PathBuf {
     let id = host.inspect(container, "/Id");
     host.data_root().join(part).join(id.as_str().unwrap())
 }
+
+#[test]
+fn commands_wait_for_a_removal_that_is_under_way() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    // The subshell acts as a slow remover, and leaves the rest of its work to the next command.
+    host.script(&format!(
+        "minictl create --name other {image}
+        for command in 'rm -f web' 'create --name web {image}' 'rename other web'; do
+            directory=$MINI_DATA_ROOT/containers/$(minictl create --name web {image})
+            (flock 9; mv $directory/container.json $directory/removed.json
+                touch begun; sleep 1; touch ended) 9<$directory &
+            until [ -e begun ]; do sleep 0.01; done
+            minictl $command
+            rm begun ended
+            minictl rm -f web
+        done"
+    ))
+    .ok();
+}

@@ -25,8 +25,39 @@ use crate::volume;
 
 /// How long a start that is under way is waited for.
 pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same for a removal.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn remove(engine: &Engine, name: &str, force: bool, volumes: bool) -> Result<()> {
+    let removed = find_and_remove(engine, name, force, volumes);
+    if removed.is_err() {
+        wait_for_removal(engine, name)?;
+    }
+    removed
+}
+
+/// Waits if another process is removing the container with this name or full ID. That container
+/// can't be found any more, but it may still have its name, its ports and its networks.
+fn wait_for_removal(engine: &Engine, name: &str) -> Result<()> {
+    let layout = &engine.layout;
+    let id = match id::check_name(name) {
+        _ if id::is_id(name) => Some(name.to_owned()),
+        Ok(name) => records::owner(layout, name)?,
+        Err(_) => None,
+    };
+    // The caller may hold other locks, so it must not block on this one.
+    let deadline = Instant::now() + REMOVAL_TIMEOUT;
+    while let Some(id) = &id
+        && layout.removed_record(id).exists()
+        && lock::is_held(&layout.container(id))?
+        && Instant::now() < deadline
+    {
+        thread::sleep(Duration::from_millis(2));
+    }
+    Ok(())
+}
+
+fn find_and_remove(engine: &Engine, name: &str, force: bool, volumes: bool) -> Result<()> {
     let layout = &engine.layout;
     let id = records::find_id(layout, name)?;
     let record = match records::read(layout, &id) {
@@ -242,6 +273,7 @@ fn remove_without_record(engine: &Engine, id: &str, volumes: bool) -> Result<()>
 /// Gives a name to a container. Frees the name first if a killed command left it to another
 /// container.
 pub(crate) fn take_name(engine: &Engine, name: &str, id: &str) -> Result<()> {
+    wait_for_removal(engine, name)?;
     match records::take_name(&engine.layout, name, id) {
         Err(Error::NameTaken { .. }) if free_name(engine, name)? => {
             records::take_name(&engine.layout, name, id)
