@@ -224,6 +224,16 @@ impl Engine {
         Ok(self.networks.sweep()?)
     }
 
+    /// Makes [`remove`](Self::remove) fail with the reason `why`, even after a reboot, and makes a
+    /// prune skip the container. It can still be stopped, and `--rm` still removes it. `None` ends
+    /// the protection.
+    ///
+    /// # Errors
+    /// No such container, or I/O errors.
+    pub fn set_protected(&self, name: &str, why: Option<&str>) -> Result<()> {
+        remove::set_protected(self, name, why)
+    }
+
     /// Reads a container's log. `each` returns whether to go on.
     pub fn logs(
         &self,

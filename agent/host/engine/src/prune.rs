@@ -173,7 +173,7 @@ fn containers(engine: &Engine, spec: &PruneSpec, report: &mut PruneReport) -> Re
                 report.containers.push(record.id);
                 report.space += space;
             }
-            // Another command has removed or started it.
+            // Another command has removed, started or protected it.
             Err(Error::NotFound { .. } | Error::State { .. }) => {}
             Err(error) => return Err(error),
         }

@@ -70,6 +70,17 @@ fn find_and_remove(engine: &Engine, name: &str, force: bool, volumes: bool) -> R
         object: object(),
         why: format!("it is {status}; stop it first, or remove it with --force"),
     };
+    let mark = layout.protected_mark(&record.id);
+    let check_protection = || match json::read_text(&mark)? {
+        Some(why) => Err(Error::State {
+            operation: "remove",
+            object: object(),
+            why: format!("{why}, or delete {}", mark.display()),
+        }),
+        None => Ok(()),
+    };
+    // It is checked again with the lock. A protected container is not killed either.
+    check_protection()?;
     let deadline = Instant::now() + START_TIMEOUT;
     loop {
         let state = records::observe(layout, &engine.runtime, &record.id)?;
@@ -102,7 +113,21 @@ fn find_and_remove(engine: &Engine, name: &str, force: bool, volumes: bool) -> R
         if !force && now()?.state.status == Status::Restarting {
             return Err(in_use(Status::Restarting));
         }
+        check_protection()?;
         return locked(engine, &record, volumes);
+    }
+}
+
+pub(crate) fn set_protected(engine: &Engine, name: &str, why: Option<&str>) -> Result<()> {
+    let layout = &engine.layout;
+    let id = records::find_id(layout, name)?;
+    let _lock = Lock::wait(&layout.container(&id))?.ok_or_else(|| Error::container(name))?;
+    // A removal may have been interrupted.
+    records::read(layout, &id)?.ok_or_else(|| Error::container(name))?;
+    let mark = layout.protected_mark(&id);
+    match why {
+        Some(why) => json::write_bytes(&mark, why.as_bytes(), Durable::Yes),
+        None => json::remove(&mark),
     }
 }
 

@@ -111,6 +111,11 @@ impl Layout {
         self.container(id).join("keep.lock")
     }
 
+    /// Exists while the container must not be removed, and contains the reason.
+    pub(crate) fn protected_mark(&self, id: &str) -> PathBuf {
+        self.container(id).join("protected")
+    }
+
     /// Exists from a stop by a person to the next start.
     pub(crate) fn stopped_mark(&self, id: &str) -> PathBuf {
         self.container(id).join("stopped")
