@@ -89,6 +89,15 @@ fn never_started(container: &Container) -> Finding {
     if let Some(error) = &container.state.error {
         return failed_start(name, error, container.state.exit_code);
     }
+    if container.record.labels.contains_key(engine::ADOPTED_LABEL) {
+        return Finding::problem(
+            "it has not run since `minictl adopt` copied it from Docker",
+            format!(
+                "`docker logs {name}` shows its last run; if `minictl adopt` says that its move is finished and it should run, {}",
+                start_it(name)
+            ),
+        );
+    }
     let label = container.record.labels.get(DEPENDS_ON);
     let gates: Vec<String> = label
         .into_iter()
@@ -450,6 +459,11 @@ mod tests {
             container.record.labels = [(DEPENDS_ON.to_owned(), gate)].into();
         };
         after_exit(gated, &["it depends on db (service_healthy)"]);
+        let adopted = |container: &mut Container| {
+            container.state.status = Status::Created;
+            container.record.labels = [(engine::ADOPTED_LABEL.to_owned(), "1".to_owned())].into();
+        };
+        after_exit(adopted, &["has not run since", "docker logs web"]);
         let just_restarted = |container: &mut Container| {
             (container.state.status, container.state.started_at) = (Status::Running, Some(now()));
         };

@@ -179,6 +179,8 @@ pub use volume::{Volume, copies, size as size_of_tree};
 pub const CLUSTER_NETWORK_LABEL: &str = "mini.network.id";
 /// The label of a container that runs a task of a cluster: the ID of the task.
 pub const TASK_LABEL: &str = "mini.task.id";
+/// The label of the objects that `minictl adopt` has created.
+pub const ADOPTED_LABEL: &str = "mini.adopted";
 /// The label with which Docker Compose and `minictl up` name the project of a container, a network
 /// or a volume.
 pub const COMPOSE_PROJECT_LABEL: &str = "com.docker.compose.project";
