@@ -93,9 +93,24 @@ pub fn anonymous_volume(service_name: &str, slot: u64, target: &str) -> String {
     format!("{service_name}.{slot}.{readable}-{hash:08x}")
 }
 
+/// Whether a name has the form that [`anonymous_volume`] gives it for a service.
+pub fn is_anonymous_volume_of(service_name: &str, volume: &str) -> bool {
+    let mut parts = volume.rsplitn(3, '.').skip(1);
+    parts.next().is_some_and(|slot| slot.parse::<u64>().is_ok())
+        && parts.next() == Some(service_name)
+}
+
 #[cfg(test)]
 mod tests {
-    use super::anonymous_volume;
+    use super::{anonymous_volume, is_anonymous_volume_of};
+
+    #[test]
+    fn an_anonymous_volume_belongs_to_one_service() {
+        let volume = anonymous_volume("db.1", 2, "/a.b");
+        assert!(is_anonymous_volume_of("db.1", &volume));
+        assert!(!is_anonymous_volume_of("db", &volume));
+        assert!(!is_anonymous_volume_of("db", "db.old.data"));
+    }
 
     #[test]
     fn names_of_anonymous_volumes_are_valid_distinct_and_never_change() {

@@ -35,7 +35,7 @@ pub mod template;
 pub mod volume;
 
 pub use alerting::Alerting;
-pub use claim::{ClaimState, DataAccess, DataClaim, anonymous_volume};
+pub use claim::{ClaimState, DataAccess, DataClaim, anonymous_volume, is_anonymous_volume_of};
 pub use cluster::{Cluster, ClusterSpec, JoinTokens, Revocation, RootCa, RootRotation};
 pub use config::{Config, ConfigSpec};
 pub use container::{

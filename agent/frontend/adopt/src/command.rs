@@ -13,7 +13,7 @@ use crate::error::{Error, Result, fail};
 use crate::host::Host;
 use crate::journal::{Journal, Phase};
 use crate::mover::{Context, Mover, Options};
-use crate::plan::{Loss, Plan, check_room, list};
+use crate::plan::{Plan, check_room, list};
 use crate::say;
 use crate::swarm::{self, Swarm};
 
@@ -107,14 +107,6 @@ fn drive<M: Mover>(mover: &M, options: &Options, directory: &Path) -> Result<()>
     for journal in journals.iter_mut().filter(|it| is_selected(&it.names)) {
         let names = list(&journal.names);
         if options.undo {
-            if !options.accept.contains(&Loss::Files)
-                && let lost @ [_, ..] = &mover.discarded(journal)?[..]
-            {
-                fail!(
-                    "going back with {names} deletes {}; save what you need with `minictl cp`, then add --accept files",
-                    lost.join("; ")
-                );
-            }
             undo(mover, journal)?;
             report_return(mover, journal)?;
         } else if journal.is_finished() {

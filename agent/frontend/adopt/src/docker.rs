@@ -91,6 +91,11 @@ impl Docker {
         self.request("GET", &format!("/images/{id}/get"), &Value::Null)
     }
 
+    /// The archive of a container's root file system.
+    pub(crate) fn export(&self, id: &str) -> Result<impl Read + use<>> {
+        self.request("GET", &format!("/containers/{id}/export"), &Value::Null)
+    }
+
     fn call(&self, method: &str, path: &str, body: &Value) -> Result<Value> {
         let text = io::read_to_string(self.request(method, path, body)?);
         match text.map_err(Error::io("read Docker's answer to", path))? {

@@ -81,6 +81,11 @@ impl Files {
                 .map_or(0, |size| 2 * size),
         })
     }
+
+    /// All paths that it has changed in its own layer.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
+        self.changes.iter().chain(&self.directories)
+    }
 }
 
 /// The paths that a container has changed in its own layer.

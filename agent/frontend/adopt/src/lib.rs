@@ -15,6 +15,8 @@
 //! - A copy is neither copied to nor removed once it is complete, or while a container exists that
 //!   was started with it.
 //! - Containers with data start on one side only after they have stopped on the other.
+//! - The files that a container has written outside its volumes are kept, unless their loss was
+//!   accepted. They are examined after it has stopped, because it may write until then.
 
 mod command;
 mod docker;
@@ -29,9 +31,7 @@ mod swarm;
 mod volumes;
 
 pub use command::main;
-
-/// The label of the objects that an adoption has created.
-pub const LABEL: &str = "mini.adopted";
+use engine::ADOPTED_LABEL as LABEL;
 
 /// The end of the names of the containers that are created in Docker to keep volumes.
 const HOLDER_SUFFIX: &str = "-before-mini";

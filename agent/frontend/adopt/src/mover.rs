@@ -30,8 +30,6 @@ pub(crate) trait Mover {
     fn check_stopped(&self, journal: &Journal<Self::Group>) -> Result<()>;
     /// Names something that an undo needs and Docker no longer has.
     fn missing(&self, journal: &Journal<Self::Group>) -> Result<Option<String>>;
-    /// Describes the files that an undo would delete.
-    fn discarded(&self, journal: &Journal<Self::Group>) -> Result<Vec<String>>;
     /// Goes back from any phase.
     fn undo(&self, journal: &Journal<Self::Group>) -> Result<()>;
     /// After an undo, fails unless Docker's side comes up.

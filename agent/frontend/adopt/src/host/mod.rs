@@ -157,11 +157,6 @@ impl Mover for Host<'_> {
         Ok(None)
     }
 
-    fn discarded(&self, _: &Journal<Group>) -> Result<Vec<String>> {
-        // Containers that have written files are kept.
-        Ok(Vec::new())
-    }
-
     fn check_running(&self, journal: &Journal<Group>) -> Result<()> {
         self.wait_in_docker(&Vec::from_iter(journal.group.running()), SETTLING)
     }

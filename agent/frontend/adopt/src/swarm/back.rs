@@ -1,14 +1,13 @@
 //! Removes mini's stacks and starts Swarm's services again, for an undo.
 
-use std::collections::BTreeSet;
+use serde_json::json;
 
 use super::node::Request;
 use super::plan::{Group, Service};
 use super::{Swarm, stopped};
 use crate::docker::Json;
-use crate::error::{Result, fail};
+use crate::error::{Error, Result, fail};
 use crate::journal::Journal;
-use crate::mover::Mover;
 use crate::plan::Loss;
 use crate::{LABEL, say};
 
@@ -19,16 +18,11 @@ impl Swarm<'_> {
             self.set_bypass(group, false)?;
             self.ask_all::<()>(|_| Request::Share(group.handed_over.clone(), false))?;
         }
-        let options = &self.context.options;
-        // With --apply, the caller has only accepted to lose the files that the plan named.
-        if options.undo && options.accept.contains(&Loss::Files) {
-            for files in self.discarded(journal)? {
-                say(format!("  deleting {files}"));
-            }
-        } else {
-            self.report_all(|_| Request::SaveWritten(journal.names.clone()))?;
-        }
-        let timeout = format!("--wait-timeout={}", options.wait_timeout.as_secs());
+        self.ask_all::<()>(|_| Request::Protect(journal.names.clone()))?;
+        let timeout = format!(
+            "--wait-timeout={}",
+            self.context.options.wait_timeout.as_secs()
+        );
         for stack in self
             .rows(&["stack", "ls"])?
             .iter()
@@ -38,10 +32,9 @@ impl Swarm<'_> {
             self.minictl(&["stack", "down", "--quiet", &timeout, stack], &[])?;
         }
         // The managers don't wait for a node whose daemon is down.
-        let services = BTreeSet::from_iter(group.services.iter().map(|it| it.name.clone()));
         for (node, writer) in self.ask_all::<Option<String>>(|_| Request::Writer {
             attempt: id.clone(),
-            services: services.clone(),
+            stacks: journal.names.clone(),
         })? {
             if let Some(name) = writer {
                 fail!(
@@ -50,6 +43,20 @@ impl Swarm<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Removes the containers that [`Self::remove_stacks`] has left, after saving their files.
+    pub(super) fn remove_tasks(&self, journal: &Journal<Group>) -> Result<()> {
+        let options = &self.context.options;
+        // With --apply, the caller has only accepted to lose the files of Swarm's tasks.
+        let save = !(options.undo && options.accept.contains(&Loss::Files));
+        self.report_all(|_| Request::WrittenInMini {
+            stacks: journal.names.clone(),
+            save,
+        })
+        .map_err(can_be_skipped)?;
+        self.ask_all::<()>(|_| Request::RemoveTasks(journal.names.clone()))
+            .map(drop)
     }
 
     /// Sends a request to all nodes, and prints the lines of their answers.
@@ -68,6 +75,14 @@ impl Swarm<'_> {
             // Stop the service first, because an old or manually started task may still run.
             self.update(service, |_| Ok(stopped(&service.spec, attempt)))?;
             self.wait_until_stopped(service)?;
+            self.report_late_files(service, true)
+                .map_err(can_be_skipped)?;
+            // From 0 replicas, all tasks start at once, whatever the settings for updates are.
+            let mut empty = stopped(&service.spec, attempt);
+            if let Some(replicated) = empty["Mode"].get_mut("Replicated") {
+                replicated["Replicas"] = json!(0);
+            }
+            self.update(service, |_| Ok(empty.clone()))?;
             self.update(service, |_| Ok(service.spec.clone()))?;
         }
         // Otherwise `docker service rollback` would stop it again.
@@ -101,4 +116,11 @@ impl Swarm<'_> {
         }
         Ok(None)
     }
+}
+
+fn can_be_skipped(error: Error) -> Error {
+    Error::Failed(format!(
+        "save the files of a task: {}; `--undo --accept files` goes back without them",
+        sys::error::chain(&error)
+    ))
 }

@@ -1,5 +1,4 @@
-//! Notices what has changed in the Swarm since the plan was made. Swarm deletes the tasks that it
-//! stops, so this can only be checked before.
+//! Notices what has changed in the Swarm since the plan was made.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,12 +7,12 @@ use serde_json::Value;
 use super::Swarm;
 use super::node::Request;
 use super::plan::{Group, Service, stack_of, task_files};
-use crate::LABEL;
 use crate::docker::Json;
 use crate::error::{Result, fail};
 use crate::files::Files;
 use crate::journal::{Journal, Phase};
 use crate::plan::{Loss, sample};
+use crate::{LABEL, say};
 
 impl Swarm<'_> {
     /// Fails if stopping the services would discard something that the plan has not named.
@@ -54,6 +53,25 @@ impl Swarm<'_> {
                 .map(|it| &it.id)
                 .chain(&current),
         )
+    }
+
+    /// Names the files that the stopped tasks of a service have written since the plan, unless
+    /// their loss is accepted. With `save`, these tasks are also written to archives.
+    pub(super) fn report_late_files(&self, service: &Service, save: bool) -> Result<()> {
+        if self.context.options.accept.contains(&Loss::Files) {
+            return Ok(());
+        }
+        for (container, node) in &service.tasks {
+            let request = Request::WrittenInSwarm {
+                container: container.clone(),
+                known: service.changes.clone(),
+                save,
+            };
+            for line in self.node(node)?.1.ask::<Vec<String>>(&request)? {
+                say(format!("  {node}: {line}"));
+            }
+        }
+        Ok(())
     }
 
     fn check_late_files(&self, service: &Service) -> Result<()> {

@@ -1,6 +1,6 @@
 //! Moves the stacks of a Swarm to a cluster of mini that has the same hosts.
 //!
-//! The Swarm stays as it is, with services that have no tasks and no ports. Volumes are copied
+//! The Swarm stays as it is, with services that have no running tasks and no ports. Volumes are copied
 //! within each node. mini's cluster is changed with `minictl`, as a person would do it.
 
 mod back;
@@ -12,6 +12,7 @@ mod plan;
 mod prepare;
 #[cfg(test)]
 mod tests;
+mod written;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -49,6 +50,9 @@ impl Mover for Swarm<'_> {
         let docker = &self.context.docker;
         let mut survey = Survey {
             taken: self.taken()?,
+            task_history: docker.info["Swarm"]["Cluster"]["Spec"]["Orchestration"]
+                ["TaskHistoryRetentionLimit"]
+                .as_i64(),
             ..Survey::default()
         };
         let services = docker.get("/services?status=true")?;
@@ -176,7 +180,18 @@ impl Mover for Swarm<'_> {
             self.check_unchanged(journal)?;
             self.stop_swarm(journal)?;
         }
-        self.check_stopped(journal)
+        self.check_stopped(journal)?;
+        // Such files are no reason to go back, because Swarm would start new containers too.
+        for service in &group.services {
+            if let Err(error) = self.report_late_files(service, false) {
+                say(format!(
+                    "  warning: the stopped tasks of {} were not examined; see `docker diff`: {}",
+                    service.spec["Name"].text(),
+                    sys::error::chain(&error)
+                ));
+            }
+        }
+        Ok(())
     }
 
     fn check_stopped(&self, journal: &Journal<Group>) -> Result<()> {
@@ -219,14 +234,6 @@ impl Mover for Swarm<'_> {
         Ok(None)
     }
 
-    fn discarded(&self, journal: &Journal<Group>) -> Result<Vec<String>> {
-        if journal.phase < Phase::Starting {
-            return Ok(Vec::new());
-        }
-        let by_node = self.ask_all::<Vec<String>>(|_| Request::Written(journal.names.clone()))?;
-        Ok(by_node.into_values().flatten().collect())
-    }
-
     fn check_running(&self, journal: &Journal<Group>) -> Result<()> {
         wait(self.context.options.wait_timeout, SETTLING, || {
             let mut services = journal.group.services.iter();
@@ -243,11 +250,17 @@ impl Mover for Swarm<'_> {
         if *phase >= Phase::Starting {
             self.remove_stacks(journal)?;
         }
-        for service in group.services.iter().filter(|_| *phase > Phase::Preparing) {
-            self.restore(service, id)?;
+        if *phase > Phase::Preparing {
+            say("  starting Swarm's services");
+            for service in &group.services {
+                self.restore(service, id)?;
+            }
         }
         for (secret, _) in group.external.iter().filter(|it| it.1.kind == "secret") {
             self.remove_reader(secret)?;
+        }
+        if *phase >= Phase::Starting {
+            self.remove_tasks(journal)?;
         }
         self.report_all(|node| Request::Release {
             attempt: id.clone(),
@@ -517,19 +530,21 @@ impl<'a> Swarm<'a> {
     }
 }
 
-/// The spec with which a service of the Swarm has no tasks, and leaves its ports to mini.
+/// The spec with which a service of the Swarm runs no tasks, and leaves its ports to mini.
+///
+/// It keeps its replicas, because Swarm deletes the containers of a service that is scaled down,
+/// but keeps those that an update has stopped.
 fn stopped(spec: &Value, attempt: &str) -> Value {
     let mut spec = spec.clone();
     spec["Labels"][LABEL] = json!(attempt);
     spec["EndpointSpec"]["Ports"].take();
-    // This stops a global service, and keeps `docker service scale` from starting a second writer.
     add(
         &mut spec["TaskTemplate"]["Placement"]["Constraints"],
         json!("node.id==moved-to-mini"),
     );
-    if let Some(replicated) = spec["Mode"].get_mut("Replicated") {
-        replicated["Replicas"] = json!(0);
-    }
+    // No new task starts, so the old ones must all stop without waiting for one.
+    spec["UpdateConfig"] =
+        json!({"Parallelism": 0, "Order": "stop-first", "FailureAction": "continue"});
     spec
 }
 

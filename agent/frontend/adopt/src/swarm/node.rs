@@ -13,16 +13,14 @@ use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use sys::files::{Draft, Durable};
 use sys::lock::Lock;
 
-use super::mesh;
-use super::plan::STACK;
+use super::{mesh, written};
 use crate::docker::{Json, load_image};
-use crate::error::{Error, Result, fail, if_found};
+use crate::error::{Error, Result, fail};
 use crate::files::{self, Files};
 use crate::mover::Context;
-use crate::plan::{DockerPaths, sample};
+use crate::plan::DockerPaths;
 use crate::volumes::{self, Copies, Volume, is_from, writes_to};
 use crate::{HOLDER_SUFFIX, ports};
 
@@ -43,10 +41,21 @@ pub(super) enum Request {
     Observe(String),
     /// Answers with the TCP ports on which a container of Docker listens.
     Listening(String),
-    /// Describes what mini's tasks of these stacks have written outside their volumes.
-    Written(BTreeSet<String>),
-    /// Exports those tasks to archives on this node, and describes them.
-    SaveWritten(BTreeSet<String>),
+    /// See [`written::protect`].
+    Protect(BTreeSet<String>),
+    /// See [`written::in_mini`].
+    WrittenInMini {
+        stacks: BTreeSet<String>,
+        save: bool,
+    },
+    /// See [`written::in_swarm`].
+    WrittenInSwarm {
+        container: String,
+        known: BTreeSet<PathBuf>,
+        save: bool,
+    },
+    /// See [`written::remove`].
+    RemoveTasks(BTreeSet<String>),
     /// Names a task of mini that does not listen yet on the TCP ports given for its service.
     NotListening(BTreeMap<String, BTreeSet<u16>>),
     /// See [`mesh::share`].
@@ -73,10 +82,10 @@ pub(super) enum Request {
     /// See [`volumes::check_unchanged`].
     CheckUnchanged(Vec<Volume>, Timestamp),
     /// Answers with the name of a container of mini that writes to a copy or is a task of these
-    /// services, if there is one.
+    /// stacks, if there is one.
     Writer {
         attempt: String,
-        services: BTreeSet<String>,
+        stacks: BTreeSet<String>,
     },
     /// See [`volumes::release`]. Also names the volumes that mini has created for these stacks.
     Release {
@@ -86,7 +95,7 @@ pub(super) enum Request {
     },
 }
 
-/// What Docker has on a node.
+/// What a node has before a move.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Inventory {
     /// The output of `docker inspect` for each running container, and its files.
@@ -94,6 +103,8 @@ pub(super) struct Inventory {
     /// The TCP ports on which each of them listens, by its ID.
     pub(super) listens: BTreeMap<String, BTreeSet<u16>>,
     pub(super) volumes: BTreeMap<String, Volume>,
+    /// The names of mini's volumes.
+    pub(super) volumes_in_mini: BTreeSet<String>,
     pub(super) docker: DockerPaths,
     /// See [`mesh::can_bypass`].
     pub(super) can_bypass_mesh: bool,
@@ -216,6 +227,7 @@ impl Server<'_> {
                         .collect(),
                     containers,
                     volumes: volumes::survey(docker, engine)?,
+                    volumes_in_mini: engine.volumes()?.into_iter().map(|it| it.name).collect(),
                     docker: self.context.docker_paths(),
                     can_bypass_mesh: mesh::can_bypass()?,
                 })?
@@ -236,14 +248,20 @@ impl Server<'_> {
                     .map(ports::listening)
                     .unwrap_or_default()
             ),
-            Request::Written(stacks) => self.written(&stacks)?.into_values().collect(),
-            Request::SaveWritten(stacks) => {
-                let mut lines = Vec::new();
-                for (task, files) in self.written(&stacks)? {
-                    lines.push(format!("{} has {files}", self.export(&task)?.display()));
-                }
-                json!(lines)
+            Request::Protect(stacks) => json!(written::protect(engine, &stacks)?),
+            Request::WrittenInMini { stacks, save } => {
+                self.lock()?;
+                json!(written::in_mini(self.context, &stacks, save)?)
             }
+            Request::WrittenInSwarm {
+                container,
+                known,
+                save,
+            } => {
+                self.lock()?;
+                json!(written::in_swarm(self.context, &container, &known, save)?)
+            }
+            Request::RemoveTasks(stacks) => json!(written::remove(engine, &stacks)?),
             Request::NotListening(services) => {
                 let running = engine.containers(false)?;
                 running
@@ -301,12 +319,12 @@ impl Server<'_> {
                 volumes::check_unchanged(&volumes, completed)?;
                 Value::Null
             }
-            Request::Writer { attempt, services } => {
+            Request::Writer { attempt, stacks } => {
                 let mut copies = engine.volumes()?;
                 copies.retain(|it| is_from(&it.labels, &attempt));
                 let running = engine.containers(false)?;
                 let writer = running.iter().find(|it| {
-                    service_of(it).is_some_and(|name| services.contains(name))
+                    written::is_task_of(&stacks, it)
                         || copies.iter().any(|copy| writes_to(it, &copy.name))
                 });
                 json!(writer.map(|it| it.name()))
@@ -341,38 +359,6 @@ impl Server<'_> {
         };
         let files = Files::of(docker, &inspect)?;
         Ok(Some((inspect, files)))
-    }
-
-    /// See [`Request::Written`]. The keys are the names of the containers.
-    fn written(&self, stacks: &BTreeSet<String>) -> Result<BTreeMap<String, String>> {
-        let (engine, mut lines) = (&self.context.engine, BTreeMap::new());
-        for task in engine.containers(false)? {
-            if task
-                .record
-                .labels
-                .get(STACK)
-                .is_some_and(|it| stacks.contains(it))
-                && let Some(files) = if_found(files::written_in_mini(engine, &task))?
-                && !files.is_empty()
-            {
-                let (name, files) = (task.name(), sample(&files));
-                let line = format!("what {name} has written outside its volumes: {files}");
-                lines.insert(name.to_owned(), line);
-            }
-        }
-        Ok(lines)
-    }
-
-    /// Writes the root file system of a container of mini to an archive, and returns its path.
-    fn export(&mut self, container: &str) -> Result<PathBuf> {
-        self.lock()?;
-        let path = self.context.directory().join(format!("{container}.tar"));
-        let mut archive = Draft::new(&path).map_err(Error::io("create", path.display()))?;
-        self.context.engine.export(container, &mut *archive)?;
-        archive
-            .publish(Durable::Yes)
-            .map_err(Error::io("write", path.display()))?;
-        Ok(path)
     }
 
     /// Waits for the process of a manager that was killed, which may still be copying.

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::compose::{add_service, render};
 use super::node::SERVICE_ID;
 use super::plan::{Node, Survey};
+use super::written::copy_tar;
 use crate::docker::Json;
 use crate::volumes::Volume;
 
@@ -66,6 +67,43 @@ fn tasks_find_their_data_again_or_the_plan_says_why_not() {
     check("a", |it| it["Mode"] = json!({"GlobalJob": {}}), &["can't move: shop_db is a running job"]);
     check("a", |it| it["TaskTemplate"]["Placement"]["Constraints"] = json!(["node.id==old-a"]), &["node.id==new-a"]);
     check("ab", |it| it["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Source"] = json!("v{{.Task.Slot}}"), &["can't move: new tasks"]);
+}
+
+#[test]
+fn volumes_that_mini_has_kept_are_not_used_again() {
+    let anonymous = |service| model::anonymous_volume(service, 2, "/image");
+    for (volume, is_refused) in [
+        ("shop_data".to_owned(), true),
+        (anonymous("shop_db"), true),
+        (anonymous("shop_web"), false),
+    ] {
+        let mut survey = survey("ab", |_| {});
+        let refusal = format!("already has the volume {volume} on c");
+        survey.nodes[2].inventory.volumes_in_mini.insert(volume);
+        let report = survey.plans(false).remove(0).report.to_string();
+        assert_eq!(report.contains(&refusal), is_refused, "{report}");
+    }
+}
+
+#[test]
+fn a_swarm_that_keeps_no_stopped_task_may_lose_files() {
+    for (limit, is_named) in [(-1, false), (0, true), (1, true), (2, false)] {
+        let mut survey = survey("a", |_| {});
+        survey.task_history = Some(limit);
+        let report = survey.plans(false).remove(0).report.to_string();
+        assert_eq!(report.contains("--accept files"), is_named, "{report}");
+    }
+}
+
+#[test]
+fn an_archive_that_breaks_off_is_an_error() {
+    let archive = [vec![7; 3 << 20], vec![0; 1024]].concat();
+    let mut copy = Vec::new();
+    copy_tar(&archive[..], &mut copy).unwrap();
+    assert!(copy == archive);
+    for length in [0, 1 << 20, archive.len() - 512] {
+        assert!(copy_tar(&archive[..length], &mut copy).is_err(), "{length}");
+    }
 }
 
 #[test]

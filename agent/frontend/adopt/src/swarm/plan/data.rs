@@ -1,13 +1,14 @@
-//! Which volumes are copied on which node, and how new tasks find them. Pure.
+//! Which volumes are copied on which node, how new tasks find them, and which files stay behind.
+//! Pure.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::{Node, Planner, STACK, Task, add, container_of};
+use super::{Node, Planner, STACK, Task, add, container_of, task_files};
 use crate::docker::Json;
-use crate::plan::{Loss, list};
+use crate::plan::{Loss, list, sample};
 use crate::swarm::node::Work;
 
 impl Planner<'_> {
@@ -92,6 +93,50 @@ impl Planner<'_> {
             }
         }
         has_data
+    }
+
+    /// Refuses the volumes of mini, such as those that an undo has kept, which the service `name`
+    /// would start with.
+    pub(super) fn refuse_old_volumes(&mut self, name: &str, spec: &Value) {
+        let mounts = || container_of(spec)["Mounts"].items();
+        for node in &self.survey.nodes {
+            for volume in &node.inventory.volumes_in_mini {
+                if model::is_anonymous_volume_of(name, volume)
+                    || mounts().any(|it| it["Source"] == *volume)
+                {
+                    self.report
+                        .refuse_taken("volume", &format!("{volume} on {}", node.name));
+                }
+            }
+        }
+    }
+
+    /// Reserves room for the images of tasks, and names the files that they have written beside them.
+    pub(super) fn layers(&mut self, spec: &Value, tasks: &[Task<'_>]) {
+        let name = spec["Name"].text();
+        for (node, inspect, files) in tasks {
+            self.report.files(&node.name, inspect, files);
+            // The managers keep the image, and the task may start on any node.
+            for other in &self.survey.nodes {
+                self.report.room.insert(
+                    (other.name.clone(), inspect["Image"].string()),
+                    files.image_bytes,
+                );
+            }
+            let files = task_files(spec, inspect, files);
+            if !files.is_empty() {
+                self.report.lose(
+                    Loss::Files,
+                    format!(
+                        "{name} starts without what it has written outside its volumes, also after --undo: {}",
+                        sample(&files)
+                    ),
+                );
+            }
+            if let Some(limit @ (0 | 1)) = self.survey.task_history {
+                self.report.lose(Loss::Files, format!("with a task history of {limit}, Swarm deletes the files that tasks write while they stop; `docker swarm update --task-history-limit 2` keeps them"));
+            }
+        }
     }
 
     /// Plans the volumes that no task has mounted. Swarm leaves a volume on each node where a task

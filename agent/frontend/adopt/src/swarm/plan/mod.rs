@@ -15,7 +15,7 @@ use super::mesh;
 use super::node::{Inventory, SERVICE_ID, Work};
 use crate::docker::Json;
 use crate::files::Files;
-use crate::plan::{Loss, Plan, Report, Ties, groups, list, mount_points, own_files, sample};
+use crate::plan::{Loss, Plan, Report, Ties, groups, list, mount_points, own_files};
 
 pub(super) const STACK: &str = "com.docker.stack.namespace";
 
@@ -30,6 +30,8 @@ pub(super) struct Survey {
     /// The kinds and IDs of the secrets and configs that no service uses, and that can be copied.
     pub(super) unused: Vec<(&'static str, String)>,
     pub(super) nodes: Vec<Node>,
+    /// How many tasks Swarm keeps for each replica, with the current one. Negative means all.
+    pub(super) task_history: Option<i64>,
     /// The kinds and names of mini's objects, each with its [`crate::LABEL`].
     pub(super) taken: BTreeMap<(&'static str, String), String>,
 }
@@ -80,6 +82,8 @@ pub(super) struct Service {
     pub(super) spec: Value,
     /// The node of each of its containers.
     pub(super) tasks: BTreeMap<String, String>,
+    /// The paths that had changed in their layers when the plan was made.
+    pub(super) changes: BTreeSet<PathBuf>,
     pub(super) has_data: bool,
     /// The TCP ports that a task listens on when it is ready.
     pub(super) listens: BTreeSet<u16>,
@@ -324,7 +328,9 @@ impl Planner<'_> {
         // These have the ports that Swarm has chosen.
         spec["EndpointSpec"]["Ports"] = service["Endpoint"]["Ports"].clone();
         let has_data = self.data(&mut spec, &tasks);
-        self.mounted_files(&spec, &tasks);
+        self.refuse_old_volumes(&name, &spec);
+        self.mounted_files(&spec);
+        self.layers(&spec, &tasks);
 
         let ours = self.for_mini(spec.clone(), &tasks);
         let mut file = self.files.remove(stack).unwrap_or_default();
@@ -339,6 +345,7 @@ impl Planner<'_> {
             file["services"][key]["profiles"] = json!(["jobs"]);
         } else {
             let listens = ports::listening(&spec, &tasks);
+            let changes = tasks.iter().flat_map(|it| it.2.paths()).cloned().collect();
             let tasks = tasks
                 .iter()
                 .map(|it| (it.1["Id"].string(), it.0.name.clone()))
@@ -350,6 +357,7 @@ impl Planner<'_> {
                 original: service["Spec"].clone(),
                 spec,
                 tasks,
+                changes,
                 has_data,
                 listens,
             });
@@ -421,8 +429,8 @@ impl Planner<'_> {
         spec
     }
 
-    /// Plans the secrets and configs, and names the other files that tasks have beside their image.
-    fn mounted_files(&mut self, spec: &Value, tasks: &[Task<'_>]) {
+    /// Plans the secrets and configs.
+    fn mounted_files(&mut self, spec: &Value) {
         for (kind, field, id) in [
             ("secret", "Secrets", "SecretID"),
             ("config", "Configs", "ConfigID"),
@@ -436,27 +444,6 @@ impl Planner<'_> {
                     ));
                 }
                 self.external(kind, reference[id].text(), file, Vec::new());
-            }
-        }
-        for (node, inspect, files) in tasks {
-            self.report.files(&node.name, inspect, files);
-            // The managers keep the image, and the task may start on any node.
-            for other in &self.survey.nodes {
-                self.report.room.insert(
-                    (other.name.clone(), inspect["Image"].string()),
-                    files.image_bytes,
-                );
-            }
-            let files = task_files(spec, inspect, files);
-            if !files.is_empty() {
-                self.report.lose(
-                    Loss::Files,
-                    format!(
-                        "Swarm deletes what {} has written outside its volumes: {}",
-                        spec["Name"].text(),
-                        sample(&files)
-                    ),
-                );
             }
         }
     }

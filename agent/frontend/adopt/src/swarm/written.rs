@@ -1,0 +1,143 @@
+//! Keeps what tasks have written outside their volumes from being deleted by an undo. This runs on
+//! each node.
+//!
+//! A task may write until it has stopped, and a node of mini then removes its container. So the
+//! containers are protected first, and examined and removed when their stacks are gone.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::path::PathBuf;
+
+use engine::{Container, Engine};
+use sys::files::{Draft, Durable};
+
+use super::plan::STACK;
+use crate::docker::Json;
+use crate::error::{Error, Result, if_found};
+use crate::files;
+use crate::mover::Context;
+use crate::plan::{mount_points, own_files, sample};
+
+/// Whether a container of mini is a task of one of these stacks.
+pub(super) fn is_task_of(stacks: &BTreeSet<String>, container: &Container) -> bool {
+    let labels = &container.record.labels;
+    labels.contains_key(engine::TASK_LABEL)
+        && labels.get(STACK).is_some_and(|it| stacks.contains(it))
+}
+
+fn tasks(engine: &Engine, stacks: &BTreeSet<String>) -> Result<Vec<Container>> {
+    let mut all = engine.containers(true)?;
+    all.retain(|it| is_task_of(stacks, it));
+    Ok(all)
+}
+
+/// Keeps mini's node from removing the containers of these stacks.
+pub(super) fn protect(engine: &Engine, stacks: &BTreeSet<String>) -> Result<()> {
+    let why = "its files have not been saved yet; finish `minictl adopt --swarm --undo`";
+    for task in tasks(engine, stacks)? {
+        if_found(engine.set_protected(task.id(), Some(why)))?;
+    }
+    Ok(())
+}
+
+/// Removes the stopped containers of these stacks.
+pub(super) fn remove(engine: &Engine, stacks: &BTreeSet<String>) -> Result<()> {
+    for task in tasks(engine, stacks)? {
+        if_found(engine.set_protected(task.id(), None))?;
+        if_found(engine.remove(task.id(), false, false))?;
+    }
+    Ok(())
+}
+
+/// Describes the files of each of mini's tasks that has written some. With `save`, it first writes
+/// the task to an archive.
+pub(super) fn in_mini(
+    context: &Context,
+    stacks: &BTreeSet<String>,
+    save: bool,
+) -> Result<Vec<String>> {
+    let (engine, mut lines) = (&context.engine, Vec::new());
+    for task in tasks(engine, stacks)? {
+        let files = if_found(files::written_in_mini(engine, &task))?.unwrap_or_default();
+        if files.is_empty() {
+            continue;
+        }
+        let what = describe(task.name(), &files);
+        lines.push(if save {
+            let path = archive(context, task.name(), |out| {
+                Ok(engine.export(task.id(), out)?)
+            })?;
+            format!("{} has {what}", path.display())
+        } else {
+            format!("deleting {what}")
+        });
+    }
+    Ok(lines)
+}
+
+/// The same for a stopped task of the Swarm, and for the paths that are not `known`.
+pub(super) fn in_swarm(
+    context: &Context,
+    id: &str,
+    known: &BTreeSet<PathBuf>,
+    save: bool,
+) -> Result<Vec<String>> {
+    let docker = &context.docker;
+    let Some(inspect) = docker.container(id)? else {
+        return Ok(Vec::new());
+    };
+    let mut changes = files::changes(docker, id)?;
+    changes.retain(|it| !known.contains(it));
+    let files = own_files(&changes, &mount_points(&inspect));
+    if files.is_empty() {
+        return Ok(Vec::new());
+    }
+    let name = inspect["Name"].text().trim_start_matches('/');
+    let what = describe(name, &files);
+    if !save {
+        return Ok(vec![format!(
+            "warning: only Docker's stopped container has {what}; get it with `docker cp`"
+        )]);
+    }
+    let path = archive(context, name, |out| {
+        copy_tar(docker.export(id)?, out).map_err(Error::io("export", name))
+    })?;
+    Ok(vec![format!("{} has {what}", path.display())])
+}
+
+fn describe(task: &str, files: &[String]) -> String {
+    format!(
+        "what {task} has written outside its volumes: {}",
+        sample(files)
+    )
+}
+
+/// Stores the tar archive that `write` produces, and returns its path.
+fn archive(
+    context: &Context,
+    task: &str,
+    write: impl FnOnce(&mut File) -> Result<()>,
+) -> Result<PathBuf> {
+    let path = context.directory().join(format!("{task}.tar"));
+    let failed = || Error::io("write", path.display());
+    let mut draft = Draft::new(&path).map_err(failed())?;
+    write(&mut draft)?;
+    draft.publish(Durable::Yes).map_err(failed())?;
+    Ok(path)
+}
+
+/// Copies a tar archive, and fails unless it ends with two blocks of zeros: see tar(5). Docker
+/// reports an error in the middle of an archive only by closing the connection.
+pub(super) fn copy_tar(mut from: impl Read, to: &mut impl Write) -> io::Result<()> {
+    const END: [u8; 1024] = [0; 1024];
+    let mut buffer = Vec::new();
+    while from.by_ref().take(1 << 20).read_to_end(&mut buffer)? > 0 {
+        let done = buffer.len().saturating_sub(END.len());
+        to.write_all(buffer.drain(..done).as_slice())?;
+    }
+    if buffer != END {
+        return Err(io::Error::other("the archive is incomplete"));
+    }
+    to.write_all(&END)
+}
