@@ -28,3 +28,13 @@ fn changes_after_the_plan_are_noticed() {
 fn an_undo_waits_for_dockers_containers() {
     run("undo");
 }
+
+#[test]
+fn containers_keep_what_docker_reports_badly() {
+    run("details classic");
+}
+
+#[test]
+fn containers_move_from_the_image_store_of_containerd() {
+    run("details containerd");
+}

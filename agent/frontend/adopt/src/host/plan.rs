@@ -297,6 +297,12 @@ impl Survey {
         for warning in warnings {
             report.lose(Loss::Options, format!("{name}: {warning}"));
         }
+        // Docker adds these at each start, so `inspect` does not show them.
+        for link in inspect["HostConfig"]["Links"].items() {
+            let alias = link.text().rsplit('/').next().unwrap_or_default();
+            let prefix = alias.to_uppercase().replace('-', "_");
+            report.lose(Loss::Options, format!("{name} loses the variables {prefix}_* of its link; the name {alias} still resolves"));
+        }
         let image = container.tag.as_deref().unwrap_or(inspect["Image"].text());
         let mut facts = vec![format!(
             "{name}: {status}, image {image}, restart {}",
@@ -327,7 +333,10 @@ impl Survey {
             }
         }
         for (network, endpoint) in inspect["NetworkSettings"]["Networks"].entries() {
-            for (_, address) in endpoint["IPAMConfig"].entries().filter(|it| it.1 != "") {
+            // Link-local addresses are a list.
+            let fixed = endpoint["IPAMConfig"].entries();
+            let fixed = fixed.flat_map(|it| it.1.items().chain([it.1]).map(Json::text));
+            for address in fixed.filter(|it| !it.is_empty()) {
                 report.lose(Loss::Addresses, format!("{name} loses its fixed address {address} in {network}, whose subnet stays Docker's"));
             }
         }
@@ -345,13 +354,7 @@ impl Survey {
             spec,
             tag: container.tag.clone(),
             listens,
-            changes: container
-                .files
-                .changes
-                .iter()
-                .chain(&container.files.directories)
-                .cloned()
-                .collect(),
+            changes: container.files.paths().cloned().collect(),
             needs: self.needs(container),
         };
         if member.is_temporary() {
