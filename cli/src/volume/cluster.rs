@@ -1,6 +1,7 @@
 //! Decides whether a command is about a volume of the cluster.
 
 use clap::builder::NonEmptyStringValueParser;
+use engine::{Engine, ErrorKind};
 
 pub(super) use crate::cluster_volumes::{list, request, run};
 use crate::context::Context;
@@ -54,6 +55,21 @@ impl Scope {
         let has_task = engine::docker::volume::users(&volume, &tasks) > 0;
         Ok((has_task || !found.is_empty()).then_some(client))
     }
+}
+
+/// Explains that a volume is missing on this host but is on other nodes, if this is a manager that
+/// knows so. `volume ls` lists such volumes, so "no such volume" would mislead.
+pub(super) fn elsewhere(engine: &Engine, name: &str, context: &Context) -> Option<String> {
+    let error = engine.volume(name).err()?;
+    if error.kind() != ErrorKind::NotFound {
+        return None;
+    }
+    let client = remote::manager(context).ok()??;
+    let own = own_node(&client, context).ok()??;
+    let listed = list(&client).ok()?.into_iter();
+    let others = listed.filter(|it| it.name == name && it.node != own);
+    let nodes = Vec::from_iter(others.map(|it| it.node)).join(", ");
+    (!nodes.is_empty()).then(|| format!("volume {name} is not on this host, but on {nodes}"))
 }
 
 /// The name of this host's node, if this command can read its volumes.

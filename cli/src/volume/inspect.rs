@@ -4,7 +4,7 @@ use engine::Engine;
 use serde_json::{Value, json};
 
 use crate::context::Context;
-use crate::failure::Outcome;
+use crate::failure::{Failure, Outcome};
 use crate::output::inspect::several;
 
 /// Show details of this host's volumes
@@ -22,9 +22,14 @@ pub(crate) struct Args {
 /// Prints those that are there; 1 when one is not.
 pub(crate) fn inspect(args: Args, context: &Context) -> Outcome {
     let engine = context.engine()?;
-    several(&args.volumes, args.format.as_deref(), |name| {
-        Ok(object_of(&engine, name)?)
-    })
+    several(
+        &args.volumes,
+        args.format.as_deref(),
+        |name| match super::cluster::elsewhere(&engine, name, context) {
+            Some(place) => Err(Failure::new(format!("{place}; inspect it there"))),
+            None => Ok(object_of(&engine, name)?),
+        },
+    )
 }
 
 /// The volume of this name, in Docker's shape.

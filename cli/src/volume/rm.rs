@@ -5,7 +5,7 @@ use model::OperationKind;
 
 use super::cluster;
 use crate::context::Context;
-use crate::failure::{Outcome, for_each, print, warn};
+use crate::failure::{Failure, Outcome, for_each, print, warn};
 use crate::remote::Client;
 
 /// Remove volumes
@@ -36,6 +36,13 @@ pub(crate) fn remove(args: Args, context: &Context) -> Outcome {
     }
     let engine = context.engine()?;
     for_each(&args.volumes, |name| {
+        if let Some(place) = cluster::elsewhere(&engine, name, context) {
+            let message = format!("{place}; to remove it there, add --node");
+            match args.force {
+                true => warn(&message),
+                false => return Err(Failure::new(message)),
+            }
+        }
         engine.remove_volume(name, args.force)?;
         if engine
             .volume_copies()?
