@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, ToSocketAddrs};
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use gossip::{Gossip, Keys, Liveness, Options};
@@ -53,6 +54,13 @@ async fn take_part(
         tracing::debug!("gossip waits until a manager is reachable");
         return false;
     };
+    // dockerd frees the port whenever it restarts, and its overlay networks fail without it.
+    if let Some(file) = swarm_state(Path::new("/")) {
+        if !std::mem::replace(has_warned, true) {
+            tracing::warn!(port, file = %file.display(), "this node takes no part in the gossip until Docker has left its Swarm");
+        }
+        return false;
+    }
     let (seeds, seen) = watch::channel(seeds_of(member));
     let options = Options {
         node_id: member.peer().node_id,
@@ -120,6 +128,17 @@ async fn take_part(
             },
         }
     }
+}
+
+/// The file that dockerd keeps while it is in a Swarm, if the host with this `root` has it.
+fn swarm_state(root: &Path) -> Option<PathBuf> {
+    let settings = std::fs::read(root.join("etc/docker/daemon.json")).unwrap_or_default();
+    let settings: serde_json::Value = serde_json::from_slice(&settings).unwrap_or_default();
+    let data = settings["data-root"].as_str().unwrap_or("/var/lib/docker");
+    let file = root
+        .join(data.trim_start_matches('/'))
+        .join("swarm/docker-state.json");
+    file.exists().then_some(file)
 }
 
 fn suspected(liveness: &BTreeMap<String, Liveness>) -> BTreeSet<String> {
@@ -191,6 +210,23 @@ mod tests {
         check(4, "a b", "b");
         check(5, "b", "b");
         check(7, "a b", "a");
+    }
+
+    #[test]
+    fn a_swarm_is_found_in_the_data_root_of_docker() {
+        let root = tempfile::tempdir().expect("a directory");
+        let write = |path: &str, text: &str| {
+            let path = root.path().join(path);
+            std::fs::create_dir_all(path.parent().expect("a parent")).expect("a directory");
+            std::fs::write(&path, text).expect("a file");
+            path
+        };
+        let moved = write("srv/docker/swarm/docker-state.json", "{}");
+        assert_eq!(swarm_state(root.path()), None);
+        let default = write("var/lib/docker/swarm/docker-state.json", "{}");
+        assert_eq!(swarm_state(root.path()), Some(default));
+        write("etc/docker/daemon.json", r#"{"data-root": "/srv/docker"}"#);
+        assert_eq!(swarm_state(root.path()), Some(moved));
     }
 
     #[test]
