@@ -22,3 +22,10 @@ fn files_that_tasks_write_while_they_stop_are_kept() {
         tests::adoption::run(lab.host(), &format!("swarm-files {}", lab.lab_name()));
     }
 }
+
+#[test]
+fn a_swarm_comes_back_after_a_restart_of_dockerd() {
+    if let Some(lab) = Cluster::unjoined_hosts(2) {
+        tests::adoption::run(lab.host(), &format!("swarm-restarts {}", lab.lab_name()));
+    }
+}

@@ -11,7 +11,7 @@ use sys::lock::Lock;
 
 use crate::error::{Error, Result, fail};
 use crate::host::Host;
-use crate::journal::{Journal, Phase};
+use crate::journal::{self, Journal, Phase};
 use crate::mover::{Context, Mover, Options};
 use crate::plan::{Plan, check_room, list};
 use crate::say;
@@ -47,10 +47,26 @@ fn run() -> Result<()> {
     // A lost terminal must not leave a group down.
     let hangups = sys::signals::Signals::catch([rustix::process::Signal::HUP.as_raw()]);
     let _hangups = hangups.map_err(Error::io("catch", "SIGHUP"))?;
-    match options.swarm {
-        true => drive(&Swarm::open(&context)?, options, &directory.join("swarm")),
-        false => drive(&Host::open(&context)?, options, &directory.join("host")),
+    let (swarm, host) = (directory.join("swarm"), directory.join("host"));
+    let (own, other, advice) = match options.swarm {
+        true => (
+            &swarm,
+            &host,
+            "containers of this host were moved; leave out --swarm",
+        ),
+        false => (&host, &swarm, "stacks of a Swarm were moved; add --swarm"),
+    };
+    if options.undo && !has_journals(own)? && has_journals(other)? {
+        fail!("only {advice}");
     }
+    match options.swarm {
+        true => drive(&Swarm::open(&context)?, options, own),
+        false => drive(&Host::open(&context)?, options, own),
+    }
+}
+
+fn has_journals(directory: &Path) -> Result<bool> {
+    Ok(!journal::paths(directory)?.is_empty())
 }
 
 fn lock(directory: &Path) -> Result<Lock> {
@@ -102,12 +118,26 @@ fn drive<M: Mover>(mover: &M, options: &Options, directory: &Path) -> Result<()>
         } else {
             "Docker has"
         };
-        fail!("{name} is not one of those that {those}: {}", list(known));
+        let kinds = if options.swarm {
+            "stacks"
+        } else {
+            "projects and containers"
+        };
+        fail!(
+            "{name} is not one of the {kinds} that {those}: {}",
+            list(known)
+        );
     }
     for journal in journals.iter_mut().filter(|it| is_selected(&it.names)) {
         let names = list(&journal.names);
         if options.undo {
-            undo(mover, journal)?;
+            match undo(mover, journal) {
+                Err(error) if journal.is_undoing => fail!(
+                    "{}\n{names} may be down on both sides; correct this, and use --undo again",
+                    chain(&error)
+                ),
+                other => other?,
+            }
             report_return(mover, journal)?;
         } else if journal.is_finished() {
             mover.check_stopped(journal)?;

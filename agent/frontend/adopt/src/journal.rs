@@ -56,10 +56,8 @@ impl<G: Serialize + DeserializeOwned> Journal<G> {
 
     /// All journals in a directory, an unfinished one first.
     pub(crate) fn all(directory: &Path) -> Result<Vec<Self>> {
-        let names = files::names(directory).map_err(Error::io("list", directory.display()))?;
         let mut all = Vec::new();
-        for name in names.iter().filter(|name| name.ends_with(".json")) {
-            let path = directory.join(name);
+        for path in paths(directory)? {
             let read = std::fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
             let journal: Self = read.map_err(Error::io("read", path.display()))?;
             all.push(Journal { path, ..journal });
@@ -85,4 +83,11 @@ impl<G: Serialize + DeserializeOwned> Journal<G> {
     pub(crate) fn remove(&self) -> Result<()> {
         files::remove_durably(&self.path).map_err(Error::io("remove", self.path.display()))
     }
+}
+
+/// The files of the journals in a directory.
+pub(crate) fn paths(directory: &Path) -> Result<Vec<PathBuf>> {
+    let names = files::names(directory).map_err(Error::io("list", directory.display()))?;
+    let names = names.iter().filter(|name| name.ends_with(".json"));
+    Ok(names.map(|name| directory.join(name)).collect())
 }

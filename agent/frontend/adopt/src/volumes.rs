@@ -264,7 +264,7 @@ pub(crate) fn describe_kept(volume: &engine::Volume, time: Timestamp) -> Result<
         match &changed_since(&volume.path, time)?.0[..] {
             [] => "nothing was written to it".to_owned(),
             paths => format!(
-                "written since {time:.0}, and missing in Docker: {}",
+                "Docker lacks what was written to it since {time:.0}: {}",
                 sample(paths)
             ),
         }

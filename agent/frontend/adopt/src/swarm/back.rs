@@ -1,28 +1,59 @@
 //! Removes mini's stacks and starts Swarm's services again, for an undo.
 
-use serde_json::json;
-
+use super::Swarm;
 use super::node::Request;
 use super::plan::{Group, Service};
-use super::{Swarm, stopped};
 use crate::docker::Json;
 use crate::error::{Error, Result, fail};
-use crate::journal::Journal;
+use crate::journal::{Journal, Phase};
 use crate::plan::Loss;
 use crate::{LABEL, say};
 
 impl Swarm<'_> {
-    pub(super) fn remove_stacks(&self, journal: &Journal<Group>) -> Result<()> {
+    /// Stops mini's side and starts Swarm's, as far as the move had changed them.
+    pub(super) fn switch_back(&self, journal: &Journal<Group>) -> Result<()> {
+        let Journal {
+            id, group, phase, ..
+        } = journal;
+        let save = |service| {
+            self.save_late_files(service, *phase)
+                .map_err(can_be_skipped)
+        };
+        // If Swarm's tasks have stopped for certain, this need not be part of the pause.
+        if *phase == Phase::Done {
+            group.services.iter().try_for_each(save)?;
+        }
+        if *phase >= Phase::Starting {
+            self.remove_stacks(journal)?;
+        }
+        if *phase > Phase::Preparing {
+            say("  starting Swarm's services");
+            for service in &group.services {
+                if self.inspect(service)?["Spec"]["Labels"][LABEL] == *id {
+                    // An old or manually started task may still run.
+                    self.stop(service, id)?;
+                    self.wait_until_stopped(service)?;
+                    if *phase != Phase::Done {
+                        save(service)?;
+                    }
+                    self.start(service, id)?;
+                }
+                self.forget_previous_spec(service)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn remove_stacks(&self, journal: &Journal<Group>) -> Result<()> {
         let Journal { id, group, .. } = journal;
         if group.overlaps() {
             self.set_bypass(group, false)?;
             self.ask_all::<()>(|_| Request::Share(group.handed_over.clone(), false))?;
         }
         self.ask_all::<()>(|_| Request::Protect(journal.names.clone()))?;
-        let timeout = format!(
-            "--wait-timeout={}",
-            self.context.options.wait_timeout.as_secs()
-        );
+        let grace = group.services.iter().map(Service::grace_period).max();
+        let timeout = self.context.options.wait_timeout + grace.unwrap_or_default();
+        let timeout = format!("--wait-timeout={}", timeout.as_secs());
         for stack in self
             .rows(&["stack", "ls"])?
             .iter()
@@ -45,7 +76,7 @@ impl Swarm<'_> {
         Ok(())
     }
 
-    /// Removes the containers that [`Self::remove_stacks`] has left, after saving their files.
+    /// Removes the containers that [`Self::switch_back`] has left, after saving their files.
     pub(super) fn remove_tasks(&self, journal: &Journal<Group>) -> Result<()> {
         let options = &self.context.options;
         // With --apply, the caller has only accepted to lose the files of Swarm's tasks.
@@ -67,54 +98,6 @@ impl Swarm<'_> {
             }
         }
         Ok(())
-    }
-
-    /// Gives a service its tasks and ports again, if this attempt has taken them.
-    pub(super) fn restore(&self, service: &Service, attempt: &str) -> Result<()> {
-        if self.inspect(service)?["Spec"]["Labels"][LABEL] == attempt {
-            // Stop the service first, because an old or manually started task may still run.
-            self.update(service, |_| Ok(stopped(&service.spec, attempt)))?;
-            self.wait_until_stopped(service)?;
-            self.report_late_files(service, true)
-                .map_err(can_be_skipped)?;
-            // From 0 replicas, all tasks start at once, whatever the settings for updates are.
-            let mut empty = stopped(&service.spec, attempt);
-            if let Some(replicated) = empty["Mode"].get_mut("Replicated") {
-                replicated["Replicas"] = json!(0);
-            }
-            self.update(service, |_| Ok(empty.clone()))?;
-            self.update(service, |_| Ok(service.spec.clone()))?;
-        }
-        // Otherwise `docker service rollback` would stop it again.
-        if self.inspect(service)?["PreviousSpec"]["Labels"][LABEL] == attempt {
-            self.update(service, |spec| Ok(spec.clone()))?;
-        }
-        Ok(())
-    }
-
-    /// Says why a service is not ready in the Swarm yet.
-    pub(super) fn pending_in_swarm(&self, service: &Service) -> Result<Option<String>> {
-        let spec = &self.inspect(service)?["Spec"];
-        let name = spec["Name"].text();
-        let wanted = spec["Mode"]["Replicated"]["Replicas"]
-            .as_u64()
-            .map_or(service.tasks.len(), |it| it as usize);
-        let tasks = self.tasks([&service.id])?;
-        if tasks.len() < wanted {
-            return Ok(Some(format!(
-                "{name} has {} of {wanted} tasks",
-                tasks.len()
-            )));
-        }
-        for (container, node) in tasks {
-            let ports = self.node(&node)?.1.ask(&Request::Listening(container))?;
-            if let Some(port) = service.listens.difference(&ports).next() {
-                return Ok(Some(format!(
-                    "{name} does not listen on port {port} on {node}"
-                )));
-            }
-        }
-        Ok(None)
     }
 }
 

@@ -55,9 +55,9 @@ impl Swarm<'_> {
         )
     }
 
-    /// Names the files that the stopped tasks of a service have written since the plan, unless
-    /// their loss is accepted. With `save`, these tasks are also written to archives.
-    pub(super) fn report_late_files(&self, service: &Service, save: bool) -> Result<()> {
+    /// Saves the stopped tasks of a service that have written files since the plan, unless the loss
+    /// of files is accepted.
+    pub(super) fn save_late_files(&self, service: &Service, phase: Phase) -> Result<()> {
         if self.context.options.accept.contains(&Loss::Files) {
             return Ok(());
         }
@@ -65,10 +65,15 @@ impl Swarm<'_> {
             let request = Request::WrittenInSwarm {
                 container: container.clone(),
                 known: service.changes.clone(),
-                save,
             };
-            for line in self.node(node)?.1.ask::<Vec<String>>(&request)? {
-                say(format!("  {node}: {line}"));
+            match self.node(node)?.1.ask::<Option<Vec<String>>>(&request)? {
+                Some(lines) => lines.iter().for_each(|it| say(format!("  {node}: {it}"))),
+                // The end of the move has examined it.
+                None if phase == Phase::Done => {}
+                None => say(format!(
+                    "  {node}: warning: Docker has removed a task of {} before its files could be examined",
+                    service.spec["Name"].text()
+                )),
             }
         }
         Ok(())

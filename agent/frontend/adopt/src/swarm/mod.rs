@@ -10,6 +10,7 @@ mod mesh;
 mod node;
 mod plan;
 mod prepare;
+mod services;
 #[cfg(test)]
 mod tests;
 mod written;
@@ -20,7 +21,6 @@ use std::os::unix::fs::FileExt;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use rustix::fs::{MemfdFlags, memfd_create};
 use serde::de::DeserializeOwned;
@@ -29,7 +29,7 @@ use sys::parallel::in_parallel;
 
 pub(crate) use self::node::serve;
 use self::node::{Request, Session};
-use self::plan::{Group, Node, Service, Survey, add, container_of};
+use self::plan::{Group, Node, Service, Survey};
 use crate::docker::Json;
 use crate::error::{Error, Result, fail};
 use crate::journal::{Journal, Phase};
@@ -100,6 +100,11 @@ impl Mover for Swarm<'_> {
         survey.completed = tasks
             .items()
             .filter(|it| it["Status"]["State"] == "complete")
+            .map(|it| it["ServiceID"].string())
+            .collect();
+        survey.restarting = tasks
+            .items()
+            .filter(|it| it["DesiredState"] == "ready")
             .map(|it| it["ServiceID"].string())
             .collect();
         let ours = self.rows(&["node", "ls"])?;
@@ -183,9 +188,9 @@ impl Mover for Swarm<'_> {
         self.check_stopped(journal)?;
         // Such files are no reason to go back, because Swarm would start new containers too.
         for service in &group.services {
-            if let Err(error) = self.report_late_files(service, false) {
+            if let Err(error) = self.save_late_files(service, journal.phase) {
                 say(format!(
-                    "  warning: the stopped tasks of {} were not examined; see `docker diff`: {}",
+                    "  warning: the stopped tasks of {} were not saved; see `docker diff` before dockerd restarts: {}",
                     service.spec["Name"].text(),
                     sys::error::chain(&error)
                 ));
@@ -197,7 +202,7 @@ impl Mover for Swarm<'_> {
     fn check_stopped(&self, journal: &Journal<Group>) -> Result<()> {
         match self.tasks_of_stacks(journal)?.values().next() {
             Some(node) => fail!(
-                "Swarm runs a task of {} on {node}; a stack must not run on both sides, so find it with `docker service ls`, and stop it",
+                "Swarm runs a task of {} on {node}; a stack must not run on both sides, so stop it with `docker service scale NAME=0`, or go back with --undo",
                 list(&journal.names)
             ),
             None => Ok(()),
@@ -247,15 +252,7 @@ impl Mover for Swarm<'_> {
         let Journal {
             id, group, phase, ..
         } = journal;
-        if *phase >= Phase::Starting {
-            self.remove_stacks(journal)?;
-        }
-        if *phase > Phase::Preparing {
-            say("  starting Swarm's services");
-            for service in &group.services {
-                self.restore(service, id)?;
-            }
-        }
+        self.switch_back(journal)?;
         for (secret, _) in group.external.iter().filter(|it| it.1.kind == "secret") {
             self.remove_reader(secret)?;
         }
@@ -273,6 +270,11 @@ impl Mover for Swarm<'_> {
 impl<'a> Swarm<'a> {
     /// Connects to all nodes. Fails if one is missing, because its tasks might still write.
     pub(crate) fn open(context: &'a Context) -> Result<Self> {
+        if context.docker.info["Swarm"]["ControlAvailable"] != true {
+            fail!(
+                "this host does not manage a Swarm; use a manager. A Swarm that was left can't be returned to"
+            );
+        }
         let mut swarm = Swarm {
             context,
             nodes: BTreeMap::new(),
@@ -389,62 +391,6 @@ impl<'a> Swarm<'a> {
         Ok(by_node.into_values().flatten().next())
     }
 
-    fn stop_swarm(&self, Journal { id, group, .. }: &Journal<Group>) -> Result<()> {
-        say("  stopping Swarm's services");
-        for service in &group.services {
-            self.update(service, |spec| {
-                changes::check_spec(service, spec, id)?;
-                Ok(stopped(&service.spec, id))
-            })?;
-        }
-        group
-            .services
-            .iter()
-            .try_for_each(|it| self.wait_until_stopped(it))
-    }
-
-    fn wait_until_stopped(&self, service: &Service) -> Result<()> {
-        let grace = container_of(&service.spec)["StopGracePeriod"]
-            .as_u64()
-            .map_or(Duration::from_secs(10), Duration::from_nanos);
-        wait(
-            self.context.options.wait_timeout + grace,
-            Duration::ZERO,
-            || {
-                let running = self.tasks([&service.id])?.len();
-                Ok((running > 0).then(|| {
-                    format!(
-                        "Swarm still runs {running} tasks of {}",
-                        service.spec["Name"].text()
-                    )
-                }))
-            },
-        )
-    }
-
-    fn inspect(&self, service: &Service) -> Result<Value> {
-        self.context
-            .docker
-            .get(&format!("/services/{}", service.id))
-    }
-
-    /// Replaces the spec of a service atomically. `change` gets the current one.
-    fn update(&self, service: &Service, change: impl Fn(&Value) -> Result<Value>) -> Result<()> {
-        loop {
-            let read = self.inspect(service)?;
-            let path = format!(
-                "/services/{}/update?version={}",
-                service.id, read["Version"]["Index"]
-            );
-            match self.context.docker.post(&path, &change(&read["Spec"])?) {
-                // Swarm has changed the service's status meanwhile.
-                Err(Error::Docker { .. })
-                    if self.inspect(service)?["Version"] != read["Version"] => {}
-                other => return other,
-            }
-        }
-    }
-
     fn file(&self, stack: &str) -> PathBuf {
         self.context.directory().join(format!("{stack}.yaml"))
     }
@@ -528,24 +474,6 @@ impl<'a> Swarm<'a> {
         command.arg("--context=default");
         command
     }
-}
-
-/// The spec with which a service of the Swarm runs no tasks, and leaves its ports to mini.
-///
-/// It keeps its replicas, because Swarm deletes the containers of a service that is scaled down,
-/// but keeps those that an update has stopped.
-fn stopped(spec: &Value, attempt: &str) -> Value {
-    let mut spec = spec.clone();
-    spec["Labels"][LABEL] = json!(attempt);
-    spec["EndpointSpec"]["Ports"].take();
-    add(
-        &mut spec["TaskTemplate"]["Placement"]["Constraints"],
-        json!("node.id==moved-to-mini"),
-    );
-    // No new task starts, so the old ones must all stop without waiting for one.
-    spec["UpdateConfig"] =
-        json!({"Parallelism": 0, "Order": "stop-first", "FailureAction": "continue"});
-    spec
 }
 
 /// Says why a service is not ready in mini yet. `tasks` are the rows of `minictl task ls`.

@@ -52,7 +52,6 @@ pub(super) enum Request {
     WrittenInSwarm {
         container: String,
         known: BTreeSet<PathBuf>,
-        save: bool,
     },
     /// See [`written::remove`].
     RemoveTasks(BTreeSet<String>),
@@ -253,13 +252,9 @@ impl Server<'_> {
                 self.lock()?;
                 json!(written::in_mini(self.context, &stacks, save)?)
             }
-            Request::WrittenInSwarm {
-                container,
-                known,
-                save,
-            } => {
+            Request::WrittenInSwarm { container, known } => {
                 self.lock()?;
-                json!(written::in_swarm(self.context, &container, &known, save)?)
+                json!(written::in_swarm(self.context, &container, &known)?)
             }
             Request::RemoveTasks(stacks) => json!(written::remove(engine, &stacks)?),
             Request::NotListening(services) => {

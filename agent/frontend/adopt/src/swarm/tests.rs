@@ -86,6 +86,14 @@ fn volumes_that_mini_has_kept_are_not_used_again() {
 }
 
 #[test]
+fn a_global_service_between_two_crashes_is_refused() {
+    let mut survey = survey("", |it| it["Mode"] = json!({"Global": {}}));
+    survey.restarting.insert(survey.services[0]["ID"].string());
+    let report = survey.plans(false).remove(0).report.to_string();
+    assert!(report.contains("lacks tasks"), "{report}");
+}
+
+#[test]
 fn a_swarm_that_keeps_no_stopped_task_may_lose_files() {
     for (limit, is_named) in [(-1, false), (0, true), (1, true), (2, false)] {
         let mut survey = survey("a", |_| {});

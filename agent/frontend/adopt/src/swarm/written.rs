@@ -1,5 +1,4 @@
-//! Keeps what tasks have written outside their volumes from being deleted by an undo. This runs on
-//! each node.
+//! Saves what tasks have written outside their volumes. This runs on each node.
 //!
 //! A task may write until it has stopped, and a node of mini then removes its container. So the
 //! containers are protected first, and examined and removed when their stacks are gone.
@@ -76,34 +75,29 @@ pub(super) fn in_mini(
     Ok(lines)
 }
 
-/// The same for a stopped task of the Swarm, and for the paths that are not `known`.
+/// Saves a stopped task of the Swarm if it has written paths that are not `known`, and describes
+/// them. `None` if its container is gone: dockerd removes it at its next start.
 pub(super) fn in_swarm(
     context: &Context,
     id: &str,
     known: &BTreeSet<PathBuf>,
-    save: bool,
-) -> Result<Vec<String>> {
+) -> Result<Option<Vec<String>>> {
     let docker = &context.docker;
     let Some(inspect) = docker.container(id)? else {
-        return Ok(Vec::new());
+        return Ok(None);
     };
     let mut changes = files::changes(docker, id)?;
     changes.retain(|it| !known.contains(it));
     let files = own_files(&changes, &mount_points(&inspect));
     if files.is_empty() {
-        return Ok(Vec::new());
+        return Ok(Some(Vec::new()));
     }
     let name = inspect["Name"].text().trim_start_matches('/');
-    let what = describe(name, &files);
-    if !save {
-        return Ok(vec![format!(
-            "warning: only Docker's stopped container has {what}; get it with `docker cp`"
-        )]);
-    }
     let path = archive(context, name, |out| {
         copy_tar(docker.export(id)?, out).map_err(Error::io("export", name))
     })?;
-    Ok(vec![format!("{} has {what}", path.display())])
+    let what = describe(name, &files);
+    Ok(Some(vec![format!("{} has {what}", path.display())]))
 }
 
 fn describe(task: &str, files: &[String]) -> String {
@@ -113,7 +107,8 @@ fn describe(task: &str, files: &[String]) -> String {
     )
 }
 
-/// Stores the tar archive that `write` produces, and returns its path.
+/// Stores the tar archive that `write` produces of a stopped task, unless it is there. Returns its
+/// path.
 fn archive(
     context: &Context,
     task: &str,
@@ -121,9 +116,11 @@ fn archive(
 ) -> Result<PathBuf> {
     let path = context.directory().join(format!("{task}.tar"));
     let failed = || Error::io("write", path.display());
-    let mut draft = Draft::new(&path).map_err(failed())?;
-    write(&mut draft)?;
-    draft.publish(Durable::Yes).map_err(failed())?;
+    if !path.try_exists().map_err(failed())? {
+        let mut draft = Draft::new(&path).map_err(failed())?;
+        write(&mut draft)?;
+        draft.publish(Durable::Yes).map_err(failed())?;
+    }
     Ok(path)
 }
 

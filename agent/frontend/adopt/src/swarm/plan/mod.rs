@@ -5,6 +5,7 @@ mod ports;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -25,6 +26,8 @@ pub(super) struct Survey {
     pub(super) services: Vec<Value>,
     /// The IDs of the services that have a task which has completed.
     pub(super) completed: BTreeSet<String>,
+    /// The IDs of the services that have a task which waits for its restart.
+    pub(super) restarting: BTreeSet<String>,
     /// Networks, secrets and configs, by ID.
     pub(super) objects: BTreeMap<String, Value>,
     /// The kinds and IDs of the secrets and configs that no service uses, and that can be copied.
@@ -87,6 +90,15 @@ pub(super) struct Service {
     pub(super) has_data: bool,
     /// The TCP ports that a task listens on when it is ready.
     pub(super) listens: BTreeSet<u16>,
+}
+
+impl Service {
+    /// How long its tasks may take to stop.
+    pub(super) fn grace_period(&self) -> Duration {
+        container_of(&self.spec)["StopGracePeriod"]
+            .as_u64()
+            .map_or(Duration::from_secs(10), Duration::from_nanos)
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -314,7 +326,11 @@ impl Planner<'_> {
                 "job",
                 format!("{theirs}: not run again; the compose file has it in the profile jobs"),
             );
-        } else if is_job || service["ServiceStatus"]["DesiredTasks"] != tasks.len() {
+        } else if is_job
+            || service["ServiceStatus"]["DesiredTasks"] != tasks.len()
+            // For a global service, Swarm does not count such a task as desired.
+            || self.survey.restarting.contains(service["ID"].text())
+        {
             self.report.refuse(format!("{theirs} is a running job, or lacks tasks; wait for it, repair it, or scale it to 0"));
         } else {
             self.report.line(
