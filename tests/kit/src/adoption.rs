@@ -4,7 +4,8 @@ use testkit::wait;
 
 use crate::{Host, databases, docker, images};
 
-/// Runs a script with its arguments on the host, after the functions and settings in `tests/e2e/adopt/kit`.
+/// Runs a script with its arguments on the host, after the functions and settings in
+/// `tests/e2e/adopt/kit`.
 pub fn run(host: &Host, script: &str) {
     let tests = images::repository().join("tests");
     let (docker, databases) = (docker::installation(), databases::set_up("databases"));

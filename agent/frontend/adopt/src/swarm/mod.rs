@@ -1,7 +1,7 @@
 //! Moves the stacks of a Swarm to a cluster of mini that has the same hosts.
 //!
-//! The Swarm stays as it is, with services that have no running tasks and no ports. Volumes are copied
-//! within each node. mini's cluster is changed with `minictl`, as a person would do it.
+//! The Swarm stays as it is, with services that have no running tasks and no ports. Volumes are
+//! copied within each node. mini's cluster is changed with `minictl`, as a person would do it.
 
 mod back;
 mod changes;

@@ -111,7 +111,7 @@ impl Planner<'_> {
         }
     }
 
-    /// Reserves room for the images of tasks, and names the files that they have written beside them.
+    /// Reserves room for the images of tasks, and names the files that tasks have written.
     pub(super) fn layers(&mut self, spec: &Value, tasks: &[Task<'_>]) {
         let name = spec["Name"].text();
         for (node, inspect, files) in tasks {
