@@ -94,7 +94,7 @@ pub(super) enum Request {
     },
 }
 
-/// What a node has before a move.
+/// The containers and volumes of a node before a move.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Inventory {
     /// The output of `docker inspect` for each running container, and its files.
