@@ -210,6 +210,25 @@ fn the_server_uses_the_logins_of_the_laptop_without_storing_them(program: &str) 
 }
 
 #[test]
+fn servers_with_the_same_address_never_share_a_connection() {
+    on_laptop(
+        "minictl",
+        r#"
+        printf '%s\n' 'Host live' 'ProxyJump gate' 'Host staging' 'ProxyJump closed' 'Host closed' 'Port 1' \
+            'Host tunnel' 'ProxyCommand ssh -F ~/config -W 127.0.0.1:22 $GATE' 'Host *' >~/config
+        cat $(dirname $(command -v ssh))/client >>~/config
+        printf '#!/bin/sh\nexec /usr/bin/ssh -F %s "$@"' ~/config >~/bin/ssh; chmod +x ~/bin/ssh; hash -r
+        sed -i "s|~/config|$HOME/config|" ~/config
+
+        minictl -H ssh://live ps; minictl -H ssh://live ps
+        [ $(ls ~/mini-* | wc -l) = 1 ]
+        refuses 'has failed' minictl -H ssh://staging ps
+        GATE=gate minictl -H ssh://tunnel ps
+        GATE=closed refuses 'has failed' minictl -H ssh://tunnel ps"#,
+    );
+}
+
+#[test]
 fn the_client_says_what_it_needs() {
     on_laptop(
         "minictl-client",

@@ -47,7 +47,7 @@ impl<'a> Sshd<'a> {
         self.host.write_file("laptop.sh", format!(r#". {}; mount -t tmpfs laptop /run/sshd
             SERVER_DATA=$MINI_DATA_ROOT
             export PATH=$PWD/ssh:$PATH HOME=/run/sshd XDG_RUNTIME_DIR=/run/sshd MINI_HOST=ssh://prod MINI_DATA_ROOT=/dev/null
-            disconnect() {{ ssh -S "$HOME/mini-%C" -O exit prod; }}
+            disconnect() {{ for socket in "$HOME"/mini-*; do ssh -S "$socket" -O exit prod; done; }}
             trap 'disconnect || true' EXIT
             mkdir ~/shop; cd ~/shop; set -x
             {script}"#, checks.display()));
