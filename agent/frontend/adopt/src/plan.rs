@@ -280,8 +280,14 @@ pub(crate) fn waves<T>(items: &[T], needs: impl Fn(&T, &T) -> bool) -> Vec<Vec<&
 }
 
 /// The changes of a container's layer that its programs have made, without parent directories,
-/// mount points, Python's compiled modules, and the runtime files in `/run`.
+/// mount points, Python's compiled modules, and the PID files, locks and sockets in `/run`.
 pub(crate) fn own_files(changes: &[PathBuf], mount_points: &[PathBuf]) -> Vec<String> {
+    // In most images, `/var/run` is a link to `/run`.
+    let linked = mount_points
+        .iter()
+        .filter_map(|path| path.strip_prefix("/var/run").ok());
+    let linked = linked.map(|below| Path::new("/run").join(below));
+    let mount_points: &Vec<PathBuf> = &linked.chain(mount_points.iter().cloned()).collect();
     let parents = BTreeSet::from_iter(
         changes
             .iter()
@@ -293,9 +299,32 @@ pub(crate) fn own_files(changes: &[PathBuf], mount_points: &[PathBuf]) -> Vec<St
             && !mount_points.contains(path)
             && !path.ends_with("sbin/docker-init")
             && path.extension().is_none_or(|it| it != "pyc")
-            && !["/run", "/var/run"].iter().any(|it| path.starts_with(it))
+            && !is_runtime_file(path)
     });
     own.map(|path| path.display().to_string()).collect()
+}
+
+/// Whether a program creates this file again when it starts. Not everything in `/run` is such a
+/// file: Compose copies secrets there, to a path that the compose file may choose.
+fn is_runtime_file(path: &Path) -> bool {
+    let Some(below) = ["/run", "/var/run"]
+        .iter()
+        .find_map(|run| path.strip_prefix(run).ok())
+    else {
+        return false;
+    };
+    let name = below
+        .file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .to_lowercase();
+    let is_marker = |word: &str| {
+        [
+            "pid", "lock", "lck", "sock", "socket", "pgsql", "utmp", "reboot",
+        ]
+        .contains(&word)
+    };
+    !below.starts_with("secrets") && name.split(['.', '-', '_']).any(is_marker)
 }
 
 /// The mount points in the output of `docker inspect`.

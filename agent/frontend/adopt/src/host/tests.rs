@@ -164,6 +164,10 @@ fn what_is_not_carried_over_is_named() {
     }
     fn data(survey: &mut Survey) -> &mut Volume { survey.volumes.get_mut("data").unwrap() }
     check(json!({}), |it| it.containers[0].files.changes.push("/tmp/db".into()), "volumes: /tmp/db (see");
+    check(json!({}), |survey| survey.containers[0].files.changes.push("/run/secrets/pw".into()), "volumes: /run/secrets/pw (see");
+    check(json!({}), |survey| survey.containers[0].files.changes.push("/run/app/token".into()), "volumes: /run/app/token (see");
+    check(json!({}), |survey| survey.containers[0].files.changes.push("/run/nginx.pid".into()), "");
+    check(json!({}), |survey| survey.containers[0].files.changes.push("/run/postgresql/.s.PGSQL.5432".into()), "");
     check(json!({}), |it| data(it).driver = "s3".into(), "can't move: volume data");
     check(json!({}), |it| data(it).options = [("type".into(), "nfs".into())].into(), "--accept volumes");
     check(json!({}), |it| data(it).is_taken = true, "already has the volume data");

@@ -156,7 +156,10 @@ pub(super) fn task_files(spec: &Value, inspect: &Value, files: &Files) -> Vec<St
         .into_iter()
         .flat_map(|it| container_of(spec)[it].items());
     let mut mounted = mount_points(inspect);
-    mounted.extend(references.map(|it| Path::new("/").join(it["File"]["Name"].text())));
+    // A relative name is below `/run/secrets` for a secret, and below `/` for a config.
+    mounted.extend(references.flat_map(|reference| {
+        ["/", "/run/secrets"].map(|base| Path::new(base).join(reference["File"]["Name"].text()))
+    }));
     own_files(&files.changes, &mounted)
 }
 
