@@ -40,6 +40,7 @@ pub mod suggest;
 pub mod units;
 pub mod user;
 pub mod volume;
+pub mod writer;
 
 pub use container::ContainerConfig;
 pub use error::ParseError;

@@ -21,6 +21,7 @@ impl Runner<'_> {
         options: &UpOptions,
     ) -> Result<()> {
         self.check(project, services, options)?;
+        self.outdated_writers(project, services, options)?;
         let (networks, volumes) = (self.engine.networks()?, self.engine.volumes()?);
         let networks = project
             .networks_of(services)

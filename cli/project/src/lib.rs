@@ -28,6 +28,7 @@ mod scope;
 mod site;
 mod step;
 mod up;
+mod writers;
 
 pub use desired::{build_order, replicas, select};
 pub use error::{Error, Result};

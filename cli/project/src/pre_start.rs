@@ -126,6 +126,7 @@ fn spec(container: &Container, hook: Hook) -> RunSpec {
             container: container.id().to_owned(),
             read_only: None,
         }],
+        write_access: service.write_access.clone(),
         platform: service.platform.clone(),
         userns: service.userns,
         runtime: service.runtime.clone(),

@@ -253,8 +253,24 @@ impl<'a> Replica<'a> {
         self.runner
             .engine
             .inherit_addresses(&new.record, &old.record)?;
+        self.warn_of_lost_volumes(old, &new);
         self.containers.push(new);
         Ok(())
+    }
+
+    /// Names the volumes that the old container wrote to, and that the new one doesn't have.
+    fn warn_of_lost_volumes(&self, old: &Container, new: &Container) {
+        let kept: Vec<_> = new.record.mounts.iter().filter_map(same_volume).collect();
+        for (name, mount) in old.record.mounts.iter().filter_map(same_volume) {
+            let is_renewed = !self.rules.keeps_anonymous_volumes && self.runner.is_anonymous(&name);
+            if !mount.read_only && !is_renewed && kept.iter().all(|(own, _)| *own != name) {
+                self.runner.warn(&format!(
+                    "{} no longer has volume {name} at {}; its files stay in that volume",
+                    self.name,
+                    mount.target.display()
+                ));
+            }
+        }
     }
 
     /// The volumes of the old container for whose paths the new one would get empty anonymous ones.

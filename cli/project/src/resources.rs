@@ -124,7 +124,7 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn ensure_volume(&self, volume: &compose::Volume) -> Result<()> {
+    pub(crate) fn ensure_volume(&self, volume: &compose::Volume) -> Result<()> {
         let compose::Volume {
             key,
             name,
@@ -134,7 +134,15 @@ impl Runner<'_> {
         } = volume;
         match self.engine.volume(name) {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
-            other => return Ok(other.map(drop)?),
+            found => {
+                let creator = found?.labels.remove(labels::PROJECT);
+                if let Some(other) = creator.filter(|other| !*external && other != self.name) {
+                    self.warn(&format!(
+                        "volume {name} already exists, but was created for project {other}; use `external: true` to share it"
+                    ));
+                }
+                return Ok(());
+            }
         }
         if *external {
             return Err(missing("volume", name));

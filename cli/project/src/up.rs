@@ -9,8 +9,10 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use compose::{Owner, Project, Service};
 use engine::{Container, RunSpec, State, Status};
 use model::http::Site;
+use spec::mount::{MountSource, MountSpec};
 use spec::network::NetworkAttach;
 use spec::restart::RestartPolicy;
+use spec::writer::WriteAccess;
 use sys::parallel::in_parallel;
 
 use crate::desired::{self, Template};
@@ -114,12 +116,21 @@ impl Runner<'_> {
         options: &UpOptions,
     ) -> Result<Vec<Container>> {
         self.check(project, services, options)?;
+        let outdated = self.outdated_writers(project, services, options)?;
         // This comes first, so that nothing is removed if an external volume is missing.
         self.prepare(project, services)?;
         let existing = self.containers()?;
         let orphans = self.orphans(project, &existing, options.remove_orphans);
         try_in_parallel(orphans, |orphan| {
             self.remove(orphan, options.stop_timeout, false)
+        })?;
+        try_in_parallel(&outdated, |writer| {
+            self.tell(
+                "Container",
+                writer.name(),
+                "Stopping: another service gets its volume",
+            );
+            self.stop_container(writer, options.stop_timeout)
         })?;
         let changed = self.changed_networks(project, services, options)?;
         self.recreate_networks(project, &changed, options.stop_timeout)?;
@@ -174,11 +185,13 @@ impl Runner<'_> {
     }
 
     /// Creates a container for `compose run`, and what it needs. It is a replica of the service
-    /// with a random name, without a restart policy and hooks, changed by `adjust`.
+    /// with a random name, without a restart policy and hooks, changed by `adjust`. It also gets the
+    /// `mounts` that a person has typed, in which a volume of the files goes by its key.
     pub fn create_one_off(
         &self,
         project: &Project,
         service: &Service,
+        mounts: Vec<MountSpec>,
         adjust: impl FnOnce(&mut RunSpec),
     ) -> Result<Container> {
         let _lock = self.lock()?;
@@ -206,8 +219,35 @@ impl Runner<'_> {
         for label in [labels::NUMBER, labels::PRE_STOP] {
             labels.remove(label);
         }
+        for mount in mounts {
+            self.mount_by_hand(project, &mut spec, mount)?;
+        }
         adjust(&mut spec);
         Ok(self.engine.create(&spec)?)
+    }
+
+    /// Adds a mount to a container, in place of any at the same path.
+    fn mount_by_hand(
+        &self,
+        project: &Project,
+        spec: &mut RunSpec,
+        mut mount: MountSpec,
+    ) -> Result<()> {
+        if let MountSource::Volume {
+            name: Some(name), ..
+        } = &mut mount.source
+        {
+            if let Some(volume) = project.volumes.iter().find(|volume| volume.key == *name) {
+                self.ensure_volume(volume)?;
+                name.clone_from(&volume.name);
+            }
+            spec.write_access.insert(name.clone(), WriteAccess::ByHand);
+        }
+        spec.container
+            .mounts
+            .retain(|own| own.target != mount.target);
+        spec.container.mounts.push(mount);
+        Ok(())
     }
 
     /// Looks up the image of a service and the containers that it shares with. Also returns the
@@ -232,9 +272,7 @@ impl Runner<'_> {
             owners.insert(owner.clone(), container.record.id);
         }
         let image = self.engine.image(&service.spec.task.container.image)?;
-        let config = image.config.config().as_ref();
-        let volumes = config.and_then(|config| config.volumes().as_ref());
-        let volumes = volumes.into_iter().flatten().map(PathBuf::from).collect();
+        let volumes = self.engine.image_volumes(&image.id.to_string())?;
         let template = Template {
             project,
             service,

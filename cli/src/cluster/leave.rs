@@ -5,25 +5,37 @@ use api::v1::host_client::HostClient;
 
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
+use crate::node::rm::{warn_of_data, while_node_empties};
 use crate::remote::Client;
 
 /// Stop the tasks of this host and leave the cluster
+///
+/// The volumes of services move to other nodes first, as in a drain.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl cluster leave --force")]
 pub(crate) struct Args {
-    /// Leave even if this node is a manager or the cluster can't be told
+    /// Leave even if this node is a manager, the cluster can't be told, or a volume can't be moved
     #[arg(short, long)]
     force: bool,
+    /// Keep the volumes of services on this host; their tasks wait until it joins again
+    #[arg(long)]
+    without_volumes: bool,
 }
 
 pub(crate) fn leave(args: &Args, context: &Context) -> Outcome {
-    let request = LeaveRequest { force: args.force };
+    let request = LeaveRequest {
+        force: args.force,
+        without_volumes: args.without_volumes,
+    };
     let left = Client::of(context)?.call_once(async |channel| {
-        let left = HostClient::new(channel).leave(request).await?;
-        Ok(left.into_inner().left_running)
+        let mut host = HostClient::new(channel);
+        Ok(while_node_empties("this node", host.leave(request))
+            .await?
+            .into_inner())
     })?;
+    warn_of_data("this host", &left.left_behind);
     print("Node left the cluster.\n")?;
-    ended(&left)
+    ended(&left.left_running)
 }
 
 /// Exit code 1 if tasks are still running, because the node hasn't left completely.

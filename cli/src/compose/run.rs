@@ -90,6 +90,7 @@ pub(super) fn run(mut args: Args, source: &ProjectArgs, context: &Context) -> Ou
     let (project, uploads) = super::images::load_to_run(source, name, context)?;
     let service = project::select(&project, name, false)?[0];
     let mut needed = project::select(&project, name, !args.no_deps)?;
+    let mounts = args.mounts()?;
     let change = args.change()?;
     let engine = context.engine()?;
     args.images.ensure(&engine, &project, &needed)?;
@@ -104,7 +105,7 @@ pub(super) fn run(mut args: Args, source: &ProjectArgs, context: &Context) -> Ou
     if !args.no_deps {
         runner.wait_for_dependencies(&project, service)?;
     }
-    let container = runner.create_one_off(&project, service, change)?;
+    let container = runner.create_one_off(&project, service, mounts, change)?;
     let id = container.id();
     if args.process.detach {
         let started = engine.start(id, Stdio::Detached).map_err(from_start)?;
@@ -133,15 +134,18 @@ pub(super) fn run(mut args: Args, source: &ProjectArgs, context: &Context) -> Ou
 }
 
 impl Args {
-    /// Checks the options. Returns the function that applies them to a container of the service.
-    fn change(&self) -> Result<impl FnOnce(&mut RunSpec), Failure> {
-        let mounts = crate::caller::inputs::mounts(|here| {
+    fn mounts(&self) -> Result<Vec<MountSpec>, Failure> {
+        crate::caller::inputs::mounts(|here| {
             let mounts = self
                 .volumes
                 .iter()
                 .map(|text| MountSpec::parse_volume(text, here));
             Ok(mounts.collect::<Result<_, _>>().map_err(String::from)?)
-        })?;
+        })
+    }
+
+    /// Checks the options. Returns the function that applies them to a container of the service.
+    fn change(&self) -> Result<impl FnOnce(&mut RunSpec), Failure> {
         let entrypoint = self.entrypoint.as_deref().map(spec::shell_words::split);
         let entrypoint = entrypoint.transpose().map_err(String::from)?;
         Ok(move |spec: &mut RunSpec| {
@@ -160,10 +164,6 @@ impl Args {
             container.cap_drop.retain(|it| !self.cap_add.contains(it));
             container.cap_add.extend_from_slice(&self.cap_add);
             container.cap_drop.extend_from_slice(&self.cap_drop);
-            container
-                .mounts
-                .retain(|own| mounts.iter().all(|given| given.target != own.target));
-            container.mounts.extend(mounts);
             spec.name = self.name.clone().or(spec.name.take());
             spec.remove = self.remove;
             if !self.service_ports {

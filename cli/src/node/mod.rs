@@ -10,7 +10,7 @@ mod ls;
 mod promote;
 mod ps;
 pub(crate) mod requests;
-mod rm;
+pub(crate) mod rm;
 mod stats;
 mod update;
 

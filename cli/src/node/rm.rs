@@ -18,7 +18,8 @@ const MESSAGE_DELAY: Duration = Duration::from_secs(2);
 
 /// Remove nodes from the cluster
 ///
-/// A removed node ends its tasks before others take their place, and its certificates are revoked.
+/// A node that is up first moves the volumes of services to other nodes, and ends its tasks before
+/// others take their place. Its certificates are revoked.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -33,6 +34,9 @@ pub(crate) struct Args {
     /// replacements
     #[arg(long)]
     allow_duplicate_tasks: bool,
+    /// Keep the volumes of services on the host; their tasks wait until it joins again
+    #[arg(long)]
+    without_volumes: bool,
     /// Names or IDs
     #[arg(required = true, value_name = "NODE")]
     nodes: Vec<String>,
@@ -42,56 +46,72 @@ pub(crate) fn remove(args: &Args, context: &Context) -> Outcome {
     let client = Client::of(context)?;
     for_each(&args.nodes, |name| {
         // By its id: another one of that name may join meanwhile.
-        let (node, view) = super::requests::get(&client, name)?;
+        let (node, _) = super::requests::get(&client, name)?;
         let mut request = RemoveNodeRequest {
             node: node.id,
             force: args.force,
             allow_duplicate_tasks: args.allow_duplicate_tasks,
+            without_volumes: args.without_volumes,
         };
-        if let Err(status) = remove_node(&client, name, &request) {
-            let in_doubt = reason(&status) == Reason::MayRunTwice;
-            if !in_doubt || !stdin_is_terminal() || !confirmed(status.message())? {
-                return Err(client.failure(&status));
+        let remove = |request: &RemoveNodeRequest| {
+            client.run(while_node_empties(
+                name,
+                until_removed(&client, name, request),
+            ))
+        };
+        let removed = match remove(&request) {
+            Err(status)
+                if reason(&status) == Reason::MayRunTwice
+                    && stdin_is_terminal()
+                    && confirmed(status.message())? =>
+            {
+                request.allow_duplicate_tasks = true;
+                remove(&request)
             }
-            request.allow_duplicate_tasks = true;
-            remove_node(&client, name, &request).map_err(|status| client.failure(&status))?;
-        }
-        if !view.data.is_empty() {
-            warn(&format!(
-                "{name} has data: {}. Tasks that need it wait until the host joins again, a copy is promoted, or they are moved with `minictl service move`",
-                view.data.join(", ")
-            ));
-        }
+            removed => removed,
+        };
+        warn_of_data(name, &removed.map_err(|status| client.failure(&status))?);
         print(&format!("{name}\n"))
     })
 }
 
-fn remove_node(client: &Client, name: &str, request: &RemoveNodeRequest) -> Result<(), Status> {
-    client.run(async {
-        let removing = until_removed(client, name, request);
-        tokio::pin!(removing);
-        if let Ok(removed) = tokio::time::timeout(MESSAGE_DELAY, &mut removing).await {
-            return removed;
-        }
-        print_error(&format!("waiting for the tasks on {name} to stop"));
-        removing.await
-    })
+/// Waits for a node to leave, and says what it waits for if that takes a while.
+pub(crate) async fn while_node_empties<T>(node: &str, leaving: impl Future<Output = T>) -> T {
+    tokio::pin!(leaving);
+    if let Ok(left) = tokio::time::timeout(MESSAGE_DELAY, &mut leaving).await {
+        return left;
+    }
+    print_error(&format!(
+        "waiting for the tasks on {node} to stop, and for their volumes to move"
+    ));
+    leaving.await
+}
+
+/// Warns about the data of services that stays on a host that has left the cluster.
+pub(crate) fn warn_of_data(host: &str, data: &[String]) {
+    if !data.is_empty() {
+        warn(&format!(
+            "{host} has data: {}. Tasks that need it wait until the host joins again, a copy is promoted, or they are moved with `minictl service move`",
+            data.join(", ")
+        ));
+    }
 }
 
 /// Repeats the request until the node is removed or a manager refuses. Tasks may take minutes to
-/// stop. If the managers lose their leader meanwhile, the next one continues the removal.
+/// stop. If the managers lose their leader meanwhile, the next one continues the removal. Returns the
+/// data that stays on the host.
 async fn until_removed(
     client: &Client,
     name: &str,
     request: &RemoveNodeRequest,
-) -> Result<(), Status> {
+) -> Result<Vec<String>, Status> {
     loop {
         let removed = client.call_async(request.clone(), |channel, request| async move {
             api::control(channel).remove_node(request).await
         });
         let lost = match removed.await {
             Err(status) if is_outcome_unknown(&status) => status,
-            removed => return removed.map(drop),
+            removed => return removed.map(|reply| reply.left_behind),
         };
         let known = GetNodeRequest {
             node: request.node.clone(),
@@ -104,7 +124,12 @@ async fn until_removed(
                 "{name} is not removed yet; retrying: {}",
                 lost.message()
             )),
-            Err(status) if status.code() == Code::NotFound => return Ok(()),
+            Err(status) if status.code() == Code::NotFound => {
+                warn(&format!(
+                    "the answer was lost; `minictl doctor` shows whether tasks wait for data on {name}"
+                ));
+                return Ok(Vec::new());
+            }
             Err(status) => {
                 print_error(&format!(
                     "it is unknown whether {name} was removed; see `minictl node ls`"

@@ -4,7 +4,7 @@ use api::v1::RemoveServiceRequest;
 
 use super::requests::{WaitArgs, get};
 use crate::context::Context;
-use crate::failure::{Outcome, for_each, print};
+use crate::failure::{Outcome, for_each, print, warn};
 use crate::remote::Client;
 use crate::wait::{Target, WaitOutcome, report};
 
@@ -32,9 +32,10 @@ pub(crate) fn remove(args: &Args, context: &Context) -> Outcome {
         let request = RemoveServiceRequest {
             service: service.id.clone(),
         };
-        client.call(request, |channel, request| async move {
+        let reply = client.call(request, |channel, request| async move {
             api::control(channel).remove_service(request).await
         })?;
+        reply.warnings.iter().for_each(|warning| warn(warning));
         going.push((service.id, name.to_owned()));
         print(&format!("{name}\n"))
     })?;

@@ -4,7 +4,7 @@ use api::v1::RemoveStackRequest;
 
 use super::up::WaitArgs;
 use crate::context::Context;
-use crate::failure::{Outcome, for_each, print};
+use crate::failure::{Outcome, for_each, print, warn};
 use crate::remote::Client;
 use crate::wait::{Target, WaitOptions, WaitOutcome, report_stack, wait_for};
 
@@ -32,9 +32,10 @@ pub(crate) fn down(args: &Args, context: &Context) -> Outcome {
         let request = RemoveStackRequest {
             stack: name.to_owned(),
         };
-        client.call(request, |channel, request| async move {
+        let reply = client.call(request, |channel, request| async move {
             api::control(channel).remove_stack(request).await
         })?;
+        reply.warnings.iter().for_each(|warning| warn(warning));
         going.push(name.to_owned());
         print(&format!("{name}\n"))
     })?;

@@ -12,7 +12,8 @@ use crate::remote::Client;
 /// Start the tasks of a volume on a copy, because its node is lost
 ///
 /// What was written after the copy was made is missing; `volume ls` shows how old it is. If the
-/// lost node comes back, it keeps its data as a snapshot.
+/// lost node comes back, it keeps its data as a snapshot. No copy is used while a node that answers
+/// has a newer one.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl volume promote shop_pgdata")]
 pub(crate) struct Args {

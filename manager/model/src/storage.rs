@@ -1,6 +1,7 @@
 //! The volumes and paths that a node has.
 
 use crate::Node;
+use crate::volume::VolumeWriter;
 
 /// A node's named volumes, and those of the paths that services mount that exist on it. A path is
 /// absolute, so it can't be mistaken for a volume. All lists are sorted.
@@ -15,9 +16,12 @@ pub struct NodeStorage {
     /// Directories without content.
     #[prost(string, repeated, tag = "3")]
     pub empty: Vec<String>,
-    /// Why its data root takes no new containers, such as `full`; empty if it does.
+    /// Why its disk takes no new containers: one of the states in [`spec::disk`]. Empty if it does.
     #[prost(string, tag = "4")]
     pub fault: String,
+    /// The services of its own projects that were writing to volumes when the managers last asked.
+    #[prost(message, repeated, tag = "5")]
+    pub project_writers: Vec<VolumeWriter>,
 }
 
 impl NodeStorage {
@@ -31,10 +35,23 @@ impl NodeStorage {
 }
 
 impl Node {
-    /// The state of its disk, if it can get no tasks because of it: `full` or `read-only`.
+    /// The state of its disk, if it can get no tasks because of it: see [`spec::disk`].
     pub fn disk_fault(&self) -> Option<&str> {
         let fault = self.storage.as_ref().map(|storage| storage.fault.as_str());
         fault.filter(|fault| !fault.is_empty())
+    }
+
+    /// Whether its disk is read-only or has failed, so that making room would not help.
+    pub fn has_broken_disk(&self) -> bool {
+        matches!(
+            self.disk_fault(),
+            Some(spec::disk::READ_ONLY | spec::disk::FAILED)
+        )
+    }
+
+    /// Whether its volumes can't even be read.
+    pub fn has_failed_disk(&self) -> bool {
+        self.disk_fault() == Some(spec::disk::FAILED)
     }
 
     /// Whether it has reported a volume with this name, or content at this path.

@@ -59,6 +59,13 @@ pub struct Task {
     /// missing, the node rejects the task instead of creating it.
     #[prost(string, repeated, tag = "17")]
     pub existing_data: Vec<String>,
+    /// The named volumes that it writes to. They are set when it gets a node.
+    #[prost(message, repeated, tag = "19")]
+    pub writes: Vec<crate::volume::VolumeWriter>,
+    /// Whether it needs a lease because it writes to a volume that fails over. Its service may also
+    /// ask for one by itself.
+    #[prost(bool, tag = "20")]
+    pub leased: bool,
 }
 
 /// A task's observed state.

@@ -46,3 +46,17 @@ impl Plan {
         }
     }
 }
+
+/// The state after changes that were planned on this view.
+pub(crate) fn after(view: &store::View, changes: &[Change]) -> store::View {
+    let mut after = view.clone();
+    let applied = after.apply(store::Transaction {
+        changes: changes.to_vec(),
+        ..store::Transaction::default()
+    });
+    debug_assert_eq!(
+        applied.reply.refusal, None,
+        "the changes are based on this view"
+    );
+    after
+}

@@ -66,7 +66,9 @@ impl ChaosCluster {
                 self.boot(node);
             }
             Return::AsItWas | Return::AnotherAddress => {
-                self.cluster.on(node, "cluster leave").ok();
+                self.cluster
+                    .on(node, "cluster leave --without-volumes")
+                    .ok();
             }
         }
         if back == Return::AnotherAddress {

@@ -177,3 +177,53 @@ pub(crate) fn inspect(cluster: &Cluster, service: &str, format: &str) -> String 
 pub(crate) fn address(node: &str) -> String {
     format!("10.66.0.1{}", node.trim_start_matches("node"))
 }
+
+/// A compose file whose only service keeps the volume `data` at `/d`, on a worker. `volume` has the
+/// keys of that volume.
+pub(crate) fn database_file(cluster: &Cluster, service: &str, volume: &str) -> String {
+    let text = format!(
+        "services:
+  {service}:
+    image: {BUSYBOX}
+    init: true
+    command: sleep 9999
+    volumes: ['data:/d']
+    deploy:
+      placement: {{constraints: [node.role == worker]}}
+      restart_policy: {{delay: 100ms}}
+      update_config: {{monitor: 100ms}}
+volumes: {{data: {{{volume}}}}}
+secrets: {{keys: {{content: RESTIC_PASSWORD=word}}}}
+"
+    );
+    let file = cluster.host().write_file("compose.yml", text);
+    file.display().to_string()
+}
+
+/// Waits until `volume ls` has a row for a volume that passes a test, and returns that row.
+#[track_caller]
+pub(crate) fn wait_for_volume(
+    cluster: &Cluster,
+    name: &str,
+    test: impl Fn(&Value) -> bool,
+) -> Value {
+    cluster.eventually(&format!("volume {name} is as expected"), || {
+        let lines = cluster
+            .on("node1", "volume ls --cluster --format json")
+            .lines();
+        let mut rows = lines
+            .iter()
+            .flat_map(|line| serde_json::from_str::<Value>(line));
+        rows.find(|row| row["Name"] == name && test(row))
+    })
+}
+
+/// Waits until a volume has a complete copy. Returns the names of its node and of the copy's.
+#[track_caller]
+pub(crate) fn wait_for_copy(cluster: &Cluster, name: &str) -> (String, String) {
+    let text = |row: &Value, column: &str| row[column].as_str().expect("a text").to_owned();
+    let row = wait_for_volume(cluster, name, |row| text(row, "Copies").ends_with("s)"));
+    let copies = text(&row, "Copies");
+    let (holder, _age) = copies.split_once(' ').expect("a node and an age");
+    (text(&row, "Node"), holder.to_owned())
+}

@@ -17,6 +17,8 @@ mod kit;
 mod life;
 mod moves;
 mod networks;
+mod newest;
+mod owners;
 mod placement;
 mod registries;
 mod reports;

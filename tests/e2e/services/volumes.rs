@@ -115,11 +115,19 @@ fn a_failover_has_one_writer_and_skips_a_damaged_copy() {
         "x-replicate: {copies: 2, every: 1s, failover: {max-age: 1h}}",
         "",
     );
-    let (lost, others) = (lab.home(), lab.others());
+    let (lost, mut others) = (lab.home(), lab.others());
     lab.wait_for_copies(&others);
     lab.cluster.lab("kill", [&*lost]).ok();
     lab.wait_for("the node is down", |row| {
         row["Status"] == "its node is down"
+    });
+    // The last round may have reached only one node, and only the newest copy can be promoted.
+    others.sort_by_cached_key(|node| {
+        let info = format!(
+            "cat {}/_replica-*/copy.json | grep -o 'taken_ms[^,]*'",
+            lab.volumes_of(node).display()
+        );
+        std::cmp::Reverse(lab.cluster.host().sh(&info).ok().text())
     });
 
     lab.minictl(&format!("node rm --allow-duplicate-tasks {lost}"))

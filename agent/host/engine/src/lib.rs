@@ -72,6 +72,7 @@
 //!   projects/<name>.lock              held by the command that changes a project
 //!   secrets/<task>/                   secrets and configs of the node's tasks, in a tmpfs that exists while one needs it
 //!   sites/                            the sockets and the access log of this host's ingress
+//!   volume-leases/<id>                until when containers may write to a volume that fails over
 //!   minid.sock                        where `minid` answers `minictl`
 //! ```
 //!
@@ -95,6 +96,7 @@
 //! | How does a published port move to a new container? | `lifecycle/handover.rs`, `agent/host/network/src/handover.rs` |
 //! | What if the image has a link or a file where something is mounted? | `files/mount_points.rs`, `runtime/src/safefs.rs` |
 //! | Who completes a change of a running container whose command was killed? | `lifecycle/change.rs` |
+//! | Who may write to a volume? | `volume/writers.rs`, `spec/src/writer.rs` |
 //! | Which fields do `inspect` and Docker's API show? | `docker/` |
 //! | What does AppArmor forbid? | `isolation/mini-default.apparmor`, loaded by `isolation/apparmor.rs` |
 //! | How does `cp` stay inside the container? | `files/`, `images/src/layer/extract.rs` |
@@ -171,7 +173,8 @@ pub use prune::{PruneCondition, PruneReport, PruneSpec};
 pub use runtime::detach::reset_inherited;
 pub use runtime::monitor::attach as attach_packet;
 pub use state::private::private_directory;
-pub use volume::operations::named_volumes;
+pub use volume::operations::{disk_fault, named_volumes, needed_volumes};
+pub use volume::writers::ActiveWriter;
 pub use volume::{Volume, copies, size as size_of_tree};
 
 /// The label of this host's part of a network of the cluster. Its value is the cluster's ID of the

@@ -181,6 +181,7 @@ async fn a_cluster_is_made_joined_led_and_left() {
             node: w2.clone(),
             force: false,
             allow_duplicate_tasks: false,
+            without_volumes: false,
         })
         .await
         .expect_err("it is there");
@@ -190,6 +191,7 @@ async fn a_cluster_is_made_joined_led_and_left() {
             node: w2,
             force: true,
             allow_duplicate_tasks: false,
+            without_volumes: false,
         })
         .await
         .expect("by force");
@@ -198,18 +200,27 @@ async fn a_cluster_is_made_joined_led_and_left() {
     })
     .await;
     all.host_client("w2")
-        .leave(LeaveRequest { force: false })
+        .leave(LeaveRequest {
+            force: false,
+            ..LeaveRequest::default()
+        })
         .await
         .expect("it leaves");
     assert_eq!(all.host("w2").await.state(), State::Inactive);
     let manager = all
         .host_client("w1")
-        .leave(LeaveRequest { force: false })
+        .leave(LeaveRequest {
+            force: false,
+            ..LeaveRequest::default()
+        })
         .await
         .expect_err("a manager stays");
     assert!(manager.message().contains("demote it first"), "{manager}");
     all.host_client("w1")
-        .leave(LeaveRequest { force: true })
+        .leave(LeaveRequest {
+            force: true,
+            ..LeaveRequest::default()
+        })
         .await
         .expect("by force");
     let rest = ["m1", "m2", "m3"]

@@ -159,10 +159,13 @@ async fn strangers_and_expired_nodes_are_turned_away() {
     assert_eq!(large.code(), Code::InvalidArgument, "{large}");
     let mut host = host_client::HostClient::new(channel);
     assert_eq!(
-        host.leave(LeaveRequest { force: true })
-            .await
-            .expect_err("never over the network")
-            .code(),
+        host.leave(LeaveRequest {
+            force: true,
+            ..LeaveRequest::default()
+        })
+        .await
+        .expect_err("never over the network")
+        .code(),
         Code::PermissionDenied
     );
     // It may have several connections, and leaves the others to other nodes.

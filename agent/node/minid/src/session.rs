@@ -48,7 +48,7 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
     let mut connection: Option<ManagerConnection> = None;
     // Whether no known manager has answered.
     let mut is_lost = false;
-    let mut storage = StorageScanner::start(daemon.options().data_root.clone());
+    let mut storage = StorageScanner::start(crate::work::config(daemon.options()));
     loop {
         if managers.is_empty() {
             managers = candidates(&member, is_lost);

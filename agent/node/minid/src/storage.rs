@@ -2,12 +2,15 @@
 //! that a file server that hangs doesn't stop the heartbeats.
 
 use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use api::v1::{StorageQuery, StorageReport};
+use engine::{Config, Engine};
 use model::NodeStorage;
+use model::volume::VolumeWriter;
+use spec::writer::Owner;
 use tokio::sync::watch;
 
 /// The time between two scans without a new query.
@@ -25,10 +28,10 @@ pub(crate) struct StorageScanner {
 
 impl StorageScanner {
     /// Starts the thread, which waits for the first query.
-    pub(crate) fn start(data_root: PathBuf) -> Self {
+    pub(crate) fn start(config: Config) -> Self {
         let (queries, received) = mpsc::channel();
         let (sender, answers) = watch::channel(None);
-        std::thread::spawn(move || answer(&data_root, &received, &sender));
+        std::thread::spawn(move || answer(&config, &received, &sender));
         StorageScanner {
             query: None,
             queries,
@@ -62,32 +65,71 @@ impl StorageScanner {
 }
 
 fn answer(
-    data_root: &Path,
+    config: &Config,
     queries: &mpsc::Receiver<StorageQuery>,
     answers: &watch::Sender<Answer>,
 ) {
     let Ok(mut query) = queries.recv() else {
         return;
     };
-    let mut reported = None;
+    let mut last: Option<NodeStorage> = None;
+    let mut is_answered = false;
+    // Finding them takes reading all containers, and they only matter for a new deployment.
+    let mut writers = project_writers(config);
     loop {
-        match scan(data_root, &query.paths) {
-            Ok(storage) if reported.as_ref() == Some(&storage) => {}
-            Ok(storage) => {
-                reported = Some(storage.clone());
-                answers.send_replace(Some((query.clone(), storage)));
-            }
+        let storage = match scan(&config.data_root, &query.paths) {
+            Ok(storage) => Some(NodeStorage {
+                project_writers: writers.clone(),
+                ..storage
+            }),
             // An empty report would mean that the volumes were removed.
             Err(error) => {
-                tracing::warn!(%error, "can't report this host's volumes to the managers")
+                tracing::warn!(%error, "can't report this host's volumes to the managers");
+                last.clone()
+                    .filter(|_| is_disk_failure(&error))
+                    .map(|last| NodeStorage {
+                        fault: spec::disk::FAILED.to_owned(),
+                        ..last
+                    })
             }
+        };
+        if let Some(storage) = storage
+            && (!is_answered || last.as_ref() != Some(&storage))
+        {
+            is_answered = true;
+            last = Some(storage.clone());
+            answers.send_replace(Some((query.clone(), storage)));
         }
         match queries.recv_timeout(INTERVAL) {
-            Ok(next) => (query, reported) = (queries.try_iter().last().unwrap_or(next), None),
+            Ok(next) => {
+                query = queries.try_iter().last().unwrap_or(next);
+                is_answered = false;
+                writers = project_writers(config);
+            }
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }
     }
+}
+
+fn is_disk_failure(error: &engine::Error) -> bool {
+    let cause = sys::error::root(error).downcast_ref::<io::Error>();
+    cause.and_then(io::Error::raw_os_error) == Some(nix::errno::Errno::EIO as i32)
+}
+
+/// The services of this host's projects that write to volumes. If they can't be listed, a plan
+/// misses them, but the engine still refuses to start a task beside them.
+fn project_writers(config: &Config) -> Vec<VolumeWriter> {
+    let active = Engine::open(config.clone()).and_then(|engine| engine.active_writers());
+    let active = active.unwrap_or_else(|error| {
+        tracing::debug!(%error, "can't find the projects that write to volumes");
+        Vec::new()
+    });
+    active
+        .into_iter()
+        .filter(|active| matches!(active.writer.owner, Owner::Project(_)))
+        .map(|active| VolumeWriter::new(active.volume, active.writer))
+        .collect()
 }
 
 fn scan(data_root: &Path, paths: &[String]) -> engine::Result<NodeStorage> {
@@ -109,7 +151,7 @@ fn scan(data_root: &Path, paths: &[String]) -> engine::Result<NodeStorage> {
             Ok(false) | Err(_) => storage.local.push(path.clone()),
         }
     }
-    if let Some(fault) = engine::Disk::of(data_root).and_then(|disk| disk.fault()) {
+    if let Some(fault) = engine::disk_fault(data_root) {
         storage.fault = fault.to_owned();
     }
     Ok(storage.sorted())

@@ -43,7 +43,7 @@ impl AssignedTask {
 
     /// Whether it may only run while the managers renew its lease.
     pub fn needs_lease(&self) -> bool {
-        self.revision.task.placement.at_most_one
+        self.task.leased || self.revision.task.placement.at_most_one
     }
 
     /// The name of its container: `<service>.<slot>.<task id>`.

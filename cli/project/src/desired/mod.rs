@@ -17,7 +17,7 @@ use spec::network::{ContainerLink, DEFAULT_NETWORK, NetworkAttach};
 use spec::volume::VolumeSpec;
 
 use crate::error::{Error, Result};
-use crate::{hooks, labels, site};
+use crate::{hooks, labels, site, writers};
 
 /// The services with these names, or all if there are no names. With `dependencies`, also those
 /// that they depend on.
@@ -208,6 +208,7 @@ impl Template<'_> {
             spec.container.labels.insert(label.to_owned(), value);
         }
         spec.name = Some(name);
+        spec.write_access = writers::write_access(project, service);
         Ok(spec)
     }
 

@@ -108,6 +108,7 @@ fn spec(mut options: Options) -> Result<RunSpec, Failure> {
     set_log(&mut container, options.log_driver, &options.log_options)?;
     Ok(RunSpec {
         lease_file: None,
+        write_access: Default::default(),
         container,
         pull: one(&options.pull)?,
         platform: options.platform,

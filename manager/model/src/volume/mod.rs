@@ -4,16 +4,18 @@ mod object;
 mod operation;
 mod orders;
 mod policy;
+mod writer;
 
 pub use object::{FormerNode, Holding, Replica, Volume, VolumeSnapshot};
 pub use operation::{
     OperationKind, OperationPhase, StepReport, StoredBackup, VolumeOperation, VolumeRequest,
 };
 pub use orders::{
-    BackupAccess, IncomingVolumes, ReplicationOrder, Retirement, StepOrder, VolumeOrders,
-    VolumePeer,
+    BackupAccess, IncomingVolumes, ReplicationOrder, Retirement, StandbyImage, StepOrder,
+    VolumeOrders, VolumePeer,
 };
 pub use policy::{BackupHistory, BackupPolicy, ReplicationPolicy, Retention, VolumePolicy};
+pub use writer::VolumeWriter;
 
 /// The feature level from which a cluster has these objects, and a node obeys leases.
 pub const VOLUMES_LEVEL: u32 = 9;

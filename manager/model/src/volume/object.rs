@@ -51,6 +51,17 @@ pub struct Volume {
     /// If that has discarded later changes: the instant that it went back to. Otherwise 0.
     #[prost(int64, tag = "14")]
     pub rewound_to_ms: i64,
+    /// The highest generation that the managers know of. Each move, promotion and restore begins a
+    /// higher one, and nodes store it with the files. A copy with a higher generation than this
+    /// shows that the managers were restored from a backup, and have missed a relocation.
+    #[prost(uint64, tag = "15")]
+    pub generation: u64,
+    /// Since when its node is down, gone, or has a failed disk.
+    #[prost(int64, optional, tag = "16")]
+    pub lost_ms: Option<i64>,
+    /// Whether its node has left the cluster in working order, and has taken the newest files along.
+    #[prost(bool, tag = "17")]
+    pub left_behind: bool,
 }
 
 /// What one node has of a volume.
@@ -74,6 +85,12 @@ pub struct Holding {
     /// Why the node can't replicate it, or can't give it up.
     #[prost(string, tag = "6")]
     pub error: String,
+    /// The [generation](Volume::generation) of the live volume.
+    #[prost(uint64, tag = "7")]
+    pub generation: u64,
+    /// Why the node can't get an image that the tasks would need to start on its replica.
+    #[prost(string, optional, tag = "8")]
+    pub image_error: Option<String>,
 }
 
 /// A copy of a volume on another node.
@@ -88,6 +105,9 @@ pub struct Replica {
     /// Whether replication has made it. Otherwise a move has left it behind.
     #[prost(bool, tag = "3")]
     pub replicated: bool,
+    /// The [generation](Volume::generation) of the volume that it was copied from.
+    #[prost(uint64, tag = "4")]
+    pub generation: u64,
 }
 
 /// A snapshot of a volume.

@@ -30,6 +30,23 @@ pub struct VolumeOrders {
     /// The IDs of the volumes that it must not prune, even while no container uses them.
     #[prost(string, repeated, tag = "7")]
     pub needed: Vec<String>,
+    /// The IDs of its volumes that fail over. Every container that writes to one needs a lease.
+    #[prost(string, repeated, tag = "8")]
+    pub leased: Vec<String>,
+    /// The images to keep, so that tasks can start on its replicas without a registry.
+    #[prost(message, repeated, tag = "9")]
+    pub standby: Vec<StandbyImage>,
+}
+
+/// An image that a node needs if it takes over a volume.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct StandbyImage {
+    /// The ID of the volume.
+    #[prost(string, tag = "1")]
+    pub volume_id: String,
+    /// The image, with its credentials.
+    #[prost(message, required, tag = "2")]
+    pub container: ContainerSpec,
 }
 
 /// A node's part in one phase of an operation.
@@ -59,6 +76,9 @@ pub struct StepOrder {
     /// For each volume, if the step needs its backups.
     #[prost(message, repeated, tag = "8")]
     pub backups: Vec<BackupAccess>,
+    /// The [generation](Volume::generation) that the activated copies begin.
+    #[prost(uint64, tag = "9")]
+    pub generation: u64,
 }
 
 /// All that is needed to reach the backups of a volume.

@@ -95,6 +95,14 @@ pub struct BackupHistory {
     pub error: String,
 }
 
+impl VolumePolicy {
+    /// Whether the managers promote a copy by themselves if the volume's node is lost.
+    pub fn fails_over(&self) -> bool {
+        self.replication
+            .is_some_and(|replication| replication.failover_age_ms > 0)
+    }
+}
+
 impl BackupPolicy {
     /// Its destination, given its secret.
     pub fn destination(&self, secret: &SecretSpec) -> Destination {

@@ -11,11 +11,11 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use model::{
-    Autoscale, EndpointMode, Node, PortProtocol, PortSpec, PublishMode, RestartCondition,
+    Autoscale, EndpointMode, Node, PortProtocol, PortSpec, PublishMode, RestartCondition, Service,
     ServiceMode, ServiceSpec, UpdateConfig,
 };
 use spec::schedule::Schedule;
-use store::View;
+use store::{Change, View};
 
 use crate::constraint::{Constraint, Key};
 use crate::{allocator, data, volumes};
@@ -50,6 +50,29 @@ pub fn service(view: &View, spec: &ServiceSpec) -> Result<Vec<String>, InvalidSe
         .iter()
         .map(|text| named(&spec.name, text))
         .collect())
+}
+
+/// Checks the changes with which a service returns to an earlier specification. That was valid
+/// once, so only what has happened to its volumes since then matters. Returns warnings.
+pub fn rollback(
+    view: &View,
+    service: &Service,
+    changes: &[Change],
+) -> Result<Vec<String>, InvalidService> {
+    let name = &service.spec.name;
+    let mut warnings = volumes::ended_protection(view, changes);
+    if let Some(restored) = crate::plan::after(view, changes)
+        .services()
+        .get(&service.id)
+    {
+        data::check_owner(view, &restored.spec).map_err(|why| InvalidService {
+            name: name.clone(),
+            why,
+        })?;
+        let left = data::left_behind(view, &restored.spec);
+        warnings.extend(left.iter().map(|text| named(name, text)));
+    }
+    Ok(warnings)
 }
 
 fn named(service: &str, text: &str) -> String {

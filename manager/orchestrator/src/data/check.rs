@@ -1,17 +1,20 @@
 //! What a person is told about the data of a service before it is created or updated.
 
-use model::{DataAccess, MountSpec, Node, NodeState, Service, ServiceSpec, UpdateOrder};
+use std::collections::BTreeSet;
+
+use model::{DataAccess, DataClaim, MountSpec, Node, NodeState, Service, ServiceSpec, UpdateOrder};
 use store::View;
 
 use super::location::suits;
 use super::storage::holders;
 use super::{
-    Locator, Source, expand, has_placeholder, is_mounted, is_path, mounts, slot_count,
+    Locator, Source, check_owner, expand, has_placeholder, is_mounted, is_path, mounts, slot_count,
     slots_with_data, user_of, with_spec,
 };
 use crate::service::slots::node_name;
 
-/// Refuses a service that would start without data that exists, or may exist. Warns about slots
+/// Refuses a service that would start without data that exists or may exist, or would write to
+/// the volume of another. Warns about slots
 /// that will start empty, leave data behind, wait for it or not share it.
 pub(crate) fn check(
     view: &View,
@@ -19,13 +22,14 @@ pub(crate) fn check(
     warnings: &mut Vec<String>,
 ) -> Result<(), String> {
     let service = with_spec(view, spec);
+    check_owner(view, spec)?;
     missing_sources(view, &service, warnings)?;
     doubtful_start(view, &service)?;
-    left_behind(view, &service, warnings);
+    warnings.extend(left_behind(view, spec));
     if !spec.is_global() && !mounts(view, &service, &spec.task, 1).is_empty() {
         let locator = Locator::new(view);
         waiting_slots(view, &locator, &service, warnings);
-        separate_copies(view, &locator, &service, warnings);
+        separate_copies(view, &locator, &service, warnings)?;
     }
     Ok(())
 }
@@ -101,7 +105,10 @@ fn doubtful_start(view: &View, service: &Service) -> Result<(), String> {
     Ok(())
 }
 
-fn left_behind(view: &View, service: &Service, warnings: &mut Vec<String>) {
+/// Names the data that the slots of a service no longer mount with a new specification.
+pub(crate) fn left_behind(view: &View, spec: &ServiceSpec) -> Vec<String> {
+    let service = &with_spec(view, spec);
+    let mut warnings = Vec::new();
     for claim in view.claims_of(&service.spec.name) {
         if claim.access() == DataAccess::Owner
             && user_of(view, claim).is_some()
@@ -116,6 +123,35 @@ fn left_behind(view: &View, service: &Service, warnings: &mut Vec<String>) {
             ));
         }
     }
+    warnings
+}
+
+/// Names the data of `removed` services that none of the `remaining` ones mounts. A renamed service
+/// starts with new anonymous volumes, for example.
+pub(crate) fn abandoned(
+    view: &View,
+    removed: &BTreeSet<String>,
+    remaining: &[ServiceSpec],
+) -> Vec<String> {
+    let is_kept = |claim: &DataClaim| {
+        remaining
+            .iter()
+            .any(|spec| is_mounted(view, &with_spec(view, spec), claim))
+    };
+    let claims = removed.iter().flat_map(|name| view.claims_of(name));
+    let owned = claims
+        .filter(|claim| claim.access() == DataAccess::Owner && user_of(view, claim).is_some());
+    owned
+        .filter(|claim| !is_kept(claim))
+        .map(|claim| {
+            format!(
+                "service `{}` is removed, and no other one takes over its {}, which stays on {}",
+                claim.service_name,
+                Source(&claim.source),
+                claim.node_name
+            )
+        })
+        .collect()
 }
 
 fn waiting_slots(view: &View, locator: &Locator, service: &Service, warnings: &mut Vec<String>) {
@@ -131,10 +167,19 @@ fn waiting_slots(view: &View, locator: &Locator, service: &Service, warnings: &m
     }
 }
 
-fn separate_copies(view: &View, locator: &Locator, service: &Service, warnings: &mut Vec<String>) {
+fn separate_copies(
+    view: &View,
+    locator: &Locator,
+    service: &Service,
+    warnings: &mut Vec<String>,
+) -> Result<(), String> {
     let spec = &service.spec;
     let known = view.services().named(&spec.name);
-    let grows = slot_count(service) > known.map_or(1, |known| slot_count(known).max(1));
+    let grows = most_slots(service) > known.map_or(1, |known| most_slots(known).max(1));
+    let is_replicated = spec
+        .volumes
+        .iter()
+        .any(|policy| policy.replication.is_some());
     let of_second = mounts(view, service, &spec.task, 2);
     for mount in mounts(view, service, &spec.task, 1) {
         let source = &mount.source;
@@ -164,6 +209,12 @@ fn separate_copies(view: &View, locator: &Locator, service: &Service, warnings: 
             && of_second.contains(&mount)
             && !locator.is_shared(view, &spec.name, source)
         {
+            if is_replicated && !is_path(source) {
+                return Err(format!(
+                    "each replica would get its own {}, and its node could no longer take over the replicated one; keep one replica, or put {{{{.Task.Slot}}}} in the name of the volume",
+                    Source(source)
+                ));
+            }
             warnings.push(format!(
                 "replicas on different nodes don't share {}: each node has its own, and each replica stays on its node",
                 Source(source)
@@ -179,4 +230,15 @@ fn separate_copies(view: &View, locator: &Locator, service: &Service, warnings: 
             ));
         }
     }
+    Ok(())
+}
+
+/// The most slots that a service can get without another change.
+fn most_slots(service: &Service) -> u64 {
+    let limit = service
+        .spec
+        .autoscale
+        .as_ref()
+        .map(|autoscale| autoscale.max);
+    slot_count(service).max(limit.unwrap_or(0))
 }

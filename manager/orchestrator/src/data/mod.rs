@@ -10,6 +10,7 @@
 //! - `claims` creates, confirms and removes claims.
 //! - `storage` handles the nodes' reports, which find data that has no claim yet.
 //! - `users` finds the slots that a relocation of volumes concerns.
+//! - `writers` decides which services may write to one volume.
 //! - `moves` has what a person can do, and `check` what a person is told before a deployment.
 //!
 //! A claim doesn't say that a task has written anything, only that it could have. The tests are in
@@ -21,6 +22,7 @@ mod location;
 mod moves;
 mod storage;
 mod users;
+mod writers;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -35,13 +37,15 @@ use model::{
 use spec::mount::normal;
 use store::View;
 
-pub(crate) use check::check;
+pub(crate) use check::{abandoned, check, left_behind};
 pub(crate) use claims::{claim_for, put, record};
 pub use location::{DataWait, kept_by_drain, wait_of};
 pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait, is_relocated};
 pub use moves::{MoveError, Moved, move_slot};
+pub(crate) use storage::sources;
 pub use storage::{mounted_paths, new_sources, report};
 pub(crate) use users::{User, has_user, ignores_drain, must_stop, users_on};
+pub(crate) use writers::{check_orphans, check_owner, is_going, other_writer, writes_of};
 
 use crate::service::slots::{NodeCondition, node_condition};
 
@@ -184,6 +188,11 @@ pub(crate) fn slot_count(service: &Service) -> u64 {
         Some(ServiceMode::ReplicatedJob(job)) => job.completions,
         Some(ServiceMode::Global(_) | ServiceMode::GlobalJob(_)) | None => 0,
     }
+}
+
+/// Whether scaling has removed a slot. The first one still counts in a service without replicas.
+pub(crate) fn is_scaled_away(service: &Service, slot: u64) -> bool {
+    slot > slot_count(service).max(1)
 }
 
 /// The ID of the node that has the data of a claim. A host that has joined the cluster again has a

@@ -1,11 +1,12 @@
 //! What nodes are asked about their volumes and paths, and what follows from their reports.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use model::{DataClaim, MountSpec, Node, NodeStorage, Service, ServiceSpec};
 use store::{Change, View};
 
-use super::{expand, has_placeholder, is_path, slot_count, with_spec};
+use super::{expand, has_placeholder, is_path, is_scaled_away, slot_count, with_spec};
 
 /// If each slot has a path of its own, nodes look for those of this many slots.
 const MAX_SLOTS: u64 = 256;
@@ -22,24 +23,33 @@ pub fn new_sources(view: &View, spec: &ServiceSpec) -> BTreeSet<String> {
     &sources(&with_spec(view, spec)) - &known.map(|it| sources(it)).unwrap_or_default()
 }
 
-fn sources(service: &Service) -> BTreeSet<String> {
+/// The volumes and paths that the slots of a service mount.
+pub(crate) fn sources(service: &Service) -> BTreeSet<String> {
     let mounts = service.spec.task.container.mounts.iter();
-    let of_slots = |source: String| {
-        let slots = if has_placeholder(&source) {
-            slot_count(service)
-        } else {
-            1
-        };
-        (1..=slots.clamp(1, MAX_SLOTS)).filter_map(move |slot| expand(&source, service, slot))
-    };
+    let of_slots =
+        |source: String| slots_of(service).filter_map(move |slot| expand(&source, service, slot));
     let all = mounts
         .filter_map(MountSpec::local_source)
         .flat_map(of_slots);
     all.filter(|source| !has_placeholder(source)).collect()
 }
 
+/// The slots that have to be looked at to find all sources of a service's mounts.
+pub(super) fn slots_of(service: &Service) -> RangeInclusive<u64> {
+    let mut mounts = service.spec.task.container.mounts.iter();
+    let differ = mounts.any(|mount| {
+        mount
+            .local_source()
+            .iter()
+            .chain([&mount.source])
+            .any(|source| has_placeholder(source))
+    });
+    let count = if differ { slot_count(service) } else { 1 };
+    1..=count.clamp(1, MAX_SLOTS)
+}
+
 /// Stores what a node has just reported; `None` if its storage is unknown. A claim on a volume ends
-/// when both its service and the volume have been removed.
+/// when both its slot and the volume have been removed.
 pub fn report(view: &View, node_id: &str, storage: Option<NodeStorage>) -> Vec<Change> {
     let Some(known) = view.nodes().get(node_id) else {
         return Vec::new();
@@ -52,7 +62,8 @@ pub fn report(view: &View, node_id: &str, storage: Option<NodeStorage>) -> Vec<C
         !is_path(&claim.source)
             && !has_placeholder(&claim.source)
             && node.lacks_volume(&claim.source)
-            && view.services().named(&claim.service_name).is_none()
+            && (view.services().named(&claim.service_name))
+                .is_none_or(|service| is_scaled_away(service, claim.slot))
     };
     let ended = view.claims_on(node_id).filter(|claim| has_ended(claim));
     let mut changes: Vec<Change> = ended.map(|claim| Change::remove(&**claim)).collect();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use model::{DataAccess, OperationPhase, Service, Task, TaskState, Volume, VolumeOperation};
 use store::View;
 
-use super::{expand, mounts, mounts_of, node_of, slot_count, spec_of, user_of};
+use super::{expand, is_scaled_away, mounts, mounts_of, node_of, slot_count, spec_of, user_of};
 
 /// A slot with data on a node.
 #[derive(Clone)]
@@ -29,6 +29,13 @@ impl User<'_> {
         !self.service.spec.is_job()
             && !self.service.removing
             && self.slot <= slot_count(self.service)
+    }
+
+    /// Whether scaling has removed it, and its last task has ended. Only its data is left.
+    pub(crate) fn has_ended(&self, view: &View) -> bool {
+        let mut tasks = view.tasks_of(&self.service.id);
+        is_scaled_away(self.service, self.slot)
+            && tasks.all(|task| task.slot != self.slot || task.status.state().is_final())
     }
 
     /// Whether its tasks run where its data is.

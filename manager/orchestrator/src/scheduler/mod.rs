@@ -26,6 +26,7 @@ use store::{Change, Event, EventObject, Kind, Object, Stored, View};
 use crate::Plan;
 use crate::allocator;
 use crate::data::{self, Location};
+use crate::volumes;
 pub(crate) use balance::crowded_node;
 use chooser::Chooser;
 use filter::{CAPACITY_FILTERS, STATIC_FILTERS, refusal};
@@ -150,7 +151,7 @@ impl Scheduler {
             let decisions = self.decide(view, &group, &pending_tasks, now_ms);
             for (at, decision) in asking.into_iter().zip(decisions) {
                 if let Some(task) = created_task_mut(&mut plan.changes[at]) {
-                    decision.write(task, &group, now_ms);
+                    decision.write(view, task, &group, now_ms);
                 }
             }
         }
@@ -201,7 +202,7 @@ impl Scheduler {
                     continue;
                 }
                 let mut task = Task::clone(task);
-                decision.write(&mut task, &group, now_ms);
+                decision.write(view, &mut task, &group, now_ms);
                 self.planned.insert(task.id.clone());
                 plan.changes.push(Change::update(task));
             }
@@ -462,11 +463,13 @@ impl Decision {
         (waits && has_reason && (task.status.at_ms..due_ms).contains(&now_ms)).then_some(due_ms)
     }
 
-    fn write(self, task: &mut Task, group: &Group, now_ms: i64) {
+    fn write(self, view: &View, task: &mut Task, group: &Group, now_ms: i64) {
         let (state, message) = match self {
             Decision::Assign(node_id, existing_data) => {
                 task.node_id = node_id;
                 task.existing_data = existing_data;
+                task.writes = data::writes_of(view, task);
+                task.leased = volumes::needs_lease(view, task);
                 task.ports.clone_from(&group.ports);
                 (TaskState::Assigned, "assigned".to_owned())
             }

@@ -81,6 +81,9 @@ impl<'a> DataPlacement<'a> {
                 },
             );
         };
+        if let Some(reason) = data::other_writer(view, task, &node.id) {
+            return wait(reason);
+        }
         scheduler.assign(group, &pending[0], place);
         let claimed = data::claim_for(&self.ahead, service, task, &node);
         self.changed

@@ -168,8 +168,8 @@ pub(crate) fn may_live(view: &View, task: &Task) -> bool {
 
 /// Whether a task is killed when its node loses the managers.
 pub(crate) fn has_lease(view: &View, task: &Task) -> bool {
-    view.revision(&task.service_id, task.revision)
-        .is_some_and(|it| it.task.placement.at_most_one)
+    let revision = view.revision(&task.service_id, task.revision);
+    task.leased || revision.is_some_and(|revision| revision.task.placement.at_most_one)
 }
 
 /// Whether a task is running and receives requests.

@@ -14,7 +14,7 @@ use super::{
     objects, waves,
 };
 use crate::plan::Ids;
-use crate::{allocator, check, service};
+use crate::{allocator, check, data, service, volumes};
 
 /// How many deployments of a stack are kept.
 const KEPT_DEPLOYMENTS: usize = 10;
@@ -78,6 +78,15 @@ pub(super) fn run(
     draft
         .warnings
         .extend(dependencies::check(view, &spec, stays)?);
+    let is_orphan = |service: &&Service| {
+        let name = &service.spec.name;
+        !service.removing && stays(name) && spec.services.iter().all(|named| named.name != *name)
+    };
+    let orphans = view
+        .services_of(&draft.stack_id)
+        .map(Arc::as_ref)
+        .filter(is_orphan);
+    data::check_orphans(view, &spec.services, orphans).map_err(StackError::Service)?;
     objects::networks(&mut draft, &spec)?;
     let by_name = matches!(origin, Origin::Kept { .. });
     objects::files::<Secret>(&mut draft, &spec.secrets, by_name)?;
@@ -90,6 +99,12 @@ pub(super) fn run(
         }
     }
     draft.take_away(&gone, &spec);
+    draft
+        .warnings
+        .extend(data::abandoned(view, &gone, &spec.services));
+    draft
+        .warnings
+        .extend(volumes::ended_protection(view, &draft.changes));
     let newest = known.and_then(|stack| {
         view.deployments()
             .get(&Deployment::id_of(&stack.id, stack.deployment))

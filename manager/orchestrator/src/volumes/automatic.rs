@@ -1,18 +1,21 @@
 //! What the managers do about volumes without being asked.
 
-use model::volume::{BackupHistory, ReplicationPolicy};
-use model::{OperationKind, Volume, VolumeOperation, VolumeRequest};
+use model::volume::{BackupHistory, FormerNode, LEASE_MS, ReplicationPolicy};
+use model::{DataClaim, OperationKind, Volume, VolumeOperation, VolumeRequest};
 use spec::backup::History;
 use spec::duration::rough;
 use spec::schedule::Schedule;
 use store::{Change, View};
 
-use super::group::{Group, is_claimed, is_up, on_node, operations_on, relocation_of};
+use super::group::{
+    Group, has_broken_disk, is_claimed, is_up, on_node, operations_on, relocation_of,
+};
 use super::lease::is_awaited;
+use super::newest::{Newest, generation, is_lost, newest};
 use super::policy::Policies;
 use super::progress::advance;
 use super::request::{create, plan, unfenced};
-use super::target::former;
+use crate::data;
 use crate::plan::{Ids, Plan};
 use crate::service::slots::{NodeCondition, may_live, node_condition, node_name};
 
@@ -52,7 +55,7 @@ pub fn reconcile(view: &View, now_ms: i64, ids: Ids<'_>) -> Plan {
     plan.changes = view
         .volumes()
         .iter()
-        .filter_map(|it| tidy(view, &policies, it, now_ms))
+        .flat_map(|volume| tidy(view, &policies, volume, now_ms))
         .collect();
     if plan.is_empty()
         && let Some(operation) = next_operation(view, &policies, now_ms, &mut plan)
@@ -112,7 +115,7 @@ fn next_operation(
     })
 }
 
-fn request(kind: OperationKind, volume: &Volume) -> VolumeRequest {
+pub(super) fn request(kind: OperationKind, volume: &Volume) -> VolumeRequest {
     VolumeRequest {
         kind: kind.into(),
         volume: volume.name.clone(),
@@ -129,7 +132,7 @@ pub(super) fn failover<'a>(
     now_ms: i64,
 ) -> Option<Result<VolumeOperation, String>> {
     let volume = group.volumes[0];
-    let is_needed = !is_up(view, group.node_id) && group.users.iter().any(|it| it.should_run());
+    let is_needed = is_lost(view, group.node_id) && group.users.iter().any(|it| it.should_run());
     if policy.failover_age_ms == 0 || !is_needed || group.relocation(view).is_some() {
         return None;
     }
@@ -139,11 +142,17 @@ pub(super) fn failover<'a>(
         promotions.find(|it| !it.error.is_empty() && now_ms - it.phase_ms < RETRY_MS)
     {
         return Some(Err(failed.error.clone()));
+    } else if volume.left_behind {
+        return Some(Err(format!(
+            "{} has left the cluster with newer data than any copy; join that host again, or give up those writes with `minictl volume promote {}`",
+            volume.node_name, volume.name
+        )));
     } else if let Some(slot) = unfenced(view, group) {
         return Some(Err(format!(
             "{slot} has no lease, and may still be running"
         )));
-    } else if group.tasks(view).any(|(_, task)| may_live(view, task)) {
+    } else if !is_up(view, group.node_id) && group.tasks(view).any(|(_, task)| may_live(view, task))
+    {
         return Some(Err(
             "the leases of its tasks have not expired yet".to_owned()
         ));
@@ -163,37 +172,42 @@ pub(super) fn failover<'a>(
         now_ms,
     );
     Some(promotion.and_then(|promotion| {
-        let age_ms = now_ms - group.replica_ms(&promotion.to).unwrap_or_default();
+        // Nothing was written after the leases had expired, so a late promotion loses no more.
+        let last_write_ms = volume.lost_ms.map_or(now_ms, |lost_ms| {
+            now_ms.min(lost_ms + LEASE_MS.cast_signed())
+        });
+        let age_ms = last_write_ms - group.replica_ms(&promotion.to).unwrap_or_default();
         match age_ms.unsigned_abs() <= policy.failover_age_ms {
             true => Ok(promotion),
             false => Err(format!(
-                "its newest copy is {} old, which is more than `max-age`",
+                "its newest copy was {} old when its node was lost, which is more than `max-age`",
                 rough(age_ms)
             )),
         }
     }))
 }
 
-/// The move for a volume whose node is drained, or why there is none; `None` if none is due.
+/// The move for a volume whose node is drained, or that fails over and is on a read-only disk. Or
+/// why there is none; `None` if none is due.
 pub(super) fn evacuation(
     view: &View,
     policies: &Policies<'_>,
     volume: &Volume,
     now_ms: i64,
 ) -> Option<Result<VolumeOperation, String>> {
-    if node_condition(view, &volume.node_id) != NodeCondition::Draining
-        || !volume.is_live_on(&volume.node_id)
-        || volume.has_options
-    {
+    let fails_over = || {
+        let replication = policies.replication(volume);
+        replication.is_some_and(|(_, policy)| policy.failover_age_ms > 0)
+    };
+    let must_leave = node_condition(view, &volume.node_id) == NodeCondition::Draining
+        || (has_broken_disk(view, &volume.node_id)
+            && !is_lost(view, &volume.node_id)
+            && fails_over());
+    if !must_leave || !has_followers(view, volume) {
         return None;
     }
     let group = Group::around(view, volume);
-    let is_needed = is_claimed(view, &volume.name, group.node_id)
-        || view.volumes_named(&volume.name).count() == 1;
-    if !is_needed
-        || group.relocation(view).is_some()
-        || !group.users.iter().any(|it| it.follows_data())
-    {
+    if group.relocation(view).is_some() {
         return None;
     }
     // Each attempt stops the tasks, so only a person begins another one.
@@ -211,10 +225,23 @@ pub(super) fn evacuation(
     )
 }
 
+/// Whether a volume is on its node, and slots there would go wherever it goes.
+pub(super) fn has_followers(view: &View, volume: &Volume) -> bool {
+    let is_needed = is_claimed(view, &volume.name, &volume.node_id)
+        || view.volumes_named(&volume.name).count() == 1;
+    is_needed
+        && volume.is_live_on(&volume.node_id)
+        && !volume.has_options
+        && Group::around(view, volume)
+            .users
+            .iter()
+            .any(data::User::follows_data)
+}
+
 /// Brings the record of a volume in line with nodes, claims and policies.
-fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now_ms: i64) -> Option<Change> {
+fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now_ms: i64) -> Vec<Change> {
     if relocation_of(view, known).is_some() {
-        return None;
+        return Vec::new();
     }
     let mut volume = known.clone();
     volume
@@ -229,16 +256,21 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now_ms: i64) -> Op
         && !is_wanted()
         && operations_on(view, known).all(|it| it.has_ended())
     {
-        return Some(Change::remove(known));
+        return vec![Change::remove(known)];
     }
-    if let Some(node_id) = true_node(view, known) {
-        (volume.node_id, volume.node_name) = (node_id.to_owned(), node_name(view, node_id));
-        volume.former_nodes.retain(|it| it.name != volume.node_name);
+    let mut changes = Vec::new();
+    if let Newest::LiveOn(node_id) = newest(view, known) {
+        changes = adopt(view, &mut volume, node_id, now_ms);
     }
-    if matches!(
-        node_condition(view, &volume.node_id),
-        NodeCondition::Active | NodeCondition::Paused
-    ) {
+    volume.generation = generation(&volume);
+    volume.lost_ms = is_lost(view, &volume.node_id).then(|| volume.lost_ms.unwrap_or(now_ms));
+    if let Some(node) = view.nodes().get(&volume.node_id) {
+        volume.left_behind = node.leaving_ms != 0;
+    }
+    let condition = node_condition(view, &volume.node_id);
+    if matches!(condition, NodeCondition::Active | NodeCondition::Paused)
+        && !has_broken_disk(view, &volume.node_id)
+    {
         volume.stay_reason.clear();
     }
     if let Some(policy) = policies
@@ -251,25 +283,46 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now_ms: i64) -> Op
             ..BackupHistory::default()
         };
     }
-    (volume != *known).then(|| Change::update(volume))
+    changes.extend((volume != *known).then(|| Change::update(volume)));
+    changes
 }
 
-/// The node that a volume really belongs to, if the record names another one: its host has joined
-/// again, or a person has sent its slots to an older copy.
-fn true_node<'a>(view: &View, volume: &'a Volume) -> Option<&'a str> {
-    if is_claimed(view, &volume.name, &volume.node_id) {
-        return None;
+/// Gives a volume to the node that has its newest data. Returns the changes that let its slots
+/// follow.
+fn adopt(view: &View, volume: &mut Volume, node_id: &str, now_ms: i64) -> Vec<Change> {
+    let name = node_name(view, node_id);
+    let was_relocated = volume
+        .on(node_id)
+        .is_some_and(|holding| holding.generation > generation(volume));
+    if was_relocated {
+        // What the old node still has becomes a snapshot.
+        volume
+            .former_nodes
+            .retain(|former| former.name != volume.node_name);
+        volume.former_nodes.push(FormerNode {
+            name: volume.node_name.clone(),
+            since_ms: now_ms,
+            group: vec![volume.id.clone()],
+            copied_ms: now_ms,
+        });
     }
-    let is_missing = !is_up(view, &volume.node_id) || !volume.is_live_on(&volume.node_id);
-    let others = volume
-        .holdings
-        .iter()
-        .filter(|it| it.live && it.node_id != volume.node_id);
-    others.map(|it| &*it.node_id).find(|id| {
-        let is_current = view
-            .nodes()
-            .get(id)
-            .is_some_and(|node| former(volume, node).is_none());
-        is_claimed(view, &volume.name, id) || (is_missing && is_current && is_up(view, id))
-    })
+    volume.former_nodes.retain(|former| former.name != name);
+    // Another volume with this name may have taken its place on the old node.
+    let is_replaced =
+        on_node(view, &volume.name, &volume.node_id).is_some_and(|current| current.id != volume.id);
+    let claims = view.claims_to(&volume.name);
+    let following =
+        claims.filter(|claim| !is_replaced && data::node_of(view, claim) == volume.node_id);
+    let changes = following
+        .map(|claim| {
+            Change::update(DataClaim {
+                node_id: node_id.to_owned(),
+                node_name: name.clone(),
+                ..DataClaim::clone(claim)
+            })
+        })
+        .collect();
+    volume.node_id = node_id.to_owned();
+    volume.node_name = name;
+    changes
 }

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use model::{Task, TaskState, Volume, VolumeOperation};
 use store::View;
 
+use super::newest::{Freshness, Newest, freshness, newest, offers_replica};
 use crate::data::{self, User};
-use crate::service::slots::{NodeCondition, may_live, node_condition};
+use crate::service::slots::{NodeCondition, may_live, node_condition, node_name};
 
 pub(super) struct Group<'a> {
     pub(super) node_id: &'a str,
@@ -61,9 +62,54 @@ impl<'a> Group<'a> {
         self.volumes.iter().any(|volume| volume.name == name)
     }
 
-    /// Whether its node answers, and has all of its volumes.
+    /// Whether its node answers, and has the newest data of all its volumes.
     pub(super) fn is_available(&self, view: &View) -> bool {
-        is_up(view, self.node_id) && self.volumes.iter().all(|it| it.is_live_on(self.node_id))
+        self.volumes
+            .iter()
+            .all(|volume| volume.node_id == self.node_id && newest(view, volume) == Newest::AtHome)
+    }
+
+    /// Whether its node has data that is newer than any replica, and can still send it. A node with
+    /// a read-only disk counts until a move has failed.
+    pub(super) fn can_move(&self, view: &View) -> bool {
+        let has_failed = self
+            .volumes
+            .iter()
+            .any(|volume| !volume.stay_reason.is_empty());
+        self.is_available(view) && !(has_failed && has_broken_disk(view, self.node_id))
+    }
+
+    /// Fails if a node that answers has newer data than the replicas of `node_id`.
+    pub(super) fn require_newest(&self, view: &View, node_id: &str) -> Result<(), String> {
+        for volume in &self.volumes {
+            if let Newest::LiveOn(other) = newest(view, volume) {
+                return Err(format!(
+                    "{} has it, with newer data",
+                    node_name(view, other)
+                ));
+            }
+        }
+        let Some(first) = self.volumes.first() else {
+            return Ok(());
+        };
+        let mut others = first.holdings.iter().map(|holding| &holding.node_id);
+        let newer = others.find(|other| {
+            offers_replica(view, other) && self.freshness(other) > self.freshness(node_id)
+        });
+        newer.map_or(Ok(()), |other| {
+            Err(format!(
+                "{0} has a newer copy; let that node take over, or delete its copy with `minictl volume rm --node {0} {1}`",
+                node_name(view, other),
+                first.name
+            ))
+        })
+    }
+
+    /// Says how new the replicas of a node are, if it has all and they agree.
+    pub(super) fn freshness(&self, node_id: &str) -> Option<Freshness> {
+        self.replica_ms(node_id)?;
+        let all = self.volumes.iter().map(|volume| freshness(volume, node_id));
+        all.max().flatten()
     }
 
     pub(super) fn relocation(&self, view: &'a View) -> Option<&'a VolumeOperation> {
@@ -79,6 +125,15 @@ impl<'a> Group<'a> {
             let own = tasks.filter(move |it| it.slot == user.slot && it.node_id == self.node_id);
             own.filter(|it| !it.status.state().is_final())
                 .map(move |task| (user, task))
+        })
+    }
+
+    /// Those of its [tasks](Group::tasks) that can write to one of its volumes.
+    pub(super) fn writers(&self, view: &'a View) -> impl Iterator<Item = (&User<'a>, &'a Task)> {
+        self.tasks(view).filter(|(user, _)| {
+            user.sources
+                .iter()
+                .any(|(name, writes)| *writes && self.has(name))
         })
     }
 
@@ -151,6 +206,13 @@ pub(super) fn is_up(view: &View, node_id: &str) -> bool {
             node_condition(view, node_id),
             NodeCondition::Down | NodeCondition::Gone
         )
+}
+
+/// Whether the disk of a node is read-only or has failed.
+pub(super) fn has_broken_disk(view: &View, node_id: &str) -> bool {
+    view.nodes()
+        .get(node_id)
+        .is_some_and(|node| node.has_broken_disk())
 }
 
 /// Whether a slot expects a volume with this name on a node.

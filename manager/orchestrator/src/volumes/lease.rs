@@ -8,10 +8,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::volume::LEASE_MS;
-use model::{Node, NodeState, TaskState};
+use model::{Node, NodeState, OperationKind, Service, Task, TaskState, VolumePolicy};
 use store::{Change, View};
 
-use super::group::is_up;
+use super::group::{is_up, relocation_of};
+use crate::data;
 use crate::service::slots::{has_lease, may_live};
 
 /// Covers the time that it takes to kill a container, and clocks that run at different speeds.
@@ -26,6 +27,32 @@ pub fn may_lease(view: &View, node_id: &str, task_id: &str, is_starting: bool) -
     task.is_some_and(|it| {
         !it.status.state().is_final() && (!is_starting || it.desired_state() == TaskState::Running)
     })
+}
+
+/// Whether the containers of a node that are not tasks may write to a volume that fails over.
+pub fn may_lease_volume(view: &View, node_id: &str, volume_id: &str) -> bool {
+    view.volumes().get(volume_id).is_some_and(|volume| {
+        let relocation = relocation_of(view, volume);
+        let is_taken_over = relocation.is_some_and(|operation| {
+            operation.kind() == OperationKind::Promote && operation.to != node_id
+        });
+        volume.node_id == node_id && is_up(view, node_id) && !is_taken_over
+    })
+}
+
+/// Whether a task writes to a volume that fails over, or to another volume of the same service. The
+/// lease belongs to the volume, so it doesn't matter whose task it is.
+pub(crate) fn needs_lease(view: &View, task: &Task) -> bool {
+    let fails_over =
+        |service: &&Arc<Service>| service.spec.volumes.iter().any(VolumePolicy::fails_over);
+    let mut protectors = view.services().iter().filter(fails_over);
+    !task.writes.is_empty()
+        && protectors.any(|service| {
+            let sources = data::sources(service);
+            task.writes
+                .iter()
+                .any(|write| sources.contains(&write.volume))
+        })
 }
 
 /// Whether a node may be running a task under a lease.

@@ -15,17 +15,22 @@
 //!   source. After it, a move whose tasks don't start is undone by moving back.
 //! - A node only gives a volume up when its new node has it, and deletes nothing that a container
 //!   has written since. A replica is only deleted while the volume is in good order.
+//! - No copy is promoted, overwritten or pruned while a node that answers has a newer one
+//!   (`newest`). A node that leaves hands its volumes over first ([`departure`]).
 //! - A task on a lost node counts as running until its lease has expired ([`Fences`]).
 //!
 //! The tests are in `tests/sim/services/tests/data`.
 
 mod automatic;
 mod check;
+mod departure;
 mod group;
 mod lease;
+mod newest;
 mod orders;
 mod policy;
 mod progress;
+mod protection;
 mod report;
 mod request;
 mod status;
@@ -33,12 +38,15 @@ mod target;
 
 pub use automatic::reconcile;
 pub(crate) use check::check;
+pub use departure::{Departure, departure, leave_behind};
 pub use group::relocation_of;
-pub use lease::{Fences, holds_leases, may_lease};
+pub(crate) use lease::needs_lease;
+pub use lease::{Fences, holds_leases, may_lease, may_lease_volume};
 pub use orders::orders;
 pub(crate) use orders::upcoming_images;
 pub use policy::Policies;
 pub use progress::cancel;
+pub use protection::ended_protection;
 pub use report::report;
 pub use request::{Refused, begin, create};
 pub use status::{VolumeStatus, describe, node_problems, service_problems, status};

@@ -6,12 +6,13 @@ use model::OperationKind::{Backup, ListBackups, Move, Restore};
 use model::OperationPhase::{Activate, Copy, Finish, Prepare, Start, Stop};
 use model::volume::{
     BackupAccess, Holding, IncomingVolumes, ReplicationOrder, ReplicationPolicy, Retirement,
-    StepOrder, VolumePeer,
+    StandbyImage, StepOrder, VolumePeer,
 };
-use model::{ContainerSpec, Volume, VolumeOperation, VolumeOrders};
+use model::{ContainerSpec, Service, Volume, VolumeOperation, VolumeOrders};
 use store::View;
 
-use super::group::{Group, is_claimed, is_up, relocation_of};
+use super::group::{Group, has_broken_disk, is_claimed, relocation_of};
+use super::newest::{Newest, newest};
 use super::policy::Policies;
 use super::target::{former, holders};
 use crate::service::slots::node_name;
@@ -31,12 +32,18 @@ pub fn orders(view: &View) -> BTreeMap<String, VolumeOrders> {
     }
     for (group, policy) in &policies.replicated {
         orders.replication(group, *policy);
+        orders.failover(group, *policy);
     }
     for volume in view.volumes().iter() {
-        if crate::data::has_user(view, &volume.name, &volume.node_id) {
+        let has_user = crate::data::has_user(view, &volume.name, &volume.node_id);
+        if has_user {
             orders.of(&volume.node_id).needed.push(volume.id.clone());
         }
         for holding in &volume.holdings {
+            // A second live volume may be the newer one, or have writes that the first lacks.
+            if has_user && holding.live && holding.node_id != volume.node_id {
+                orders.of(&holding.node_id).needed.push(volume.id.clone());
+            }
             if let Some(retirement) = retirement(view, volume, holding) {
                 orders.of(&holding.node_id).retirements.push(retirement);
             } else if is_surplus(view, &policies, volume, holding) {
@@ -47,7 +54,7 @@ pub fn orders(view: &View) -> BTreeMap<String, VolumeOrders> {
     orders.by_node
 }
 
-/// The images that a node needs for the tasks that come with volumes.
+/// The images that a node needs for the tasks that come with volumes, or would at a failover.
 pub(crate) fn upcoming_images<'a>(
     view: &'a View,
     node_id: &'a str,
@@ -59,7 +66,24 @@ pub(crate) fn upcoming_images<'a>(
     let users = coming.flat_map(move |it| {
         Group::of(view, it, if it.phase() < Start { &it.from } else { &it.to }).users
     });
+    let replicated = Policies::of(view).replicated.into_iter();
+    let held = replicated.filter(move |(group, policy)| {
+        let holders = holders(view, group, policy.copies);
+        holders.iter().any(|node| node.id == node_id)
+    });
+    let users = users.chain(held.flat_map(|(group, _)| group.users));
     users.map(|user| user.service.spec.task.container.image.as_str())
+}
+
+/// Only those parts of a service's container that are needed to pull its image.
+fn image_of(service: &Service) -> ContainerSpec {
+    let container = &service.spec.task.container;
+    ContainerSpec {
+        image: container.image.clone(),
+        pull: container.pull.clone(),
+        registry_auth: container.registry_auth.clone(),
+        ..ContainerSpec::default()
+    }
 }
 
 struct Orders<'a> {
@@ -125,20 +149,7 @@ impl Orders<'_> {
             .users
             .iter()
             .filter(|user| is_arriving && user.should_run());
-        let containers = users.map(|user| {
-            let ContainerSpec {
-                image,
-                pull,
-                registry_auth,
-                ..
-            } = user.service.spec.task.container.clone();
-            ContainerSpec {
-                image,
-                pull,
-                registry_auth,
-                ..ContainerSpec::default()
-            }
-        });
+        let containers = users.map(|user| image_of(user.service));
         let uses_backups = matches!(kind, Backup | ListBackups | Restore)
             && phase == Prepare
             && request.snapshot.is_empty();
@@ -157,7 +168,12 @@ impl Orders<'_> {
             operation: id.clone(),
             phase: phase.into(),
             request: request.clone(),
-
+            generation: group
+                .volumes
+                .iter()
+                .map(|volume| volume.generation)
+                .max()
+                .unwrap_or(0),
             volumes,
             taken_ms: operation.taken_ms,
             target: self.peer(to),
@@ -165,6 +181,21 @@ impl Orders<'_> {
             backups: backups.collect(),
         };
         self.of(actor).steps.push(step);
+    }
+
+    /// Prepares the nodes for the loss of a group's node.
+    fn failover(&mut self, group: &Group<'_>, policy: ReplicationPolicy) {
+        if policy.failover_age_ms > 0 {
+            let ids = group.volumes.iter().map(|volume| volume.id.clone());
+            self.of(group.node_id).leased.extend(ids);
+        }
+        for node in holders(self.view, group, policy.copies) {
+            let images = group.users.iter().map(|user| StandbyImage {
+                volume_id: group.volumes[0].id.clone(),
+                container: image_of(user.service),
+            });
+            self.of(&node.id).standby.extend(images);
+        }
     }
 
     fn replication(&mut self, group: &Group<'_>, policy: ReplicationPolicy) {
@@ -207,7 +238,8 @@ fn retirement(view: &View, volume: &Volume, holding: &Holding) -> Option<Retirem
         .is_some_and(|it| it.to == node.id && (Copy..=Activate).contains(&it.phase()));
     let is_needed = is_taking_over
         || is_claimed(view, &volume.name, &node.id)
-        || !volume.is_live_on(&volume.node_id);
+        || !volume.is_live_on(&volume.node_id)
+        || newest(view, volume) == Newest::LiveOn(&node.id);
     (!is_needed).then(|| Retirement {
         volume: volume.identity(),
         former,
@@ -223,8 +255,8 @@ fn is_surplus(view: &View, policies: &Policies<'_>, volume: &Volume, holding: &H
         .get(&volume.node_id)
         .is_some_and(|it| !it.status.unreachable);
     if !answers
-        || !is_up(view, &volume.node_id)
-        || !volume.is_live_on(&volume.node_id)
+        || has_broken_disk(view, &volume.node_id)
+        || newest(view, volume) != Newest::AtHome
         || relocation_of(view, volume).is_some()
     {
         return false;

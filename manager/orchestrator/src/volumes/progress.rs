@@ -6,7 +6,8 @@ use model::volume::FormerNode;
 use model::{DataClaim, StepReport, Task, TaskState, Volume, VolumeOperation};
 use store::{Change, View};
 
-use super::group::{Group, is_up};
+use super::group::{Group, has_broken_disk, is_up};
+use super::newest::{generation, is_lost};
 use super::request::Refused;
 use crate::service::slots::{
     NodeCondition, failure, is_runnable, may_live, node_condition, node_name,
@@ -44,6 +45,11 @@ pub fn cancel(
     let mut step = Step::new(view, operation, now_ms);
     step.fail("it was cancelled");
     Ok(step.changes())
+}
+
+/// Whether the volumes of a node should be elsewhere.
+fn must_leave(view: &View, node_id: &str) -> bool {
+    node_condition(view, node_id) == NodeCondition::Draining || has_broken_disk(view, node_id)
 }
 
 struct Step<'a> {
@@ -113,7 +119,6 @@ impl<'a> Step<'a> {
     fn check_nodes(&self) -> Result<(), String> {
         let (view, known) = (self.view, self.known);
         let (from, to) = (node_name(view, &known.from), node_name(view, &known.to));
-        let is_drained = node_condition(view, &known.from) == NodeCondition::Draining;
         Err(match (known.kind(), known.phase()) {
             (_, Start) if !is_up(view, &known.to) => {
                 format!("{to} went down after it had taken over")
@@ -127,12 +132,19 @@ impl<'a> Step<'a> {
             (Move, Prepare | Copy | Stop | Finish) if !is_up(view, &known.from) => {
                 format!("{from} is down")
             }
-            (Move, Prepare | Copy) if known.automatic && known.error.is_empty() && !is_drained => {
-                format!("{from} is no longer drained")
+            (Move, Prepare | Copy | Stop | Finish) if is_lost(view, &known.from) => {
+                format!("the disk of {from} has failed")
             }
-            (Promote, Prepare | Stop) if self.group.is_available(view) => {
+            _ if is_lost(view, &known.to) => format!("the disk of {to} has failed"),
+            (Move, Prepare | Copy)
+                if known.automatic && known.error.is_empty() && !must_leave(view, &known.from) =>
+            {
+                format!("{from} can keep it after all")
+            }
+            (Promote, Prepare | Stop) if self.group.can_move(view) => {
                 format!("{from} is back, with newer data")
             }
+            (Promote, Prepare | Stop) => return self.group.require_newest(view, &known.to),
             _ => return Ok(()),
         })
     }
@@ -187,6 +199,12 @@ impl<'a> Step<'a> {
     /// Whatever the target does from now on, its files don't count until the commit.
     fn activate(&mut self) {
         self.mark_former(node_name(self.view, &self.known.to));
+        // With the time in it, the number also exceeds those that restored managers have forgotten.
+        let highest = self.volumes.iter().map(generation).max().unwrap_or(0);
+        let next = highest.saturating_add(1).max(self.now_ms.unsigned_abs());
+        for volume in &mut self.volumes {
+            volume.generation = next;
+        }
         self.enter(Activate);
     }
 
@@ -229,6 +247,8 @@ impl<'a> Step<'a> {
                 known.taken_ms
             };
             volume.stay_reason.clear();
+            volume.lost_ms = None;
+            volume.left_behind = false;
             for former in volume
                 .former_nodes
                 .iter_mut()
@@ -255,7 +275,7 @@ impl<'a> Step<'a> {
     fn stay_if_drained(&mut self) {
         let error = Some(&*self.operation.error).filter(|it| !it.is_empty());
         for volume in &mut self.volumes {
-            if node_condition(self.view, &volume.node_id) == NodeCondition::Draining {
+            if must_leave(self.view, &volume.node_id) {
                 error
                     .unwrap_or("it has just been placed there")
                     .clone_into(&mut volume.stay_reason);

@@ -1,5 +1,7 @@
 //! Turns a request into an operation, or refuses it.
 
+use std::sync::Arc;
+
 use model::OperationKind::{
     Backup, ListBackups, Move, Promote, Remove, RemoveSnapshot, Restore, Snapshot,
 };
@@ -7,6 +9,7 @@ use model::{Node, Volume, VolumeOperation, VolumeRequest};
 use store::{Change, View};
 
 use super::group::{Group, is_up, named, on_node, operations_on};
+use super::newest::{Newest, is_lost, newest, offers_replica};
 use super::policy::{LEFT_OUT, Policies};
 use super::target::{choose, suits};
 use crate::service::slots::{has_lease, node_name};
@@ -68,13 +71,17 @@ fn find<'a>(view: &'a View, request: &VolumeRequest) -> Result<&'a Volume, Refus
             }
         }
         Remove => {
-            // A replica goes before a volume with the same name, which may be the only copy.
+            // What no service needs goes first. Then a replica goes before a volume with the same
+            // name, which may be the only copy.
             found.retain(|it| it.on(on).is_some_and(|it| it.live || it.replica.is_some()));
-            found = Vec::from_iter(
-                found
-                    .into_iter()
-                    .min_by_key(|it| (it.is_live_on(on), it.created_ns)),
-            );
+            let first = found.into_iter().min_by_key(|volume| {
+                (
+                    user_of(view, volume).is_some(),
+                    volume.is_live_on(on),
+                    volume.created_ns,
+                )
+            });
+            found = first.into_iter().collect();
         }
         _ if on.is_empty() => found = named(view, name),
         _ => found = Vec::from_iter(on_node(view, name, on)),
@@ -178,10 +185,17 @@ pub(super) fn plan<'a>(
 }
 
 fn unavailable(view: &View, volume: &Volume) -> String {
-    let state = if is_up(view, &volume.node_id) {
-        "no longer has it, or another volume of its service"
-    } else {
-        "is down"
+    let state = match newest(view, volume) {
+        Newest::LiveOn(node_id) => {
+            return format!(
+                "it was just found on {}; try again",
+                node_name(view, node_id)
+            );
+        }
+        _ if !is_up(view, &volume.node_id) => "is down",
+        _ if is_lost(view, &volume.node_id) => "has a failed disk",
+        Newest::ReplicaOn(_) if volume.is_live_on(&volume.node_id) => "has older data than a copy",
+        _ => "no longer has it, or another volume of its service",
     };
     format!(
         "{} {state}; see `minictl volume promote` and `minictl volume restore`",
@@ -191,29 +205,33 @@ fn unavailable(view: &View, volume: &Volume) -> String {
 
 /// A slot that may still write to the volumes on a lost node, because no lease stops it.
 pub(super) fn unfenced<'a>(view: &'a View, group: &Group<'a>) -> Option<String> {
-    let mut tasks = group
-        .tasks(view)
-        .filter(|(_, task)| !is_up(view, group.node_id) && !has_lease(view, task));
-    let writer = tasks.find(|(user, _)| {
-        user.sources
-            .iter()
-            .any(|(name, writes)| *writes && group.has(name))
-    });
+    let mut writers = group.writers(view).filter(|_| !is_up(view, group.node_id));
+    let writer = writers.find(|(_, task)| !has_lease(view, task));
     writer.map(|(user, _)| user.name())
 }
 
-fn removal<'a>(view: &View, volume: &Volume, node_id: &'a str) -> Result<&'a str, String> {
+/// The name of a slot that needs a volume.
+fn user_of(view: &View, volume: &Volume) -> Option<String> {
+    on_node(view, &volume.name, &volume.node_id).filter(|current| current.id == volume.id)?;
     let users = crate::data::users_on(view, &volume.node_id);
-    let user = users
-        .iter()
-        .find(|it| it.sources.iter().any(|(name, _)| *name == volume.name));
-    let is_current =
-        on_node(view, &volume.name, &volume.node_id).is_some_and(|it| it.id == volume.id);
-    match user.filter(|_| is_current) {
-        Some(user) => Err(format!(
-            "{} uses it; remove that service first",
-            user.name()
-        )),
+    let user = users.iter().find(|user| {
+        !user.has_ended(view) && user.sources.iter().any(|(name, _)| *name == volume.name)
+    });
+    user.map(crate::data::User::name)
+}
+
+fn removal<'a>(view: &View, volume: &Volume, node_id: &'a str) -> Result<&'a str, String> {
+    // A person may give up the newest replica of a lost volume, so that another one can take over.
+    let has_other_replica = volume.holdings.iter().any(|other| {
+        other.node_id != node_id
+            && offers_replica(view, &other.node_id)
+            && volume.replica_ms(&other.node_id).is_some()
+    });
+    let is_spare = matches!(newest(view, volume), Newest::ReplicaOn(_))
+        && !volume.is_live_on(node_id)
+        && has_other_replica;
+    match user_of(view, volume).filter(|_| !is_spare) {
+        Some(user) => Err(format!("{user} uses it; remove that service first")),
         None => Ok(node_id),
     }
 }
@@ -242,13 +260,26 @@ fn relocation<'a>(
 fn promotion<'a>(view: &'a View, group: &Group<'_>, to: &str) -> Result<&'a str, String> {
     let has_replica =
         |node: &Node| (to.is_empty() || node.id == to) && group.replica_ms(&node.id).is_some();
-    if group.is_available(view) {
+    if group.can_move(view) {
         Err(format!(
             "{} has it and is not down; `minictl volume move` takes it elsewhere without losing anything",
             node_name(view, group.node_id)
         ))
     } else if view.nodes().iter().any(|node| has_replica(node)) {
-        Ok(&relocation(view, group, to, has_replica)?.id)
+        // The node in the record has only a replica if the volume has moved since a restored backup.
+        let home = view
+            .nodes()
+            .get(group.node_id)
+            .filter(|node| has_replica(node));
+        let is_best = |node: &&Arc<Node>| {
+            offers_replica(view, &node.id) && group.require_newest(view, &node.id).is_ok()
+        };
+        let node_id = match home.filter(is_best) {
+            Some(home) => group.require_followers().map(|()| &home.id)?,
+            None => &relocation(view, group, to, has_replica)?.id,
+        };
+        group.require_newest(view, node_id)?;
+        Ok(node_id)
     } else {
         let nodes = if to.is_empty() {
             "no node has a".to_owned()

@@ -13,12 +13,13 @@ use spec::units::decimal;
 use store::View;
 
 use super::automatic::{evacuation, failover};
-use super::group::{Group, is_up, named, on_node, operations_on, relocation_of};
+use super::group::{Group, has_broken_disk, is_up, named, on_node, operations_on, relocation_of};
 use super::lease::holds_leases;
+use super::newest::{Newest, is_lost, newest};
 use super::policy::{LEFT_OUT, Policies, of_service};
-use super::target::{choose, holders};
+use super::target::{choose, holders, name_taken};
 use crate::data;
-use crate::service::slots::node_name;
+use crate::service::slots::{has_lease, node_name};
 
 /// How long a round of replication, and a new volume's first report, may take without an alert.
 const PATIENCE_MS: i64 = 120_000;
@@ -44,6 +45,7 @@ pub fn status(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i64
         on_node(view, &volume.name, &volume.node_id).is_some_and(|it| it.id == volume.id);
     let mut users = data::users_on(view, &volume.node_id);
     users.retain(|user| is_current && user.sources.iter().any(|(name, _)| *name == volume.name));
+    users.retain(|user| !user.has_ended(view));
     let mut problems = of_policies(view, policies, volume, now_ms);
     problems.extend(
         volume
@@ -56,19 +58,7 @@ pub fn status(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i64
         .max_by_key(|it| it.kind());
     let summary = match busy {
         Some(operation) => describe(view, operation),
-        None => match (
-            is_up(view, &volume.node_id),
-            volume.is_live_on(&volume.node_id),
-            users.is_empty(),
-        ) {
-            (false, ..) => "its node is down",
-            (_, false, true) => "removed; copies are left",
-            (_, false, false) => "missing",
-            _ if !problems.is_empty() => "needs attention",
-            (_, _, true) => "no service uses it",
-            (_, _, false) => "in use",
-        }
-        .to_owned(),
+        None => summary(view, volume, !users.is_empty(), !problems.is_empty()),
     };
     let leaves = match relocation_of(view, volume) {
         Some(it) => Some(if it.error.is_empty() {
@@ -85,6 +75,25 @@ pub fn status(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i64
         has_backups: policies.backup(volume).is_some(),
         problems,
     }
+}
+
+/// A few words about a volume that no operation is working on.
+fn summary(view: &View, volume: &Volume, is_used: bool, has_problems: bool) -> String {
+    let is_live = volume.is_live_on(&volume.node_id);
+    let text = match newest(view, volume) {
+        Newest::LiveOn(node_id) => return format!("found on {}", node_name(view, node_id)),
+        _ if !is_up(view, &volume.node_id) => "its node is down",
+        _ if is_lost(view, &volume.node_id) => "its disk has failed",
+        _ if !is_live && !is_used => "removed; copies are left",
+        Newest::ReplicaOn(node_id) => {
+            return format!("newest copy on {}", node_name(view, node_id));
+        }
+        Newest::Unavailable => "missing",
+        Newest::AtHome if has_problems => "needs attention",
+        Newest::AtHome if is_used => "in use",
+        Newest::AtHome => "no service uses it",
+    };
+    text.to_owned()
 }
 
 /// What an operation is doing.
@@ -199,7 +208,21 @@ fn of_holding(
     } else if node_id == volume.node_id
         && let Some(Err(why)) = evacuation(view, policies, volume, now_ms)
     {
-        problems.push(format!("volume {name} stays on {node}, which is drained: {why}; `minictl node drain {node}` tries again"));
+        problems.push(if has_broken_disk(view, node_id) {
+            format!("volume {name} stays on {node}, whose disk is broken: {why}; try `minictl volume move {name} NODE`, or give up its last writes with `minictl volume promote {name}`")
+        } else {
+            format!("volume {name} stays on {node}, which is drained: {why}; `minictl node drain {node}` tries again")
+        });
+    }
+    if newest(view, volume) == Newest::ReplicaOn(node_id)
+        && !is_lost(view, &volume.node_id)
+        && relocation_of(view, volume).is_none()
+        && data::has_user(view, name, &volume.node_id)
+    {
+        problems.push(format!(
+            "volume {name}: the copy on {node} is newer than what {} has; `minictl volume promote {name}` starts its tasks on that copy",
+            volume.node_name
+        ));
     }
     problems
 }
@@ -249,6 +272,18 @@ fn of_replication(
         ));
     } else if let Err(why) = group.require_portable(view) {
         return Some(format!("its copies can't take over: {why}"));
+    } else if let Some(why) = holders.iter().find_map(|node| unready(view, group, node)) {
+        return Some(why);
+    } else if policy.failover_age_ms > 0
+        && let Some((user, _)) = group
+            .writers(view)
+            .find(|(_, task)| task.is_wanted() && !has_lease(view, task))
+    {
+        return Some(format!(
+            "it can't fail over, because {} has been writing to it without a lease; `minictl service update --force {}` gives it one",
+            user.name(),
+            user.service.spec.name
+        ));
     }
     let mut limit_ms = policy
         .every_ms
@@ -269,4 +304,23 @@ fn of_replication(
                 .then(|| format!("its copy on {name} is {} old", rough(age_ms))),
         }
     })
+}
+
+/// Why the tasks of a group could not start on the replicas of a node.
+fn unready(view: &View, group: &Group<'_>, node: &Node) -> Option<String> {
+    let host = &node.description.hostname;
+    let why = match name_taken(view, group, node) {
+        Some(name) => format!(
+            "that node has another volume named {name}; `minictl volume rm --node {host} {name}` deletes that one"
+        ),
+        None => {
+            let mut holdings = group
+                .volumes
+                .iter()
+                .filter_map(|volume| volume.on(&node.id));
+            let error = holdings.find_map(|holding| holding.image_error.as_ref())?;
+            format!("that node can't get the image: {error}")
+        }
+    };
+    Some(format!("its copy on {host} can't take over, because {why}"))
 }

@@ -21,6 +21,35 @@ pub(super) fn former<'a>(volume: &'a Volume, node: &Node) -> Option<&'a FormerNo
 
 /// Fails if a node can't take over a group now. The error continues a sentence about the node.
 pub(super) fn suits(view: &View, group: &Group<'_>, node: &Node) -> Result<(), String> {
+    can_run(view, group, node)?;
+    match name_taken(view, group, node) {
+        Some(name) => Err(format!(
+            "has another volume named {name} (`minictl volume rm --node {} {name}` deletes that)",
+            node.description.hostname
+        )),
+        None => Ok(()),
+    }
+}
+
+/// The name of a volume of a group that is taken on a node.
+pub(super) fn name_taken<'a>(view: &View, group: &Group<'a>, node: &Node) -> Option<&'a str> {
+    let is_coming = |other: &Volume| {
+        super::relocation_of(view, other).is_some_and(|operation| operation.to == node.id)
+    };
+    let taken = group.volumes.iter().find(|volume| {
+        view.volumes_named(&volume.name).any(|other| {
+            if other.id == volume.id {
+                other.is_live_on(&node.id) && former(other, node).is_none()
+            } else {
+                other.is_live_on(&node.id) || is_coming(other)
+            }
+        })
+    });
+    taken.map(|volume| &*volume.name)
+}
+
+/// Fails if a node can't run the users of a group.
+fn can_run(view: &View, group: &Group<'_>, node: &Node) -> Result<(), String> {
     let state = match condition_of(node) {
         _ if node.description.feature_level < VOLUMES_LEVEL => Some("runs an older version"),
         _ if !node.status.gets_traffic() => Some("does not answer"),
@@ -30,20 +59,6 @@ pub(super) fn suits(view: &View, group: &Group<'_>, node: &Node) -> Result<(), S
     };
     state.map_or(Ok(()), |state| Err(state.to_owned()))?;
 
-    for volume in &group.volumes {
-        let is_coming =
-            |other: &Volume| super::relocation_of(view, other).is_some_and(|it| it.to == node.id);
-        let is_in_the_way = |other: &Volume| match other.id == volume.id {
-            true => other.is_live_on(&node.id) && former(other, node).is_none(),
-            false => other.is_live_on(&node.id) || is_coming(other),
-        };
-        if view
-            .volumes_named(&volume.name)
-            .any(|other| is_in_the_way(other))
-        {
-            return Err(format!("has another volume named {}", volume.name));
-        }
-    }
     let has = |node: &Node, source: &str| node.has_data(source) || node.has_empty_directory(source);
     let source = view.nodes().get(group.node_id);
     for user in group.users.iter().filter(|user| user.slot > 0) {
@@ -93,7 +108,7 @@ pub(super) fn choose<'a>(
     };
     let best = suitable
         .into_iter()
-        .min_by_key(|node| (Reverse(group.replica_ms(&node.id)), bytes(node)));
+        .min_by_key(|node| (Reverse(group.freshness(&node.id)), bytes(node)));
     reasons.sort();
     reasons.truncate(MAX_NAMED);
     best.ok_or_else(|| match reasons.is_empty() {
@@ -130,9 +145,15 @@ pub(super) fn holders<'a>(view: &'a View, group: &Group<'_>, copies: u32) -> Vec
     let first = id.bytes().map(usize::from).sum::<usize>() % nodes.len().max(1);
     nodes.rotate_left(first);
     let is_leaving = |node: &Node| group.volumes.iter().any(|it| it.is_live_on(&node.id));
-    nodes.sort_by_key(|node| !has_replica(node) && !is_leaving(node));
+    // A copy that can't take over until a name is free is still better than none.
+    nodes.sort_by_cached_key(|node| {
+        (
+            name_taken(view, group, node).is_some(),
+            !has_replica(node) && !is_leaving(node),
+        )
+    });
     let able = nodes
         .into_iter()
-        .filter(|node| keeps(node) || suits(view, group, node).is_ok());
+        .filter(|node| keeps(node) || can_run(view, group, node).is_ok());
     able.take(copies as usize).collect()
 }

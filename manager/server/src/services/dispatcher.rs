@@ -121,15 +121,20 @@ impl Service for Dispatcher {
     ) -> Result<Response<DepartReply>, Status> {
         let caller = caller(&request)?;
         let node_id = caller.node_id()?.to_owned();
-        let ends_tasks = self.other_host(&node_id, &caller).is_none();
-        if ends_tasks {
-            let clear = |view: &View| {
-                let node = view.nodes().get(&node_id);
-                Ok(node.map_or_else(Vec::new, |node| nodes::clear(node)))
+        let mut reply = DepartReply::default();
+        if self.other_host(&node_id, &caller).is_none() {
+            let departure = *request.get_ref();
+            let step = |view: &View| {
+                let Some(node) = view.nodes().get(&node_id) else {
+                    return Ok(Vec::new());
+                };
+                let changes;
+                (changes, reply) = nodes::depart(view, node, departure);
+                Ok(changes)
             };
-            self.0.change("", clear).await?;
+            self.0.change("", step).await?;
         }
-        Ok(Response::new(DepartReply { ends_tasks }))
+        Ok(Response::new(reply))
     }
 
     async fn goodbye(

@@ -5,7 +5,7 @@ use api::v1::{
     RollbackServiceRequest, ServiceReply, ServiceView, UpdateServiceRequest,
 };
 use model::{Service, ServiceSpec};
-use orchestrator::{allocator, check, data, endpoints, service, stack, status};
+use orchestrator::{allocator, check, data, endpoints, service, stack, status, volumes};
 use store::{Change, EventObject, View};
 use tonic::Status;
 
@@ -72,7 +72,9 @@ pub(crate) async fn update(
             let spec = allocator::attach_ingress(view, spec);
             warnings = check::service(view, &spec).map_err(Status::invalid_argument)?;
             warnings.extend(certificates::check(view, &spec, &[], now_ms())?);
-            specify(view, Some(known), spec)
+            let changes = specify(view, Some(known), spec)?;
+            warnings.extend(volumes::ended_protection(view, &changes));
+            Ok(changes)
         })
         .await?;
     reply(manager, &spec.name, warnings)
@@ -83,15 +85,19 @@ pub(crate) async fn roll_back(
     request_id: &str,
     request: &RollbackServiceRequest,
 ) -> Result<ServiceReply, Status> {
+    let mut warnings = Vec::new();
     manager
         .change(request_id, |view| {
             let known = changeable(view, &request.service)?;
             check_version(manager, known, request.version)?;
-            let changes = service::roll_back(view, known, now_ms());
-            changes.map_err(Status::failed_precondition)
+            let changes =
+                service::roll_back(view, known, now_ms()).map_err(Status::failed_precondition)?;
+            warnings =
+                check::rollback(view, known, &changes).map_err(Status::failed_precondition)?;
+            Ok(changes)
         })
         .await?;
-    reply(manager, &request.service, Vec::new())
+    reply(manager, &request.service, warnings)
 }
 
 pub(crate) async fn promote(
@@ -113,13 +119,18 @@ pub(crate) async fn abort(
     request_id: &str,
     name_or_id: &str,
 ) -> Result<ServiceReply, Status> {
+    let mut warnings = Vec::new();
     manager
         .change(request_id, |view| {
             let known = changeable(view, name_or_id)?;
-            service::abort(view, known, now_ms()).map_err(Status::failed_precondition)
+            let changes =
+                service::abort(view, known, now_ms()).map_err(Status::failed_precondition)?;
+            warnings =
+                check::rollback(view, known, &changes).map_err(Status::failed_precondition)?;
+            Ok(changes)
         })
         .await?;
-    reply(manager, name_or_id, Vec::new())
+    reply(manager, name_or_id, warnings)
 }
 
 pub(crate) async fn move_slot(
@@ -198,17 +209,15 @@ pub(crate) async fn remove(
     request_id: &str,
     name_or_id: &str,
 ) -> Result<RemoveServiceReply, Status> {
+    let mut warnings = Vec::new();
     manager
         .change(request_id, |view| {
-            let known = find(view.services(), name_or_id)?;
-            Ok(if known.removing {
-                Vec::new()
-            } else {
-                service::remove(known)
-            })
+            let changes = service::remove(find(view.services(), name_or_id)?);
+            warnings = volumes::ended_protection(view, &changes);
+            Ok(changes)
         })
         .await?;
-    Ok(RemoveServiceReply {})
+    Ok(RemoveServiceReply { warnings })
 }
 
 /// Registry credentials are never shown, so they are kept when a specification is sent back without

@@ -109,17 +109,15 @@ pub(crate) async fn remove(
     request_id: &str,
     name_or_id: &str,
 ) -> Result<RemoveStackReply, Status> {
+    let mut warnings = Vec::new();
     manager
         .change(request_id, |view| {
-            let known = find(view.stacks(), name_or_id)?;
-            Ok(if known.removing {
-                Vec::new()
-            } else {
-                stack::remove(view, known)
-            })
+            let changes = stack::remove(view, find(view.stacks(), name_or_id)?);
+            warnings = orchestrator::volumes::ended_protection(view, &changes);
+            Ok(changes)
         })
         .await?;
-    Ok(RemoveStackReply {})
+    Ok(RemoveStackReply { warnings })
 }
 
 /// Plans a deployment, and commits it unless only the plan is requested.

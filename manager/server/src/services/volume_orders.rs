@@ -65,6 +65,9 @@ impl Service for Volumes {
         leases
             .task_ids
             .retain(|id| volumes::may_lease(&view, node_id, id, leases.starting));
+        leases
+            .volume_ids
+            .retain(|id| volumes::may_lease_volume(&view, node_id, id));
         Ok(Response::new(leases))
     }
 }

@@ -5,6 +5,7 @@ mod options;
 mod restarts;
 mod scope;
 mod verbs;
+mod volumes;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -63,6 +63,7 @@ async fn remove(call: Call) -> Result<Response> {
         node: call.name,
         force: call.query.flag("force"),
         allow_duplicate_tasks: false,
+        without_volumes: false,
     };
     ask!(managers, remove_node, request).await?;
     Ok(response::empty(StatusCode::OK))

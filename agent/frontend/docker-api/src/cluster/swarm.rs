@@ -169,7 +169,10 @@ async fn join(mut call: Call) -> Result<Response> {
 async fn leave(call: Call) -> Result<Response> {
     let force = call.query.flag("force");
     HostClient::new(daemon(&call.state))
-        .leave(LeaveRequest { force })
+        .leave(LeaveRequest {
+            force,
+            without_volumes: false,
+        })
         .await
         .map_err(of_membership)?;
     Ok(response::empty(StatusCode::OK))

@@ -12,6 +12,7 @@ use spec::mount::VolumesFrom;
 use spec::network::{ContainerLink, MacAddress, NetworkAttach};
 use spec::port::{ExposedPort, PortSpec};
 use spec::restart::RestartPolicy;
+use spec::writer::WriteAccess;
 
 /// A container to be made on this host. `RunSpec::new(image)` and then the fields that matter.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -35,6 +36,10 @@ pub struct RunSpec {
     /// The container only runs while this lease is renewed: see [`sys::lease`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lease_file: Option<PathBuf>,
+    /// Why it may write to named volumes, by their names. For a volume that is missing here, the
+    /// labels of the container say which service it belongs to.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub write_access: BTreeMap<String, WriteAccess>,
     /// Files with labels; those of `container` take precedence.
     pub label_files: Vec<PathBuf>,
     /// Removed when it ends.

@@ -43,10 +43,15 @@ impl Disk {
     pub fn fault(&self) -> Option<&'static str> {
         let is_full = self.available < FULL_BELOW.min((self.used + self.available) / 50);
         match self.refusal {
-            Some(libc::EROFS | libc::EIO) => Some("read-only"),
-            Some(libc::ENOSPC | libc::EDQUOT) => Some("full"),
-            _ => is_full.then_some("full"),
+            Some(libc::EROFS | libc::EIO) => Some(spec::disk::READ_ONLY),
+            Some(libc::ENOSPC | libc::EDQUOT) => Some(spec::disk::FULL),
+            _ => is_full.then_some(spec::disk::FULL),
         }
+    }
+
+    /// Whether it takes files of a moderate size.
+    pub(crate) fn has_room(&self) -> bool {
+        self.refusal.is_none() && self.available >= LOW_BELOW
     }
 
     /// The problem for people, with what to do. It begins before the disk is full.

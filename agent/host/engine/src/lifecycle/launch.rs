@@ -34,6 +34,8 @@ pub(crate) struct Launch<'a> {
     /// Locked by the monitor while it keeps the network of an exited container; `None` if the
     /// network ends with the container.
     pub(crate) linger_file: Option<PathBuf>,
+    /// The container only runs while this lease is renewed.
+    pub(crate) lease_file: Option<PathBuf>,
     /// The monitor's lock, which the monitor inherits: it is never free while the monitor runs.
     pub(crate) lock: OwnedFd,
     /// Namespaces and sockets that it keeps open as long as the container lives, under their own
@@ -146,7 +148,7 @@ fn arguments(command: &mut Command, launch: &Launch<'_>) -> Result<()> {
     if let Some(runtime) = &spec.runtime {
         command.arg("--runtime").arg(runtime);
     }
-    if let Some(lease) = &spec.lease_file {
+    if let Some(lease) = &launch.lease_file {
         command.arg("--lease-file").arg(lease);
     }
     for socket in &launch.inherited {

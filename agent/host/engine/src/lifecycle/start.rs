@@ -40,6 +40,7 @@ use crate::oci::{self, Input, Namespaces, RootSource};
 use crate::state::json;
 use crate::state::lock::{self, Lock};
 use crate::volume::mounted::{self, PreparedVolumes};
+use crate::volume::writers;
 
 /// A started container.
 #[derive(Debug)]
@@ -235,6 +236,7 @@ fn run_once(
 ) -> Result<(Option<AttachClient>, Vec<String>)> {
     let layout = &engine.layout;
     let id = &record.id;
+    let admission = writers::admit(engine, record)?;
     // If this process is killed from here on, `heal` cleans up: the directory exists, and its locks
     // are free.
     fs::create_dir_all(layout.run_container(id))
@@ -245,6 +247,8 @@ fn run_once(
     let mark = layout.started_mark(id);
     fs::write(&mark, host::boot_id()).map_err(Error::io("write", &mark))?;
     json::remove(&layout.exit(id))?;
+    // Other writers of its volumes see it from here on.
+    drop(admission.turn);
     if !record.spec.is_temporary() {
         json::sync_parent(&mark)?;
     }
@@ -271,6 +275,7 @@ fn run_once(
         stdio,
         probed,
         linger_file: network.linger_file,
+        lease_file: admission.lease_file,
         lock: lock.into(),
         inherited,
     })?;
@@ -281,6 +286,7 @@ fn run_once(
     let limits = &record.spec.container.resources;
     let ignored = run::ignored_limit(&engine.runtime, &record.id, limits);
     network.warnings.extend(ignored);
+    network.warnings.extend(admission.warnings);
     network.warnings.extend(
         engine
             .update_site(record)

@@ -273,7 +273,17 @@ impl Layout {
 
     /// The IDs of the volumes that a cluster needs; missing if there are none.
     pub(crate) fn needed_volumes(&self) -> PathBuf {
-        self.data.join("needed-volumes.json")
+        needed_volumes(&self.data)
+    }
+
+    /// The IDs of the volumes that fail over; missing if there are none.
+    pub(crate) fn leased_volumes(&self) -> PathBuf {
+        self.data.join("leased-volumes.json")
+    }
+
+    /// The leases of those volumes.
+    pub(crate) fn volume_leases(&self) -> PathBuf {
+        self.run.join("volume-leases")
     }
 
     /// Held while volumes are backed up.
@@ -295,6 +305,11 @@ impl Layout {
     pub(crate) fn boot_mark(&self) -> PathBuf {
         self.run.join("checked-since-boot")
     }
+}
+
+/// [`Layout::needed_volumes`] below a data root.
+pub(crate) fn needed_volumes(data_root: &Path) -> PathBuf {
+    data_root.join("needed-volumes.json")
 }
 
 /// The directory of the volumes below a data root.

@@ -4,6 +4,7 @@ pub mod copies;
 pub(crate) mod copy_up;
 pub(crate) mod mounted;
 pub(crate) mod operations;
+pub(crate) mod writers;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -52,7 +52,7 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
     // Sorted by name: everybody locks them in the same order, which prevents deadlocks.
     let mut by_name = BTreeMap::new();
     for mount in &record.mounts {
-        let MountKind::Volume { name, anonymous } = &mount.kind else {
+        let MountKind::Volume { name, .. } = &mount.kind else {
             continue;
         };
         let mut requested = record.spec.container.mounts.iter();
@@ -61,9 +61,14 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
             Some(MountSource::Volume { made, .. }) => made.clone(),
             _ => VolumeSpec::default(),
         };
-        // Create it again if it was removed since the container was created.
-        let owner = anonymous.then_some(record.id.as_str());
-        let volume = engine.ensure_volume(Some(name), &made, owner)?;
+        // Another node may have taken it over since the container was created.
+        let volume = super::get(&volumes, name)?.ok_or_else(|| Error::State {
+            operation: "use",
+            object: format!("volume {name}"),
+            why: format!(
+                "it is no longer on this host; restore it, or run `minictl volume create {name}` to start with an empty one"
+            ),
+        })?;
         volume.check_options(&made.options)?;
         by_name.insert(name, volume);
     }

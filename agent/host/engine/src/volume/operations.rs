@@ -10,6 +10,7 @@ use crate::container::records;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::Event;
+use crate::host::disk::Disk;
 use crate::lifecycle::remove::uses;
 use crate::state::{json, layout};
 use crate::volume::{self, Volume};
@@ -27,6 +28,23 @@ pub fn named_volumes(data_root: &Path) -> Result<Vec<(String, bool)>> {
     });
     let named = named.map(|volume| (volume.name, volume.options.is_local()));
     Ok(named.chain(damaged).collect())
+}
+
+/// The names of the volumes below a data root that services of a cluster need.
+pub fn needed_volumes(data_root: &Path) -> Result<Vec<String>> {
+    let ids: BTreeSet<String> = json::read(&layout::needed_volumes(data_root))?.unwrap_or_default();
+    let (volumes, _) = volume::readable(&layout::volumes(data_root))?;
+    let needed = volumes
+        .into_iter()
+        .filter(|volume| ids.contains(&volume.id()));
+    Ok(needed.map(|volume| volume.name).collect())
+}
+
+/// Why the disk of a data root, or that of its volumes, takes no new containers: one of the states
+/// in [`spec::disk`].
+pub fn disk_fault(data_root: &Path) -> Option<&'static str> {
+    let fault = |directory: &Path| Disk::of(directory)?.fault();
+    fault(&layout::volumes(data_root)).or_else(|| fault(data_root))
 }
 
 impl Engine {

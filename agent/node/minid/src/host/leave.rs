@@ -17,7 +17,72 @@ use crate::work;
 /// How long to wait for an answer of the managers.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How often to ask whether the volumes have moved.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How many times in a row no manager may answer meanwhile, for example during an election.
+const MAX_UNANSWERED: u32 = 10;
+
 impl Host {
+    /// Waits until the managers have moved the volumes of services to other nodes. Returns the data
+    /// that stays on this host.
+    ///
+    /// # Errors
+    /// Without `force`: a volume can't be moved, or no manager answers and this node may have one.
+    pub(super) async fn hand_over_volumes(
+        &self,
+        request: &LeaveRequest,
+    ) -> Result<Vec<String>, Status> {
+        let Phase::Member(member) = self.0.phase() else {
+            return Ok(Vec::new());
+        };
+        if let Some(manager) = member.manager() {
+            if !request.force {
+                return Err(Status::failed_precondition(self.cost_of_leaving(&member)));
+            } else if manager.status().voters() < 2 {
+                // The cluster ends with its last manager.
+                return Ok(Vec::new());
+            }
+        }
+        let departure = DepartRequest {
+            force: request.force,
+            without_volumes: request.without_volumes,
+        };
+        let mut unanswered = 0;
+        loop {
+            match depart(&member, departure).await {
+                Some(DepartReply {
+                    refusal: Some(why), ..
+                }) => return Err(Status::failed_precondition(why)),
+                Some(reply) if !reply.moves_volumes => return Ok(reply.left_behind),
+                Some(_) => unanswered = 0,
+                None => {
+                    let volumes = self.volumes_of_services()?;
+                    unanswered += 1;
+                    if volumes.is_empty() || request.force || request.without_volumes {
+                        return Ok(volumes);
+                    } else if unanswered == MAX_UNANSWERED {
+                        return Err(Status::failed_precondition(format!(
+                            "no manager answers, so other nodes can't take over {}; try again later, or leave with --without-volumes",
+                            volumes.join(", ")
+                        )));
+                    }
+                }
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// The volumes that services needed on this host when it last heard of the managers.
+    fn volumes_of_services(&self) -> Result<Vec<String>, Status> {
+        let volumes = engine::needed_volumes(&self.0.options().data_root)
+            .map_err(|error| Status::internal(sys::error::chain(&error)))?;
+        Ok(volumes
+            .iter()
+            .map(|name| format!("volume `{name}`"))
+            .collect())
+    }
+
     /// Leaves the cluster. Stops the tasks before telling the managers, so that no task runs next
     /// to its replacement. Returns the ids of containers that are still running.
     pub(super) async fn leave_cluster(&self, force: bool) -> Result<Vec<String>, Status> {
@@ -45,7 +110,13 @@ impl Host {
 
     /// Stops the tasks of a node. Tells the managers before and after.
     async fn end_membership(&self, member: &Member) -> Vec<String> {
-        let ends_tasks = depart(member).await;
+        let departure = DepartRequest {
+            force: true,
+            without_volumes: true,
+        };
+        let ends_tasks = depart(member, departure)
+            .await
+            .map(|reply| reply.ends_tasks);
         // Without a session it isn't told which tasks to stop.
         if ends_tasks == Some(true) && member.session_error().is_empty() {
             work::wait_for_tasks(member.worker()).await;
@@ -99,15 +170,13 @@ async fn leave_group(member: &Member) {
     );
 }
 
-/// Tells a manager that this node is about to leave. Returns whether its tasks will be stopped;
-/// `None` if no manager answers.
-async fn depart(member: &Member) -> Option<bool> {
+/// Tells a manager that this node is about to leave; `None` if no manager answers.
+async fn depart(member: &Member, request: DepartRequest) -> Option<DepartReply> {
     let answer = call(member, |mut managers| async move {
-        let reply = managers.depart(DepartRequest {}).await?;
-        Ok(reply.into_inner().ends_tasks)
+        Ok(managers.depart(request).await?.into_inner())
     });
     // A manager refuses if it no longer knows this node.
-    answer.await.map(|answer| answer.unwrap_or(false))
+    answer.await.map(Result::unwrap_or_default)
 }
 
 /// Tells a manager that this node has left, and whether tasks are still running.

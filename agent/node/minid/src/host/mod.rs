@@ -75,11 +75,16 @@ impl Service for HostService {
     }
 
     async fn leave(&self, request: Request<LeaveRequest>) -> RpcResult<LeaveReply> {
-        let (daemon, force) = (self.host.0.clone(), request.get_ref().force);
-        let left_running = tokio::spawn(async move { Host(daemon).leave_cluster(force).await })
-            .await
-            .map_err(internal)??;
-        Ok(Response::new(LeaveReply { left_running }))
+        let request = request.into_inner();
+        // This part ends if the client goes away. The rest must not.
+        let left_behind = self.host.hand_over_volumes(&request).await?;
+        let daemon = self.host.0.clone();
+        let leaving = tokio::spawn(async move { Host(daemon).leave_cluster(request.force).await });
+        let left_running = leaving.await.map_err(internal)??;
+        Ok(Response::new(LeaveReply {
+            left_running,
+            left_behind,
+        }))
     }
 
     async fn unlock(&self, request: Request<UnlockRequest>) -> RpcResult<UnlockReply> {

@@ -578,6 +578,7 @@ impl Executor for EngineExecutor {
         let inner = self.0.clone();
         let forget = move |programmer: &NetworkProgrammer| {
             programmer.unprogram()?;
+            inner.engine.set_leased_volumes(&BTreeSet::new())?;
             // Only a node of a cluster can show and trim these logs.
             inner.engine.trim_archived_logs(Duration::ZERO, 0)?;
             inner.networks.offer(&inner.engine, &[], &inner.node.0().id);

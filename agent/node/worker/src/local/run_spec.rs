@@ -12,6 +12,7 @@ use spec::mode::PullPolicy;
 use spec::mount::MountSpec;
 use spec::network::{NetworkAttach, NetworkEndpoint};
 use spec::port::{PortSpec, Protocol};
+use spec::writer::WriteAccess;
 
 use super::NodeInfo;
 use super::memory_files::MemoryFile;
@@ -37,6 +38,9 @@ pub(super) fn run_spec(
     container.mounts.extend(files.iter().map(memory_file));
     Ok(RunSpec {
         container,
+        write_access: with_template_values(assigned, node, |values| {
+            write_access(assigned, values)
+        })?,
         // It is pulled before, with the credentials of the service.
         pull: PullPolicy::Never,
         name: Some(name),
@@ -45,6 +49,22 @@ pub(super) fn run_spec(
         ports: ports(assigned)?,
         ..RunSpec::default()
     })
+}
+
+/// What the managers have noted about the task as a writer of volumes.
+fn write_access(
+    assigned: &AssignedTask,
+    values: &TemplateValues<'_>,
+) -> Result<BTreeMap<String, WriteAccess>, Failure> {
+    let writes = assigned.task.writes.iter();
+    writes
+        .map(|write| {
+            Ok((
+                values.expand(&write.volume)?,
+                WriteAccess::Service(write.writer()),
+            ))
+        })
+        .collect()
 }
 
 /// Calls a function with the values for the placeholders of a task.

@@ -9,6 +9,7 @@ mod leases;
 mod orders;
 mod replicate;
 mod report;
+mod standby;
 mod state;
 mod step;
 mod transfer;

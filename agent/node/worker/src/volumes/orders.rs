@@ -9,7 +9,7 @@ use engine::copies::Place;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use model::VolumeOrders;
-use model::volume::Retirement;
+use model::volume::{Retirement, StandbyImage};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
@@ -31,6 +31,8 @@ enum Job {
     Replicate(Vec<String>),
     Retire(String),
     RemoveReplica(String),
+    /// The ID of the volume, and the name of the image.
+    KeepImage(String, String),
 }
 
 impl Volumes {
@@ -73,6 +75,13 @@ impl Volumes {
                 .await
             {
                 tracing::warn!(%failure, "can't protect the volumes of services from being pruned");
+            }
+            let leased = orders.leased.iter().cloned().collect();
+            if let Err(failure) = self
+                .blocking(move |engine| engine.set_leased_volumes(&leased))
+                .await
+            {
+                tracing::warn!(%failure, "can't note which volumes need a lease");
             }
             self.orders.send_replace(Some(Arc::new(orders)));
         }
@@ -136,6 +145,19 @@ impl Volumes {
                 self.clone().persist(volume, remove).boxed(),
             );
         }
+        for StandbyImage {
+            volume_id,
+            container,
+        } in &orders.standby
+        {
+            let work = self
+                .clone()
+                .keep_image(volume_id.clone(), container.image.clone());
+            jobs.insert(
+                Job::KeepImage(volume_id.clone(), container.image.clone()),
+                work.boxed(),
+            );
+        }
         jobs
     }
 
@@ -147,6 +169,10 @@ impl Volumes {
         let mut news = lock(&self.news);
         news.errors
             .retain(|id, _| busy.clone().any(|it| it.id == *id));
+        news.image_errors.retain(|(volume_id, image), _| {
+            let mut standby = orders.standby.iter();
+            standby.any(|order| order.volume_id == *volume_id && order.container.image == *image)
+        });
         news.steps.retain(|id, step| {
             orders
                 .steps

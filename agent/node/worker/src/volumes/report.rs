@@ -96,6 +96,9 @@ fn describe(copies: Vec<StoredCopy>, mut news: News) -> VolumeReport {
                 has_options: !volume.options.is_empty(),
                 holdings: vec![Holding {
                     error: news.errors.remove(id).unwrap_or_default(),
+                    image_error: (news.image_errors.iter())
+                        .find(|((volume_id, _), _)| volume_id == id)
+                        .map(|(_, error)| error.clone()),
                     ..Holding::default()
                 }],
                 ..model::Volume::default()
@@ -103,14 +106,16 @@ fn describe(copies: Vec<StoredCopy>, mut news: News) -> VolumeReport {
         let (holding, taken_ms) = (&mut described.holdings[0], info.taken_ms);
         match place {
             Place::Live => {
-                (holding.live, holding.bytes) =
-                    (true, news.sizes.remove(&described.id).unwrap_or(0))
+                holding.live = true;
+                holding.bytes = news.sizes.remove(&described.id).unwrap_or(0);
+                holding.generation = info.generation;
             }
             Place::Replica => {
                 holding.replica = Some(Replica {
                     taken_ms,
                     damaged: info.damaged,
                     replicated: info.origin == Origin::Replicated,
+                    generation: info.generation,
                 })
             }
             Place::Snapshot(name) => holding.snapshots.push(VolumeSnapshot {

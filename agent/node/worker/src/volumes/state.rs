@@ -47,6 +47,8 @@ pub(super) struct News {
     pub(super) errors: BTreeMap<String, String>,
     /// Likewise, in bytes.
     pub(super) sizes: BTreeMap<String, u64>,
+    /// Why an image can't be pulled, by the ID of the volume and the name of the image.
+    pub(super) image_errors: BTreeMap<(String, String), String>,
 }
 
 impl Volumes {

@@ -153,7 +153,13 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
                 staged
             };
             engine
-                .activate_volumes(&volumes, &from, order.taken_ms, &order.operation)
+                .activate_volumes(
+                    &volumes,
+                    &from,
+                    order.taken_ms,
+                    &order.operation,
+                    order.generation,
+                )
                 .map(|()| at(0))
         }
         Move => for_each(&|it| engine.expect_volume(it, &staged)),

@@ -16,7 +16,7 @@ use tonic::Status;
 use super::problems::Problems;
 use crate::manager::Manager;
 use removal::Step;
-pub(crate) use removal::{clear, unfinished};
+pub(crate) use removal::{depart, unfinished};
 
 /// How often to check, at least, whether the tasks of a node have ended.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -119,7 +119,9 @@ pub(crate) async fn remove(
         let view = manager.replica().view();
         // A retry of the request may have finished first.
         if view.answered(request_id).is_some() {
-            return Ok(RemoveNodeReply {});
+            return Ok(RemoveNodeReply {
+                left_behind: data::on_node(&view, &id),
+            });
         }
         let node = find(&view, &id)?;
         id.clone_from(&node.id);
@@ -146,7 +148,9 @@ pub(crate) async fn remove(
             let name = &node.description.hostname;
             tracing::info!(node = id, name, "a node was removed");
             manager.sessions().close(&id);
-            return Ok(RemoveNodeReply {});
+            return Ok(RemoveNodeReply {
+                left_behind: data::on_node(&view, &id),
+            });
         }
         if !manager.consensus().leadership().borrow().is_self {
             return Err(Status::unavailable("another manager leads now"));

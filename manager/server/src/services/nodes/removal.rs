@@ -1,10 +1,12 @@
-//! Removes nodes. Their tasks end first, so that none of them runs beside its successor.
+//! Removes nodes. Their volumes move first. Then their tasks end, so that none of them runs beside
+//! its successor.
 
 use api::refusal::{Reason, refuse};
-use api::v1::RemoveNodeRequest;
+use api::v1::{DepartReply, DepartRequest, RemoveNodeRequest};
 use jiff::Timestamp;
 use model::{Availability, Cluster, Node, NodeRole, NodeState, Revocation, Task};
 use orchestrator::reaper::may_run_unseen;
+use orchestrator::volumes;
 use store::{Change, View};
 use tonic::{Code, Status};
 
@@ -17,9 +19,9 @@ const MAX_NAMED: usize = 5;
 /// The next step of a removal.
 #[derive(Debug, PartialEq)]
 pub(super) enum Step {
-    /// Its tasks are to end.
+    /// Its volumes are to move, or its tasks to end.
     Clear(Vec<Change>),
-    /// They have not ended yet.
+    /// That has not happened yet.
     Wait,
     /// The node goes, and its certificates are revoked.
     Remove(Vec<Change>),
@@ -34,6 +36,16 @@ pub(super) fn next(
     request: &RemoveNodeRequest,
 ) -> Result<Step, Status> {
     may_go(node, suspected, request.force)?;
+    if !request.without_volumes {
+        let departure = volumes::departure(view, node, now_ms());
+        if let Some(why) = departure.refusal(node) {
+            return Err(Status::failed_precondition(why));
+        } else if !departure.changes.is_empty() {
+            return Ok(Step::Clear(departure.changes));
+        } else if departure.is_moving {
+            return Ok(Step::Wait);
+        }
+    }
     let answers = !node.status.state().is_away();
     let running: Vec<&Task> = view
         .tasks_on(&node.id)
@@ -41,7 +53,7 @@ pub(super) fn next(
         .filter(|task| !task.status.state().is_final() || may_run_unseen(view, task))
         .collect();
     let has_left = node.status.state() == NodeState::Disconnected;
-    let has_leases = orchestrator::volumes::holds_leases(view, &node.id);
+    let has_leases = volumes::holds_leases(view, &node.id);
     if running.is_empty() || has_left || (request.allow_duplicate_tasks && !has_leases) {
         return Ok(Step::Remove(remove(view, node)?));
     }
@@ -61,9 +73,37 @@ pub(super) fn next(
     })
 }
 
+/// Decides the next step for a node that asks to leave, and what it is told.
+pub(crate) fn depart(
+    view: &View,
+    node: &Node,
+    request: DepartRequest,
+) -> (Vec<Change>, DepartReply) {
+    let departure = if request.without_volumes {
+        volumes::Departure::default()
+    } else {
+        volumes::departure(view, node, now_ms())
+    };
+    let mut reply = DepartReply {
+        refusal: departure.refusal(node).filter(|_| !request.force),
+        ..DepartReply::default()
+    };
+    let changes = if reply.refusal.is_some() {
+        Vec::new()
+    } else if departure.is_moving {
+        reply.moves_volumes = true;
+        departure.changes
+    } else {
+        reply.ends_tasks = true;
+        reply.left_behind = orchestrator::data::on_node(view, &node.id);
+        clear(node)
+    };
+    (changes, reply)
+}
+
 /// Marks a node as leaving. It gets no new tasks, and the orchestrator stops the others before it
 /// starts their successors.
-pub(crate) fn clear(node: &Node) -> Vec<Change> {
+fn clear(node: &Node) -> Vec<Change> {
     if node.leaving_ms != 0 && node.spec.availability() == Availability::Drain {
         return Vec::new();
     }
@@ -99,7 +139,9 @@ fn remove(view: &View, node: &Node) -> Result<Vec<Change>, Status> {
         until_ms: until_ms.max(node.certificate.not_after_ms),
     });
     draw_next_gossip_key(&mut cluster);
-    Ok(vec![Change::remove(node), Change::update(cluster)])
+    let mut changes = vec![Change::remove(node), Change::update(cluster)];
+    changes.extend(volumes::leave_behind(view, node));
+    Ok(changes)
 }
 
 fn may_go(node: &Node, suspected: bool, force: bool) -> Result<(), Status> {

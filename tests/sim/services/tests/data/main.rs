@@ -4,6 +4,7 @@ mod first_placement;
 mod moving;
 mod random;
 mod staying;
+mod writers;
 
 use model::ServiceSpec;
 use world::specs::{mounting, replicated, where_};

@@ -4,7 +4,7 @@
 use model::OperationKind::{Move, Promote};
 use model::volume::ReplicationPolicy;
 use model::{Availability, VolumePolicy};
-use orchestrator::volumes::{Policies, status};
+use orchestrator::volumes::{Policies, departure, status};
 use proptest::prelude::*;
 use world::VolumeWorld;
 use world::specs::probed;
@@ -123,6 +123,48 @@ fn a_copy_that_is_too_old_waits_for_a_person() {
     world.begin(Promote, "tables", "").unwrap();
     world.run_for(LONG_MS);
     assert!(world.status("db").converged);
+}
+
+#[test]
+fn a_promotion_that_has_failed_for_long_is_still_repeated() {
+    let (mut world, home) = shop(1, 2, 100_000);
+    world.failing = 1;
+    world.crash_node(&home);
+    world.run_for(3 * LONG_MS);
+    assert!(!world.status("db").converged);
+    world.failing = 0;
+    world.run_for(LONG_MS);
+    assert!(world.status("db").converged);
+}
+
+#[test]
+fn no_copy_is_promoted_while_a_node_that_answers_has_a_newer_one() {
+    let (mut world, home) = shop(1, 2, 3_600_000);
+    let others: Vec<&str> = NODES.into_iter().filter(|node| *node != home).collect();
+    let (older, newer) = (others[0], others[1]);
+    world.partition(older);
+    world.run_for(LONG_MS);
+    world.crash_node(&home);
+    world.availability(newer, Availability::Pause);
+    world.heal(older);
+    world.run_for(LONG_MS);
+    let refusal = world
+        .begin(Promote, "tables", older)
+        .unwrap_err()
+        .to_string();
+    for text in [refusal, problems(&world)] {
+        assert!(
+            text.contains(&format!("{newer} has a newer copy")),
+            "{text}"
+        );
+    }
+    let node = world.view().nodes().get(newer).unwrap();
+    let stuck = departure(world.view(), node, world.now_ms()).stuck;
+    assert!(stuck[0].contains("it has the newest copy"), "{stuck:?}");
+
+    world.availability(newer, Availability::Active);
+    world.run_for(LONG_MS);
+    assert_eq!(nodes_of(&world, "db"), [newer]);
 }
 
 #[test]

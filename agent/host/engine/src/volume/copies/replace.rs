@@ -10,8 +10,7 @@ use sys::files::Durable;
 use super::backup::SCHEDULE;
 use super::snapshot::snapshot_name;
 use super::store::{
-    CopyInfo, DATA, Draft, Origin, Place, now_ms, read_info, refusal, scan, sync_file_system,
-    write_info,
+    CopyInfo, DATA, Draft, Origin, Place, now_ms, read_info, refusal, sync_file_system, write_info,
 };
 use crate::engine::Engine;
 use crate::error::{Error, Result};
@@ -47,7 +46,11 @@ impl Engine {
                 refuse_mounts(volume, &self.directory_of(volume, &Place::Live)?)?;
             }
             // If `install` is interrupted, the draft must not pass for the old files.
-            write_info(&draft.directory, &CopyInfo::default())?;
+            let info = CopyInfo {
+                generation: self.generation(volume)?,
+                ..CopyInfo::default()
+            };
+            write_info(&draft.directory, &info)?;
             json::write_bytes(&draft.directory.join(RESTORING), &[], Durable::Yes)?;
         }
         for (volume, draft) in volumes.iter().zip(&drafts) {
@@ -120,21 +123,23 @@ impl Engine {
         let mut snapshot = self
             .open_copies(std::slice::from_ref(volume), place)?
             .remove(0);
-        snapshot.require_intact(volume)?;
+        snapshot.require_intact(self, volume)?;
         let copied = Mirror::new(to.data()).update(&snapshot.directory.join(DATA), Pass::Last);
         copied.map_err(Error::io("restore volume", &volume.name))?;
         sync_file_system(&to.directory)?;
         Ok(snapshot.info.taken_ms)
     }
 
-    /// Makes copies that show the instant `taken_ms` the volumes. What these had is kept as a
-    /// snapshot. Calling it again for the same operation completes it, or does nothing.
+    /// Makes copies that show the instant `taken_ms` the volumes, in a new `generation`. What these
+    /// had is kept as a snapshot.
+    /// Calling it again for the same operation completes it, or does nothing.
     pub fn activate_volumes(
         &self,
         volumes: &[Volume],
         from: &Place,
         taken_ms: i64,
         operation: &str,
+        generation: u64,
     ) -> Result<()> {
         let stored = self.volume_copies()?;
         let mut pending = Vec::new();
@@ -170,6 +175,7 @@ impl Engine {
                 &copy.directory,
                 &CopyInfo {
                     operation: operation.to_owned(),
+                    generation,
                     ..copy.info.clone()
                 },
             )?;
@@ -179,6 +185,11 @@ impl Engine {
             .iter()
             .zip(&copies)
             .try_for_each(|(volume, copy)| self.install(volume, &copy.directory, &replaced))
+    }
+
+    /// The generation of a live volume; 0 if this host doesn't have it.
+    pub(super) fn generation(&self, volume: &Volume) -> Result<u64> {
+        Ok(read_info(&self.directory_of(volume, &Place::Live)?)?.generation)
     }
 
     /// Whether this host has the volume. Fails if another one has its name.
@@ -236,7 +247,7 @@ impl Engine {
         let known = read_info(&live)?;
         let (place, info) = match known.checksum.is_some()
             && (1..=copied_ms).contains(&known.taken_ms)
-            && known.checksum.as_deref() == scan(&live)?.checksum()
+            && known.checksum.as_deref() == self.scan(&live)?.checksum()
         {
             true => (
                 Place::Replica,

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use mirror::{Index, Mirror, Pass, Writer};
 
 use super::store::{
-    CopyInfo, DATA, Draft, INFO, NEXT_INFO, Place, now_ms, read_info, refusal, scan, write_info,
+    CopyInfo, DATA, Draft, INFO, NEXT_INFO, Place, now_ms, read_info, refusal, write_info,
 };
 use crate::engine::Engine;
 use crate::error::{Error, Result};
@@ -28,8 +28,8 @@ pub(super) struct OpenCopy {
 
 impl OpenCopy {
     /// Reads all files, and marks the copy as damaged if they don't match its checksum.
-    pub(super) fn verify(&mut self) -> Result<Index> {
-        let index = scan(&self.directory)?;
+    pub(super) fn verify(&mut self, engine: &Engine) -> Result<Index> {
+        let index = engine.scan(&self.directory)?;
         let checksum = self.info.checksum.as_deref();
         if checksum.is_some() && checksum != index.checksum() {
             self.info = CopyInfo {
@@ -44,9 +44,9 @@ impl OpenCopy {
     }
 
     /// Fails unless the copy is complete, and has its checksum.
-    pub(super) fn require_intact(&mut self, volume: &Volume) -> Result<()> {
+    pub(super) fn require_intact(&mut self, engine: &Engine, volume: &Volume) -> Result<()> {
         if self.info.checksum.is_some() {
-            self.verify()?;
+            self.verify(engine)?;
         }
         let why = match (self.info.taken_ms, self.info.damaged) {
             (1.., _) => return Ok(()),
@@ -129,7 +129,7 @@ impl Engine {
             .iter()
             .zip(self.open_copies(volumes, &Place::Replica)?)
         {
-            copy.require_intact(volume)?;
+            copy.require_intact(self, volume)?;
             if *taken_ms.get_or_insert(copy.info.taken_ms) != copy.info.taken_ms {
                 return Err(refusal(
                     "use this copy of",

@@ -9,6 +9,7 @@ use sys::files::Durable;
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::host::disk::Disk;
 use crate::state::json;
 use crate::state::lock::Lock;
 use crate::volume::{self, Volume};
@@ -73,6 +74,9 @@ pub struct CopyInfo {
     pub group: Vec<String>,
     /// Whether its files were found not to match its checksum.
     pub damaged: bool,
+    /// The number of the last move, promotion or restore that a cluster has made of these files.
+    /// It also holds for a live volume.
+    pub generation: u64,
     pub(super) checksum: Option<String>,
     /// When its files were last compared with the checksum.
     pub(super) verified_ms: i64,
@@ -99,7 +103,7 @@ pub struct StoredCopy {
     pub volume: Volume,
     /// Its role.
     pub place: Place,
-    /// It says nothing about a live volume.
+    /// Of a live volume, only its generation counts.
     pub info: CopyInfo,
 }
 
@@ -183,6 +187,22 @@ impl Engine {
         Ok(Some(next))
     }
 
+    /// The directory for the indexes of copies: beside the volumes, or in memory if their disk is
+    /// short of room or read-only. Data must be able to leave such a disk.
+    pub(super) fn scratch(&self) -> PathBuf {
+        let volumes = self.layout.volumes();
+        if Disk::of(&volumes).is_some_and(|disk| disk.has_room()) {
+            volumes
+        } else {
+            self.config.run_root.clone()
+        }
+    }
+
+    /// Reads all files of a copy.
+    pub(super) fn scan(&self, directory: &Path) -> Result<mirror::Index> {
+        mirror::scan(&directory.join(DATA), &self.scratch()).map_err(Error::io("read", directory))
+    }
+
     /// Renames a directory durably.
     pub(super) fn rename_copy(&self, from: &Path, to: &Path, flags: RenameFlags) -> Result<()> {
         let turn = Lock::wait(&self.layout.volumes())?;
@@ -221,11 +241,6 @@ pub(super) fn read_info(directory: &Path) -> Result<CopyInfo> {
 
 pub(super) fn write_info(directory: &Path, info: &CopyInfo) -> Result<()> {
     json::write(&directory.join(INFO), info, Durable::Yes)
-}
-
-/// Reads all files of a copy.
-pub(super) fn scan(directory: &Path) -> Result<mirror::Index> {
-    mirror::scan(&directory.join(DATA), directory).map_err(Error::io("read", directory))
 }
 
 pub(super) fn sync_file_system(path: &Path) -> Result<()> {

@@ -149,7 +149,7 @@ fn what_is_written_after_a_handover_is_kept_on_both_hosts() {
     let activate = |taken_ms| {
         hosts
             .to
-            .activate_volumes(volumes, &staged, taken_ms, "move")
+            .activate_volumes(volumes, &staged, taken_ms, "move", 1)
     };
     assert!(activate(taken_ms - 1).is_err());
     activate(taken_ms).unwrap();

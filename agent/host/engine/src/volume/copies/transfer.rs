@@ -77,6 +77,9 @@ struct Offer {
     volumes: Vec<(String, Option<String>)>,
     /// The instant that the result shows; 0 if containers are writing.
     taken_ms: i64,
+    /// The generation of each volume, by its ID.
+    #[serde(default)]
+    generations: BTreeMap<String, u64>,
 }
 
 struct Source<'a> {
@@ -153,14 +156,13 @@ impl Sender {
             let info = CopyInfo {
                 taken_ms,
                 checksum: self.checksum(volume),
+                generation: engine.generation(volume)?,
                 ..CopyInfo::default()
             };
-            // If a crash loses this, the volume is kept as if it had changed.
-            json::write(
-                &engine.directory_of(volume, &Place::Live)?.join(INFO),
-                &info,
-                Durable::No,
-            )?;
+            // Without this note, the old files are later kept as if they had changed. So neither a
+            // crash nor a full or read-only disk is a reason to fail.
+            let note = engine.directory_of(volume, &Place::Live)?.join(INFO);
+            let _ = json::write(&note, &info, Durable::No);
         }
         Ok(taken_ms)
     }
@@ -177,12 +179,20 @@ impl Sender {
         pass: Pass,
         mut wire: Wire<'_>,
     ) -> Result<()> {
-        let scratch = engine.layout.volumes();
+        let scratch = engine.scratch();
         let volumes = sources
             .iter()
             .map(|it| (it.volume.id(), self.checksum(it.volume)))
             .collect();
-        wire.send(&Offer { volumes, taken_ms })?;
+        let generations = sources
+            .iter()
+            .map(|source| Ok((source.volume.id(), engine.generation(source.volume)?)))
+            .collect::<Result<_>>()?;
+        wire.send(&Offer {
+            volumes,
+            taken_ms,
+            generations,
+        })?;
         for source in sources {
             if !wire.receive::<bool>()? {
                 let index = Index::receive(wire.input, &scratch)
@@ -263,7 +273,7 @@ impl Engine {
             .try_for_each(|volume| self.expect_volume(volume, place))?;
         let mut copies = self.open_copies(volumes, place)?;
         for (copy, expected) in copies.iter_mut().zip(expected) {
-            describe(copy, expected, &mut wire)?;
+            describe(self, copy, expected, &mut wire)?;
         }
         let origin = if *place == Place::Replica {
             Origin::Replicated
@@ -271,10 +281,13 @@ impl Engine {
             Origin::Requested
         };
         let next = CopyInfo::of(offer.taken_ms, origin, group);
-        let received = volumes
-            .iter()
-            .zip(&copies)
-            .try_for_each(|(volume, copy)| receive(volume, copy, &next, &mut wire));
+        let received = volumes.iter().zip(&copies).try_for_each(|(volume, copy)| {
+            let next = CopyInfo {
+                generation: offer.generations.get(&volume.id()).copied().unwrap_or(0),
+                ..next.clone()
+            };
+            receive(volume, copy, &next, &mut wire)
+        });
         // After a failure, this drops the journals.
         let finished = copies
             .iter()
@@ -286,12 +299,17 @@ impl Engine {
 }
 
 /// Tells the sender what a copy contains.
-fn describe(copy: &mut OpenCopy, expected: Option<String>, wire: &mut Wire<'_>) -> Result<()> {
+fn describe(
+    engine: &Engine,
+    copy: &mut OpenCopy,
+    expected: Option<String>,
+    wire: &mut Wire<'_>,
+) -> Result<()> {
     let is_trusted = (0..VERIFY_INTERVAL_MS).contains(&(now_ms() - copy.info.verified_ms));
     if is_trusted && expected.is_some() && expected == copy.info.checksum {
         return wire.send(&true);
     }
-    let index = copy.verify()?;
+    let index = copy.verify(engine)?;
     if copy.info.checksum.is_none() {
         // An interrupted transfer has not synced what it wrote.
         sync_file_system(&copy.directory)?;

@@ -1,0 +1,221 @@
+//! Lets only the owner of a volume write to it. Every start of a container passes [`admit`],
+//! whoever asks for it. The rule itself is [`spec::writer::judge`].
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use spec::writer::{Owner, Verdict, WriteAccess, Writer, judge};
+use sys::files::Durable;
+
+use crate::container::{MountKind, Record, records};
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::lifecycle::orphan;
+use crate::oci::run;
+use crate::state::json;
+use crate::state::lock::{self, Lock};
+use crate::{COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, TASK_LABEL, volume};
+
+const STACK_LABEL: &str = "com.docker.stack.namespace";
+const SERVICE_NAME_LABEL: &str = "com.docker.swarm.service.name";
+
+/// The permission for a container to start with its volumes.
+#[derive(Debug, Default)]
+pub(crate) struct Admission {
+    /// Keeps other writers waiting. It must be held until the container counts as running.
+    pub(crate) turn: Option<Lock>,
+    /// The lease that the container runs under, if it needs one.
+    pub(crate) lease_file: Option<PathBuf>,
+    /// The other projects that write to its volumes, one sentence each.
+    pub(crate) warnings: Vec<String>,
+}
+
+/// A container of a service that runs, or is being started, and can write to a volume.
+#[derive(Debug, Clone)]
+pub struct ActiveWriter {
+    /// The name of the volume.
+    pub volume: String,
+    /// The container.
+    pub record: Record,
+    /// Its service.
+    pub writer: Writer,
+}
+
+/// Checks that a container may write to its volumes now.
+///
+/// # Errors
+/// Another application, or another version of its own, writes to one of them. Or one of them fails
+/// over, and this node has no lease for it.
+pub(crate) fn admit(engine: &Engine, record: &Record) -> Result<Admission> {
+    let mut admission = Admission {
+        lease_file: lease_file(engine, record)?,
+        ..Admission::default()
+    };
+    let own = writers(engine, record)?;
+    if own.is_empty() {
+        return Ok(admission);
+    }
+    admission.turn = Lock::wait(&engine.layout.run_containers())?;
+    for other in engine.active_writers()? {
+        let Some((volume, writer)) = own.iter().find(|(volume, _)| *volume == other.volume) else {
+            continue;
+        };
+        let verdict = if record.created >= other.record.created {
+            judge(writer, &other.writer)
+        } else {
+            judge(&other.writer, writer)
+        };
+        match verdict {
+            Verdict::Allowed => {}
+            Verdict::Warned => admission
+                .warnings
+                .push(format!("{} also writes to volume {volume}", other.writer)),
+            Verdict::Refused(conflict) => {
+                return Err(refusal(volume, conflict.explain(&other.writer)));
+            }
+        }
+    }
+    admission.warnings.sort();
+    admission.warnings.dedup();
+    Ok(admission)
+}
+
+impl Engine {
+    /// Lists the containers of projects and of the cluster that can write to named volumes now.
+    ///
+    /// # Errors
+    /// The record of a running container can't be read, so it may be a writer.
+    pub fn active_writers(&self) -> Result<Vec<ActiveWriter>> {
+        let mut active = Vec::new();
+        for id in records::ids(&self.layout)? {
+            if !may_run(self, &id)? {
+                continue;
+            }
+            let Some(record) = records::read(&self.layout, &id)? else {
+                continue;
+            };
+            for (volume, writer) in writers(self, &record)? {
+                active.push(ActiveWriter {
+                    volume,
+                    record: record.clone(),
+                    writer,
+                });
+            }
+        }
+        Ok(active)
+    }
+
+    /// Makes every container that writes to one of the volumes with these IDs run under the lease
+    /// of that volume, until the next call. This lasts through a reboot.
+    pub fn set_leased_volumes(&self, ids: &BTreeSet<String>) -> Result<()> {
+        let path = self.layout.leased_volumes();
+        match self.leased_volumes() {
+            Ok(known) if known == *ids => Ok(()),
+            _ if ids.is_empty() => json::remove(&path),
+            _ => json::write(&path, ids, Durable::Yes),
+        }
+    }
+
+    /// The directory with the leases of volumes. Each is named by the ID of its volume.
+    pub fn volume_leases(&self) -> PathBuf {
+        self.layout.volume_leases()
+    }
+
+    fn leased_volumes(&self) -> Result<BTreeSet<String>> {
+        Ok(json::read(&self.layout.leased_volumes())?.unwrap_or_default())
+    }
+}
+
+/// Whether a container has a process, or a start of it is under way.
+fn may_run(engine: &Engine, id: &str) -> Result<bool> {
+    let layout = &engine.layout;
+    if !layout.run_container(id).exists() {
+        return Ok(orphan::find(layout, id)?.is_some());
+    }
+    Ok(records::exit(layout, id)?.is_none()
+        && (lock::is_held(&layout.monitor_lock(id))? || run::status(&engine.runtime, id).is_some()))
+}
+
+/// The named volumes that a container can write to.
+fn written(record: &Record) -> impl Iterator<Item = &String> {
+    let writable = record.mounts.iter().filter(|mount| !mount.read_only);
+    writable.filter_map(|mount| match &mount.kind {
+        MountKind::Volume { name, anonymous } if !anonymous => Some(name),
+        _ => None,
+    })
+}
+
+/// The volumes that a container writes to for a service, each with that service.
+fn writers(engine: &Engine, record: &Record) -> Result<Vec<(String, Writer)>> {
+    let mut writers = Vec::new();
+    for name in written(record) {
+        let writer = match record.spec.write_access.get(name) {
+            Some(WriteAccess::Service(writer)) => Some(writer.clone()),
+            Some(WriteAccess::ByHand) => None,
+            None => writer_by_labels(engine, record, name)?,
+        };
+        writers.extend(writer.map(|writer| (name.clone(), writer)));
+    }
+    Ok(writers)
+}
+
+/// Finds the service of a container that another tool has created, such as Docker Compose. Its file
+/// is unknown, so a volume that its application has not created counts as external.
+fn writer_by_labels(engine: &Engine, record: &Record, name: &str) -> Result<Option<Writer>> {
+    let labels = &record.spec.container.labels;
+    let is_task = labels.contains_key(TASK_LABEL);
+    let (owner_label, service_label) = if is_task {
+        (STACK_LABEL, SERVICE_NAME_LABEL)
+    } else {
+        (COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL)
+    };
+    let Some(service) = labels.get(service_label) else {
+        return Ok(None);
+    };
+    let application = labels.get(owner_label);
+    let owner = match (application, is_task) {
+        (Some(stack), true) => Owner::Stack(stack.clone()),
+        (Some(project), false) => Owner::Project(project.clone()),
+        (None, true) => Owner::Cluster,
+        (None, false) => return Ok(None),
+    };
+    let volume = volume::get(&engine.layout.volumes(), name)?;
+    Ok(Some(Writer {
+        owner,
+        service: service.clone(),
+        external: volume.is_some_and(|volume| volume.labels.get(owner_label) != application),
+        version: None,
+    }))
+}
+
+/// The lease of a container. The managers give a task its own. Any other container runs under the
+/// lease of a volume that it writes to; one is enough, because all leases of a lost node expire
+/// before any of its volumes fails over.
+fn lease_file(engine: &Engine, record: &Record) -> Result<Option<PathBuf>> {
+    if record.spec.of_cluster || written(record).next().is_none() {
+        return Ok(record.spec.lease_file.clone());
+    }
+    let leased = engine.leased_volumes()?;
+    let mut lease = None;
+    for name in written(record).filter(|_| !leased.is_empty()) {
+        let id = engine.volume(name)?.id();
+        if !leased.contains(&id) {
+            continue;
+        }
+        let file = engine.volume_leases().join(id);
+        if sys::lease::remaining(&file).is_none() {
+            let why = "it fails over, and this node has no lease for it, so another node may have taken it over; mount it read-only, or wait until minid reaches the managers";
+            return Err(refusal(name, why.to_owned()));
+        }
+        lease = Some(file);
+    }
+    Ok(lease)
+}
+
+fn refusal(volume: &str, why: String) -> Error {
+    Error::State {
+        operation: "write to",
+        object: format!("volume {volume}"),
+        why,
+    }
+}

@@ -1,0 +1,119 @@
+//! Decides which copy of a volume has the newest data, from what the nodes report.
+//!
+//! Whatever promotes, overwrites, prunes or misses a copy asks [`newest`] first. The managers' own
+//! record is not enough: after a restore from a backup, it may name a node that the volume has left.
+
+use model::volume::Holding;
+use model::{Node, Volume};
+use store::View;
+
+use super::group::{is_claimed, is_up};
+use super::target::former;
+
+/// Where the newest data of a volume is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Newest<'a> {
+    /// The node in the record has it, and can read it.
+    AtHome,
+    /// The node with this ID has it as a live volume. The record is out of date.
+    LiveOn(&'a str),
+    /// No node that answers has it as a live volume. This one has the best replica.
+    ReplicaOn(&'a str),
+    /// No node that answers has it.
+    Unavailable,
+}
+
+/// Finds the newest data of a volume.
+pub(super) fn newest<'a>(view: &View, volume: &'a Volume) -> Newest<'a> {
+    if let Some(node_id) = newer_live(view, volume) {
+        return Newest::LiveOn(node_id);
+    }
+    let usable = volume
+        .holdings
+        .iter()
+        .filter(|holding| offers_replica(view, &holding.node_id));
+    let best = usable
+        .filter_map(|holding| Some((freshness(volume, &holding.node_id)?, &*holding.node_id)))
+        .max();
+    let is_at_home = !is_lost(view, &volume.node_id) && volume.is_live_on(&volume.node_id);
+    match best {
+        Some((freshness, node_id)) if freshness.is_ahead || !is_at_home => {
+            Newest::ReplicaOn(node_id)
+        }
+        _ if is_at_home => Newest::AtHome,
+        _ => Newest::Unavailable,
+    }
+}
+
+/// How new a replica is. The greater one is newer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Freshness {
+    /// Whether it was copied after a relocation that the managers have forgotten.
+    is_ahead: bool,
+    taken_ms: i64,
+}
+
+/// Says how new the replica of a node is; `None` if it has no complete one.
+pub(super) fn freshness(volume: &Volume, node_id: &str) -> Option<Freshness> {
+    Some(Freshness {
+        is_ahead: volume.on(node_id)?.replica?.generation > generation(volume),
+        taken_ms: volume.replica_ms(node_id)?,
+    })
+}
+
+/// The highest generation that the record or the volume's own node knows.
+pub(super) fn generation(volume: &Volume) -> u64 {
+    let home = volume.on(&volume.node_id).filter(|holding| holding.live);
+    volume
+        .generation
+        .max(home.map_or(0, |holding| holding.generation))
+}
+
+/// Whether a node is down or gone, or can't read its volumes.
+pub(super) fn is_lost(view: &View, node_id: &str) -> bool {
+    !is_up(view, node_id)
+        || view
+            .nodes()
+            .get(node_id)
+            .is_some_and(|node| node.has_failed_disk())
+}
+
+/// Whether the replicas of a node count. On a broken disk, they can neither be used nor removed.
+pub(super) fn offers_replica(view: &View, node_id: &str) -> bool {
+    let answers = |node: &Node| !node.status.unreachable && !node.has_broken_disk();
+    is_up(view, node_id) && view.nodes().get(node_id).is_some_and(|node| answers(node))
+}
+
+/// The node whose live volume counts, if that is not the one in the record.
+fn newer_live<'a>(view: &View, volume: &'a Volume) -> Option<&'a str> {
+    let home = &volume.node_id;
+    let others = || {
+        let live = volume.holdings.iter().filter(|holding| holding.live);
+        live.filter(|holding| {
+            holding.node_id != *home && view.nodes().get(&holding.node_id).is_some()
+        })
+    };
+    // It was relocated after the backup that the managers were restored from.
+    let relocated = others()
+        .filter(|holding| holding.generation > generation(volume))
+        .max_by_key(|holding| holding.generation);
+    // Its host has joined again, or a person has sent its slots to an older copy.
+    let is_claimed_at_home = is_claimed(view, &volume.name, home);
+    let has_slots = |holding: &&Holding| {
+        !is_claimed_at_home && is_claimed(view, &volume.name, &holding.node_id)
+    };
+    // A node that is down may have newer data, so its slots wait for it.
+    let is_missing = if is_up(view, home) {
+        !volume.is_live_on(home)
+    } else {
+        !is_claimed_at_home
+    };
+    let is_current = |holding: &&Holding| {
+        let node = view.nodes().get(&holding.node_id);
+        is_up(view, &holding.node_id) && node.is_some_and(|node| former(volume, node).is_none())
+    };
+    let found = relocated
+        .or_else(|| others().find(has_slots))
+        .or_else(|| others().filter(|_| is_missing).find(is_current));
+    found.map(|holding| &*holding.node_id)
+}
