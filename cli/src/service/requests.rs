@@ -81,6 +81,7 @@ impl WaitArgs {
             id: changed.service.id.clone(),
             name: changed.service.spec.name.clone(),
             before: changed.before,
+            generation: changed.service.generation,
         };
         self.until(client, &target)
     }

@@ -2,7 +2,7 @@
 
 use api::v1::StackView;
 use jiff::Timestamp;
-use model::Deployment;
+use model::{Deployment, DeploymentOutcome};
 use serde_json::{Value, json};
 
 use super::{get, ls};
@@ -72,11 +72,11 @@ fn status<'a>(deployment: &'a Deployment, view: &StackView) -> (&'a str, &'a str
     let newest = view.stack.as_ref().map(|stack| stack.deployment);
     let is_newest = newest == Some(deployment.number);
     let is_running = deployment.number == view.running;
-    let trouble = deployment.trouble.as_str();
+    if let Some(parts) = deployment.trouble_parts() {
+        return parts;
+    }
     let status = match ls::state(view) {
-        _ if !trouble.is_empty() && (is_newest || !is_running) => {
-            return trouble.split_once(": ").unwrap_or((trouble, ""));
-        }
+        _ if deployment.outcome() == DeploymentOutcome::Pending => "converging",
         "converged" | "rolled back" if is_running => "running",
         "converged" if is_newest => "changed",
         state if is_newest || is_running => state,

@@ -1,19 +1,9 @@
 //! How many HTTP requests have failed during a deployment.
 
-use std::thread::sleep;
-use std::time::{Duration, Instant};
-
 use api::v1::{CountRequestsReply, CountRequestsRequest};
 
-use crate::failure::{Outcome, print, print_error};
+use crate::failure::{Failure, print};
 use crate::remote::Client;
-
-/// The time between two counts after a deployment.
-const INTERVAL: Duration = Duration::from_secs(2);
-/// How long its new tasks may keep requests waiting.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Fewer failures prove nothing.
-const MIN_FAILED: u64 = 3;
 
 /// The counters of a stack now; `None` if the managers can't tell, which holds up no deployment.
 pub(super) fn count(client: &Client, stack: &str) -> Option<CountRequestsReply> {
@@ -27,47 +17,16 @@ pub(super) fn count(client: &Client, stack: &str) -> Option<CountRequestsReply> 
         .ok()
 }
 
-/// Prints the requests since `before`, and returns the exit code of a deployment that has ended
-/// with `code`. Tasks that run are no success if their site doesn't answer, as with a wrong port.
+/// Prints how many requests have failed since `before`, if there were any requests.
 pub(super) fn report(
     client: &Client,
     stack: &str,
     before: &CountRequestsReply,
-    mut code: i32,
-) -> Outcome {
-    let Some(mut last) = count(client, stack) else {
-        return Ok(code);
-    };
-    // A change that replaces no task can be over before the next request comes.
-    let is_visited = last.services.values().any(|it| it.total > 0);
-    let (began, mut is_doubtful) = (Instant::now(), last.waiting > 0 || is_visited);
-    let mut failures = 0;
-    while code == 0 && is_doubtful {
-        sleep(INTERVAL);
-        let Some(now) = count(client, stack) else {
-            break;
-        };
-        let (total, failed, _) = difference(&last, &now);
-        // A request that is still connecting to its first task is in neither count.
-        let has_stalled =
-            total == 0 && difference(before, &now).0 > 0 && began.elapsed() < 2 * INTERVAL;
-        let is_failing = failed > total / 2;
-        failures = if is_failing || total == 0 {
-            failures + failed
-        } else {
-            0
-        };
-        is_doubtful = now.waiting > 0 || has_stalled || is_failing;
-        if failures >= MIN_FAILED || (is_doubtful && began.elapsed() > PATIENCE) {
-            print_error(&format!(
-                "its tasks run, but requests to stack {stack} keep failing; check its ports and HTTP rules, or use `minictl stack rollback {stack}`"
-            ));
-            code = 1;
-        }
-        last = now;
+) -> Result<(), Failure> {
+    if let Some(sentence) = count(client, stack).and_then(|after| between(before, &after)) {
+        print(&format!("{sentence}\n"))?;
     }
-    between(before, &last).map_or(Ok(()), |sentence| print(&format!("{sentence}\n")))?;
-    Ok(code)
+    Ok(())
 }
 
 /// All requests between two counts, those that have failed, and whether a new leader has begun

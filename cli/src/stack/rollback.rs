@@ -3,6 +3,7 @@
 use api::v1::RollbackStackRequest;
 
 use super::plan::{exit_code, text};
+use super::requests;
 use super::up::{WaitArgs, follow};
 use crate::context::Context;
 use crate::failure::{Outcome, print, warn};
@@ -40,6 +41,10 @@ pub(crate) struct Args {
 /// Deploys it again, and stays.
 pub(crate) fn roll_back(args: &Args, context: &Context) -> Outcome {
     let client = Client::of(context)?;
+    let is_watched = !args.dry_run && !args.wait.detach;
+    let before = is_watched
+        .then(|| requests::count(&client, &args.stack))
+        .flatten();
     let request = RollbackStackRequest {
         stack: args.stack.clone(),
         to: args.to,
@@ -53,5 +58,5 @@ pub(crate) fn roll_back(args: &Args, context: &Context) -> Outcome {
         print(&text(&reply.changes))?;
         return Ok(exit_code(&reply.changes));
     }
-    follow(&client, &args.stack, &reply, args.wait)
+    follow(&client, &args.stack, &reply, args.wait, before)
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use api::v1::DeployStackReply;
 use api::v1::planned_change::What;
+use api::v1::{CountRequestsReply, DeployStackReply};
 use model::http::Site;
 
 use super::plan::{exit_code, text};
@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::failure::{Outcome, print};
 use crate::output::age::parse_age;
 use crate::remote::Client;
-use crate::wait::{Target, WaitOptions, WaitOutcome, report_stack, wait_for};
+use crate::wait::{OwnDeployment, Target, WaitOptions, WaitOutcome, report_stack, wait_for};
 
 /// Deploy or update a stack from compose files
 #[derive(Debug, clap::Args)]
@@ -27,7 +27,7 @@ Examples:
   minictl stack up --wait-timeout 2m --with-registry-auth blog
 
 Ctrl-C stops waiting, not the deployment. Exit codes: 0 all services have converged, 1 a service failed or got no certificate, 2 timed out, 3 a service \
-was rolled back.")]
+was rolled back, 4 a later deployment or command came before the result was known.")]
 pub(crate) struct Args {
     #[command(flatten)]
     deploy: DeployArgs,
@@ -76,29 +76,23 @@ pub(crate) fn up(args: &Args, context: &Context) -> Outcome {
         print(&text(&reply.changes))?;
         return Ok(exit_code(&reply.changes));
     }
-    let mut code = follow(&client, &name, &reply, args.wait)?;
-    if is_watched && code == 0 {
-        code = Scope::Cluster(&client).wait_for(
-            &hosts,
-            false,
-            args.wait
-                .wait_timeout
-                .map(|it| it.saturating_sub(began.elapsed())),
-        )?;
+    let code = follow(&client, &name, &reply, args.wait, before)?;
+    if !is_watched || code != 0 {
+        return Ok(code);
     }
-    let is_interrupted = code > 128;
-    match before.filter(|_| !reply.changes.is_empty() && !is_interrupted) {
-        Some(before) => requests::report(&client, &name, &before, code),
-        None => Ok(code),
-    }
+    let limit = args.wait.wait_timeout;
+    let time_left = limit.map(|limit| limit.saturating_sub(began.elapsed()));
+    Scope::Cluster(&client).wait_for(&hosts, false, time_left)
 }
 
-/// Prints the result of a deployment and waits until it has converged.
+/// Waits for the result of a deployment and prints it, with the requests that have failed since
+/// they were counted `before` it.
 pub(super) fn follow(
     client: &Client,
     stack: &str,
     reply: &DeployStackReply,
     args: WaitArgs,
+    before: Option<CountRequestsReply>,
 ) -> Outcome {
     let nothing = reply.changes.is_empty();
     let tell = |state: &str| {
@@ -117,6 +111,11 @@ pub(super) fn follow(
     }
     let target = Target::Stack {
         name: stack.to_owned(),
+        deployment: OwnDeployment {
+            stack_id: reply.stack_id.clone(),
+            number: reply.deployment,
+            is_repeated: nothing,
+        },
         changed: changed(reply),
     };
     let options = WaitOptions {
@@ -127,7 +126,12 @@ pub(super) fn follow(
     if !nothing && ended == WaitOutcome::Converged {
         tell("deployed")?;
     }
-    report_stack(&format!("stack {stack}"), "the deployment", &ended)
+    let code = report_stack(&format!("stack {stack}"), "the deployment", &ended)?;
+    let is_own = !matches!(ended, WaitOutcome::Interrupted | WaitOutcome::Replaced(_));
+    if let Some(before) = before.filter(|_| is_own && !nothing) {
+        requests::report(client, stack, &before)?;
+    }
+    Ok(code)
 }
 
 /// The services whose tasks are created or replaced.

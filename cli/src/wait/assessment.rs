@@ -44,6 +44,14 @@ pub(super) fn assess(progress: &Progress) -> Assessment {
         broken if broken.iter().all(|service| rolled_back(service)) => Phase::RolledBack,
         _ => Phase::Failed,
     };
+    // Tasks that are stopping can still fail requests, so the change is not over before they are.
+    let stopping = stopping(progress);
+    if matches!(phase, Phase::Converged | Phase::RolledBack) && !stopping.is_empty() {
+        return Assessment {
+            phase: Phase::InProgress,
+            reasons: stopping,
+        };
+    }
     Assessment {
         phase,
         reasons: match phase {
@@ -81,6 +89,15 @@ fn watched(progress: &Progress) -> Vec<String> {
     let watched = services.filter(|service| !service.unproven.is_zero());
     watched
         .map(|service| format!("{}: {} {}", service.name, service.count(), service.state()))
+        .collect()
+}
+
+/// The services whose old tasks are not gone yet.
+fn stopping(progress: &Progress) -> Vec<String> {
+    let services = progress.services.iter();
+    services
+        .filter(|service| service.ending > 0)
+        .map(|service| format!("{}: its old tasks are still stopping", service.name))
         .collect()
 }
 
@@ -162,6 +179,11 @@ mod tests {
         check(&[], Phase::Converged);
         check(std::slice::from_ref(&well), Phase::Converged);
         check(&[well.clone(), busy.clone()], Phase::InProgress);
+        let stopping = ServiceProgress {
+            ending: 1,
+            ..well.clone()
+        };
+        check(&[stopping], Phase::InProgress);
         check(&[busy.clone(), paused.clone()], Phase::Failed);
         check(&[well.clone(), back.clone()], Phase::RolledBack);
         check(&[back.clone(), paused.clone()], Phase::Failed);

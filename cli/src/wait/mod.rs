@@ -5,6 +5,7 @@ mod assessment;
 mod changes;
 mod plain;
 mod progress;
+mod standing;
 mod target;
 mod tree;
 
@@ -24,12 +25,18 @@ use assessment::{Assessment, Phase, assess};
 pub(crate) use changes::ChangeWatcher;
 use plain::PlainOutput;
 use progress::Progress;
+pub(crate) use standing::OwnDeployment;
+use standing::Standing;
+use target::Snapshot;
 pub(crate) use target::Target;
 
 /// The minimum time between two checks.
 const MIN_INTERVAL: Duration = Duration::from_millis(60);
 /// The longest: clocks go on where nothing changes.
 pub(crate) const MAX_INTERVAL: Duration = Duration::from_secs(1);
+/// The time between two checks while only the record of a deployment is missing. No event
+/// announces it.
+const RECORD_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the cluster may be unreachable.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -52,6 +59,8 @@ pub(crate) enum WaitOutcome {
     Failed(Vec<String>),
     /// It was rolled back.
     RolledBack(Vec<String>),
+    /// A later change came before its result was known.
+    Replaced(Vec<String>),
     TimedOut {
         after: Duration,
         reasons: Vec<String>,
@@ -77,8 +86,6 @@ pub(crate) fn wait_for(
         let mut changes = ChangeWatcher::default();
         let mut silent_since = None;
         let mut last = Vec::new();
-        // Whether everything runs, and nothing has shown yet that it won't go on.
-        let mut looks_well = false;
         loop {
             let looked = Instant::now();
             let mut longest = MAX_INTERVAL;
@@ -103,16 +110,19 @@ pub(crate) fn wait_for(
                     view.end();
                     return Err(Failure::new(format!("{target} was removed")));
                 }
-                Ok(Some(progress)) => {
+                Ok(Some(Snapshot { progress, standing })) => {
                     silent_since = None;
-                    view.show(&progress, begun.elapsed());
-                    let assessment = assess(&progress);
-                    let is_unproven = assessment.phase == Phase::Unproven;
-                    looks_well = is_unproven && !progress.was_restarted();
-                    if is_unproven {
-                        longest = longest.min(progress.unproven());
+                    if !matches!(standing, Standing::Ended(WaitOutcome::Replaced(_))) {
+                        view.show(&progress, begun.elapsed());
                     }
-                    if let Some(ended) = end(&assessment).filter(|_| !target.is_removal()) {
+                    let assessment = assess(&progress);
+                    match assessment.phase {
+                        Phase::InProgress => {}
+                        Phase::Unproven => longest = longest.min(progress.unproven()),
+                        _ => longest = RECORD_INTERVAL,
+                    }
+                    if let Some(ended) = end(standing, &assessment).filter(|_| !target.is_removal())
+                    {
                         view.end();
                         return Ok(ended);
                     }
@@ -143,10 +153,7 @@ pub(crate) fn wait_for(
                 () = next => {}
                 () = over => {
                     view.end();
-                    return Ok(match looks_well {
-                        true => WaitOutcome::Converged,
-                        false => WaitOutcome::TimedOut { after: begun.elapsed(), reasons: last },
-                    });
+                    return Ok(WaitOutcome::TimedOut { after: begun.elapsed(), reasons: last });
                 }
                 signal = incoming.next() => {
                     if is_interrupt(signal?) {
@@ -159,8 +166,22 @@ pub(crate) fn wait_for(
     })
 }
 
-/// The outcome, if the phase is final.
-fn end(assessment: &Assessment) -> Option<WaitOutcome> {
+/// The outcome, if it is known. A record decides it; the services only add details to a failure.
+fn end(standing: Standing, assessment: &Assessment) -> Option<WaitOutcome> {
+    match (standing, live_end(assessment)) {
+        (Standing::Live, live)
+        | (Standing::Pending, live @ Some(WaitOutcome::Held(_)))
+        | (Standing::Ended(WaitOutcome::Failed(_)), live @ Some(WaitOutcome::Failed(_)))
+        | (Standing::Ended(WaitOutcome::RolledBack(_)), live @ Some(WaitOutcome::RolledBack(_))) => {
+            live
+        }
+        (Standing::Pending, _) => None,
+        (Standing::Ended(recorded), _) => Some(recorded),
+    }
+}
+
+/// The outcome that the present state of the services shows, if its phase is final.
+fn live_end(assessment: &Assessment) -> Option<WaitOutcome> {
     let reasons = || assessment.reasons.clone();
     match assessment.phase {
         Phase::InProgress | Phase::Unproven => None,
@@ -197,7 +218,10 @@ pub(crate) fn report(what: &str, left: &str, ended: &WaitOutcome) -> Outcome {
         .for_each(|line| print_error(line));
     Ok(match ended {
         WaitOutcome::Converged | WaitOutcome::Held(_) => 0,
-        WaitOutcome::Failed(_) | WaitOutcome::RolledBack(_) | WaitOutcome::TimedOut { .. } => 1,
+        WaitOutcome::Failed(_)
+        | WaitOutcome::RolledBack(_)
+        | WaitOutcome::Replaced(_)
+        | WaitOutcome::TimedOut { .. } => 1,
         WaitOutcome::Interrupted => 128 + Signal::SIGINT as i32,
     })
 }
@@ -208,6 +232,10 @@ fn messages(what: &str, left: &str, ended: &WaitOutcome) -> Vec<String> {
         WaitOutcome::Converged | WaitOutcome::Held(_) => return Vec::new(),
         WaitOutcome::Failed(reasons) => (reasons.as_slice(), format!("{what} failed")),
         WaitOutcome::RolledBack(reasons) => (reasons.as_slice(), format!("{what} was rolled back")),
+        WaitOutcome::Replaced(reasons) => (
+            reasons.as_slice(),
+            format!("{what} was overtaken by a later change, before its result was known"),
+        ),
         WaitOutcome::TimedOut { after, reasons } => (
             reasons.as_slice(),
             format!(
@@ -225,6 +253,7 @@ pub(crate) fn report_stack(what: &str, left: &str, ended: &WaitOutcome) -> Outco
     let code = report(what, left, ended)?;
     Ok(match ended {
         WaitOutcome::RolledBack(_) => 3,
+        WaitOutcome::Replaced(_) => 4,
         WaitOutcome::TimedOut { .. } => 2,
         _ => code,
     })

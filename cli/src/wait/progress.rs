@@ -57,8 +57,6 @@ pub(super) struct SlotProgress {
     /// Whether nothing is expected of it any more.
     pub(super) settled: bool,
     pub(super) node: String,
-    /// How often it was started again.
-    pub(super) restarts: u32,
     /// Why it does not go on, or what went wrong.
     pub(super) text: String,
 }
@@ -124,7 +122,6 @@ fn of_view(view: &ServiceView, tasks: &[TaskView], prefix: &str) -> ServiceProgr
         .iter()
         .filter(|task| of(task).is_some_and(|task| task.service_id == service.id))
         .collect();
-    let ends = |task: &Task| task.is_live() && (task.draining_ms != 0 || !task.is_wanted());
     let short = |name: &str| name.strip_prefix(prefix).unwrap_or(name).to_owned();
     let rollout = service.rollout.clone();
     let explain = |reason: &Reason| match reason.kind() {
@@ -143,11 +140,7 @@ fn of_view(view: &ServiceView, tasks: &[TaskView], prefix: &str) -> ServiceProgr
         unproven: Duration::from_millis(u64::try_from(view.unproven_ms).unwrap_or(0)),
         failed: view.failed,
         failing: view.failing,
-        ending: own
-            .iter()
-            .filter_map(|task| of(task))
-            .filter(|task| ends(task))
-            .count(),
+        ending: usize::try_from(view.stopping).unwrap_or(usize::MAX),
         concerned: false,
         leaving: service.removing,
         rollout: rollout.as_ref().map(model::Rollout::state),
@@ -193,7 +186,6 @@ fn slots<'a>(
             state,
             settled: matches!(state, TaskState::Running | TaskState::Complete),
             node: view.node_name.clone(),
-            restarts: task.attempt,
             text: waiting.unwrap_or_else(|| task.status.error.clone()),
         }
     };
@@ -205,16 +197,6 @@ impl Progress {
     pub(super) fn unproven(&self) -> Duration {
         let services = self.services.iter().map(|service| service.unproven);
         services.max().unwrap_or_default()
-    }
-
-    /// Whether a task that has still to be watched was started again.
-    pub(super) fn was_restarted(&self) -> bool {
-        let unproven = self
-            .services
-            .iter()
-            .filter(|service| !service.unproven.is_zero());
-        let mut slots = unproven.flat_map(|service| &service.slots);
-        slots.any(|slot| slot.restarts > 0)
     }
 }
 
@@ -247,6 +229,7 @@ impl ServiceProgress {
             _ if self.failing => "failing",
             _ if self.converged && self.job => "complete",
             _ if self.converged && !self.unproven.is_zero() => "running, checking that it stays up",
+            _ if self.converged && self.ending > 0 => "stopping old tasks",
             _ if self.converged => "running",
             Some(RolloutState::Updating) if self.held => "canaries run",
             Some(RolloutState::Updating) => "updating",
@@ -276,7 +259,6 @@ pub(super) mod tests {
             state,
             settled: matches!(state, TaskState::Running | TaskState::Complete),
             node: node.to_owned(),
-            restarts: 0,
             text: text.to_owned(),
         }
     }

@@ -3,17 +3,21 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use api::v1::{GetServiceRequest, GetStackRequest, ListTasksRequest, TaskView};
+use api::v1::{
+    GetServiceRequest, GetStackRequest, ListTasksRequest, ServiceView, StackView, TaskView,
+};
 use tonic::{Code, Status};
 
 use super::progress::{Progress, of_service, of_stack};
+use super::standing::{self, OwnDeployment, Standing};
 use crate::remote::Client;
 
 #[derive(Debug, Clone)]
 pub(crate) enum Target {
-    /// All services of a stack, and the full names of those that the deployment has changed.
+    /// A deployment of a stack, and the full names of the services that it has changed.
     Stack {
         name: String,
+        deployment: OwnDeployment,
         changed: BTreeSet<String>,
     },
     /// The removal of a stack.
@@ -25,7 +29,15 @@ pub(crate) enum Target {
         id: String,
         name: String,
         before: Option<i64>,
+        /// The generation that the change gave it.
+        generation: u64,
     },
+}
+
+/// One look at a target.
+pub(super) struct Snapshot {
+    pub(super) progress: Progress,
+    pub(super) standing: Standing,
 }
 
 impl Target {
@@ -37,19 +49,56 @@ impl Target {
         )
     }
 
-    /// The current progress; `None` if the object doesn't exist.
-    pub(super) async fn fetch(&self, client: &Client) -> Result<Option<Progress>, Status> {
-        let fetched = match self {
-            Target::Stack { name, changed } => stack(client, name, Some(changed)).await,
-            Target::StackRemoval(name) => stack(client, name, None).await,
-            Target::ServiceRemoval { id, .. } => service(client, id, None).await,
-            Target::Service { id, before, .. } => service(client, id, *before).await,
-        };
-        match fetched {
-            Ok(progress) => Ok(Some(progress)),
+    /// Looks at the target; `None` if it doesn't exist.
+    pub(super) async fn fetch(&self, client: &Client) -> Result<Option<Snapshot>, Status> {
+        match self.snapshot(client).await {
             Err(status) if status.code() == Code::NotFound => Ok(None),
-            Err(status) => Err(status),
+            other => other,
         }
+    }
+
+    async fn snapshot(&self, client: &Client) -> Result<Option<Snapshot>, Status> {
+        let (progress, standing) = match self {
+            Target::Stack {
+                name,
+                deployment,
+                changed,
+            } => {
+                let (mut view, tasks) = stack(client, name).await?;
+                if view.stack.as_ref().map(|stack| &stack.id) != Some(&deployment.stack_id) {
+                    return Ok(None);
+                }
+                keep_own_services(&mut view, deployment);
+                let standing = standing::of_deployment(&view, deployment);
+                (of_stack(&view, &tasks, Some(changed)), standing)
+            }
+            Target::StackRemoval(name) => {
+                let (view, tasks) = stack(client, name).await?;
+                // A stack that is not being removed has been deployed again since.
+                if !view.stack.as_ref().is_some_and(|stack| stack.removing) {
+                    return Ok(None);
+                }
+                (of_stack(&view, &tasks, None), Standing::Live)
+            }
+            Target::ServiceRemoval { id, .. } => {
+                let (view, tasks) = service(client, id).await?;
+                (of_service(&view, &tasks, None), Standing::Live)
+            }
+            Target::Service {
+                id,
+                before,
+                generation,
+                ..
+            } => {
+                let (view, tasks) = service(client, id).await?;
+                let Some(service) = &view.service else {
+                    return Ok(None);
+                };
+                let standing = standing::of_service(service, *generation);
+                (of_service(&view, &tasks, *before), standing)
+            }
+        };
+        Ok(Some(Snapshot { progress, standing }))
     }
 }
 
@@ -64,11 +113,20 @@ impl fmt::Display for Target {
     }
 }
 
-async fn stack(
-    client: &Client,
-    name: &str,
-    changed: Option<&BTreeSet<String>>,
-) -> Result<Progress, Status> {
+/// Leaves out the services that a deployment neither lists nor removes.
+fn keep_own_services(view: &mut StackView, own: &OwnDeployment) {
+    let listed: BTreeSet<String> = standing::record(view, own)
+        .iter()
+        .flat_map(|record| &record.spec.services)
+        .map(|spec| spec.name.clone())
+        .collect();
+    view.services.retain(|shown| {
+        let service = shown.service.as_ref();
+        service.is_some_and(|service| service.removing || listed.contains(&service.spec.name))
+    });
+}
+
+async fn stack(client: &Client, name: &str) -> Result<(StackView, Vec<TaskView>), Status> {
     let request = GetStackRequest {
         stack: name.to_owned(),
     };
@@ -83,10 +141,10 @@ async fn stack(
             ..ListTasksRequest::default()
         },
     );
-    Ok(of_stack(&view, &tasks.await?, changed))
+    Ok((view, tasks.await?))
 }
 
-async fn service(client: &Client, id: &str, before: Option<i64>) -> Result<Progress, Status> {
+async fn service(client: &Client, id: &str) -> Result<(ServiceView, Vec<TaskView>), Status> {
     let request = GetServiceRequest {
         service: id.to_owned(),
     };
@@ -101,7 +159,7 @@ async fn service(client: &Client, id: &str, before: Option<i64>) -> Result<Progr
             ..ListTasksRequest::default()
         },
     );
-    Ok(of_service(&view, &tasks.await?, before))
+    Ok((view, tasks.await?))
 }
 
 async fn tasks(client: &Client, request: ListTasksRequest) -> Result<Vec<TaskView>, Status> {

@@ -115,6 +115,7 @@ fn proto_files_and_model_say_the_same() {
         "PublishMode" => model::PublishMode::is_valid(number),
         "DependencyCondition" => model::DependencyCondition::is_valid(number),
         "RolloutState" => model::RolloutState::is_valid(number),
+        "DeploymentOutcome" => model::DeploymentOutcome::is_valid(number),
         "MountKind" => model::MountKind::is_valid(number),
         "DataAccess" => model::DataAccess::is_valid(number),
         "OperationKind" => model::OperationKind::is_valid(number),

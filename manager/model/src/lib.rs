@@ -68,7 +68,7 @@ pub use service::{
     SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder, VirtualAddress,
 };
 pub use site::{AcmeSettings, CertificateSummary, SiteCertificate};
-pub use stack::{Deployment, STACK_LABEL, Stack, StackSpec};
+pub use stack::{Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec};
 pub use storage::NodeStorage;
 pub use task::{Cause, Health, Task, TaskAddress, TaskState, TaskStatus};
 pub use volume::{

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::rollout::Rollout;
-use crate::{Meta, Resources};
-use crate::{container::ContainerSpec, gate::GateWait, gate::Latch};
+use crate::{ContainerSpec, GateWait, Latch, Meta, Resources, Rollout};
 
 /// A service: its specification, and the managers' state of it.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -63,6 +61,9 @@ pub struct Service {
     /// Why the scheduled run before the current one failed, for people; empty if it didn't.
     #[prost(string, tag = "18")]
     pub previous_failure: String,
+    /// Counts the requests that have changed `spec`; not automatic rollbacks or autoscaling.
+    #[prost(uint64, tag = "19")]
+    pub generation: u64,
 }
 
 /// The spec of a service.

@@ -32,7 +32,7 @@ impl Stack {
     }
 }
 
-/// One deployment of a stack. The newest ten are kept.
+/// One deployment of a stack. The newest ten are kept, and the last one that worked.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Deployment {
     /// `<stack id>.<number>`.
@@ -53,16 +53,72 @@ pub struct Deployment {
     /// For people: `stack up`, `rollback to 3`.
     #[prost(string, tag = "6")]
     pub reason: String,
-    /// Why it failed, for people: `rolled back: shop_web: 1 of 3 tasks failed`. Stored when the
-    /// next deployment replaces it; empty if it succeeded.
+    /// How it ended and why, for people: `rolled back: shop_web: 1 of 3 tasks failed`. It is empty
+    /// if the deployment is pending or has succeeded.
     #[prost(string, tag = "7")]
     pub trouble: String,
     /// Who requested it, such as `root@node1` or `key ci`; empty if that is unknown.
     #[prost(string, tag = "8")]
     pub actor: String,
+    /// Its result. Once that is final, it never changes.
+    #[prost(enumeration = "DeploymentOutcome", tag = "9")]
+    pub outcome: i32,
+    /// The [generation](crate::Service::generation) that it gave each of its services, by name.
+    #[prost(btree_map = "string, uint64", tag = "10")]
+    pub generations: BTreeMap<String, u64>,
+    /// Whether it didn't succeed, but all its services ran when the next deployment replaced it.
+    #[prost(bool, tag = "11")]
+    pub recovered: bool,
+    /// The request that made it, so that a repeated request finds it. Clients don't see it.
+    #[prost(string, tag = "12")]
+    pub request_id: String,
+}
+
+/// The result of a deployment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
+#[repr(i32)]
+pub enum DeploymentOutcome {
+    /// A manager of an earlier version wrote the record, so only its `trouble` is known.
+    Unrecorded = 0,
+    /// The result is not known yet.
+    Pending = 1,
+    /// Its tasks work, and the tasks that they replace are gone.
+    Succeeded = 2,
+    /// A service won't run without a change.
+    Failed = 3,
+    /// Its tasks run, but the requests to one of its sites fail.
+    RequestsFailed = 4,
+    /// A service has returned to an earlier revision.
+    RolledBack = 5,
+    /// A later deployment or command came before the result was known.
+    Replaced = 6,
 }
 
 impl Deployment {
+    /// Whether its result is still to be decided.
+    pub fn is_pending(&self) -> bool {
+        match self.outcome() {
+            DeploymentOutcome::Pending => true,
+            DeploymentOutcome::Unrecorded => self.trouble.is_empty(),
+            _ => false,
+        }
+    }
+
+    /// Whether a rollback may choose it.
+    pub fn has_worked(&self) -> bool {
+        match self.outcome() {
+            DeploymentOutcome::Succeeded => true,
+            DeploymentOutcome::Unrecorded => self.trouble.is_empty(),
+            _ => self.recovered,
+        }
+    }
+
+    /// The two parts of `trouble`: how it ended, and why. `None` if it has no trouble.
+    pub fn trouble_parts(&self) -> Option<(&str, &str)> {
+        let parts = self.trouble.split_once(": ");
+        (!self.trouble.is_empty()).then(|| parts.unwrap_or((&self.trouble, "")))
+    }
+
     /// The id of a stack's deployment.
     pub fn id_of(stack_id: &str, number: u64) -> String {
         format!("{stack_id}.{number}")

@@ -95,6 +95,10 @@ fn an_update_counts_its_requests_and_is_rolled_back_if_more_of_them_fail() {
     load.phase("a wrong port");
     let wrong = "ports: [{published: 3001, target: 99, mode: http}], deploy: {labels: {mini.http.wait: 5s, mini.http.error-margin: 100}}";
     lab.up("shop", "two", wrong).refused(1, &["keep failing"]);
+    let history = lab
+        .cluster
+        .on("node1", "stack history --format {{.Status}} shop");
+    assert_eq!(history.ok().lines()[..2], ["failed", "rolled back"]);
     lab.cluster.eventually("the port is named", || {
         let told = lab.cluster.on("node1", "why shop_web").stdout;
         told.contains("refuses connections to its port 99")

@@ -8,6 +8,7 @@ mod conditions;
 mod faults;
 mod gates;
 mod life;
+mod results;
 mod secrets;
 mod size;
 mod stack;

@@ -231,9 +231,13 @@ pub fn references(view: &View) -> impl Iterator<Item = (&str, ImageUse)> {
     });
     let deployed = view.deployments().iter().flat_map(|deployment| {
         let mut others = view.deployments_of(&deployment.stack_id);
-        let why = match others.any(|other| other.number > deployment.number + 1) {
-            true => ImageUse::InHistory,
-            false => ImageUse::Needed,
+        let is_recent = others.all(|other| other.number <= deployment.number + 1);
+        let stack = view.stacks().get(&deployment.stack_id);
+        let target = stack.and_then(|stack| crate::stack::rollback_target(view, stack));
+        let why = if is_recent || target.is_some_and(|target| target.id == deployment.id) {
+            ImageUse::Needed
+        } else {
+            ImageUse::InHistory
         };
         deployment
             .spec

@@ -1,4 +1,5 @@
-//! Whether the new tasks of an update fail more requests than the old ones.
+//! Whether the new tasks of an update fail more requests than the old ones. The leader of a cluster
+//! and `minictl up` on one host both decide by this rule.
 
 use std::ops::Add;
 
@@ -18,6 +19,14 @@ pub struct Requests {
 }
 
 impl Requests {
+    /// Returns the requests that a counter has got since it showed `earlier`.
+    pub fn since(self, earlier: Requests) -> Requests {
+        Requests {
+            total: self.total.saturating_sub(earlier.total),
+            failed: self.failed.saturating_sub(earlier.failed),
+        }
+    }
+
     fn rate(self) -> f64 {
         self.failed as f64 / self.total.max(1) as f64
     }

@@ -109,6 +109,7 @@ fn update(
     if differs {
         service.previous = Some(Box::new(before(known, &spec)));
         service.spec = spec;
+        service.generation += 1;
         let revises = !revision::is_same(&known.spec, &service.spec);
         if revises {
             changes.extend(revise(view, known, &mut service, now_ms));

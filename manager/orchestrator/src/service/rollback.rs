@@ -42,6 +42,7 @@ pub fn roll_back(
         return Err(RollbackError::Removing(name.clone()));
     }
     let mut next = service.clone();
+    next.generation += 1;
     next.previous = Some(Box::new(service.spec.clone()));
     let mut changes = Vec::new();
     if let Some(rollout) = unfinished(service)

@@ -4,20 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    Config, Deployment, Network, PortSpec, STACK_LABEL, Secret, Service, ServiceSpec, Stack,
-    StackSpec, UpdateOrder,
+    Config, Deployment, DeploymentOutcome, Network, PortSpec, STACK_LABEL, Secret, Service,
+    ServiceSpec, Stack, StackSpec, UpdateOrder,
 };
 use store::{Change, Transaction, View};
 
 use super::{
     ChangeKind, DeploymentPlan, PlannedChange, StackError, dependencies, feasible, history,
-    objects, waves,
+    objects, outcome, waves,
 };
 use crate::plan::Ids;
 use crate::{allocator, check, data, service, volumes};
-
-/// How many deployments of a stack are kept.
-const KEPT_DEPLOYMENTS: usize = 10;
 
 /// Where a specification comes from.
 pub(super) enum Origin {
@@ -39,6 +36,8 @@ pub(super) struct Draft<'a, 'i> {
     planned: Vec<PlannedChange>,
     /// How many of them only store new registry credentials, which makes no new deployment.
     renewals: usize,
+    /// The generation that each service will have, by name.
+    generations: BTreeMap<String, u64>,
     warnings: Vec<String>,
     now_ms: i64,
     ids: Ids<'i>,
@@ -70,6 +69,7 @@ pub(super) fn run(
         planned: Vec::new(),
         warnings: Vec::new(),
         renewals: 0,
+        generations: BTreeMap::new(),
         now_ms,
         ids,
     };
@@ -110,7 +110,9 @@ pub(super) fn run(
             .get(&Deployment::id_of(&stack.id, stack.deployment))
     });
     let kept = objects::kept(&spec);
-    let is_same = newest.is_some_and(|newest| objects::is_same(newest, &kept));
+    // A result never changes, so repeating a deployment that went wrong makes a new one.
+    let is_same =
+        newest.is_some_and(|newest| newest.trouble.is_empty() && objects::is_same(newest, &kept));
     if draft.planned.len() == draft.renewals && is_same {
         return Ok(DeploymentPlan {
             changes: draft.changes,
@@ -213,23 +215,19 @@ impl Draft<'_, '_> {
             number,
             spec: kept,
             reason: reason.to_owned(),
+            outcome: DeploymentOutcome::Pending.into(),
+            generations: std::mem::take(&mut self.generations),
             ..Deployment::default()
         };
-        let mut older: Vec<&Deployment> = self
+        let previous = newest(self.view, &stack.id);
+        let closed = previous.map(|previous| outcome::close(self.view, previous, self.now_ms));
+        let earlier = self
             .view
             .deployments_of(&stack.id)
-            .map(|deployment| &**deployment)
-            .collect();
-        older.sort_by_key(|deployment| std::cmp::Reverse(deployment.number));
-        let replaced = older.first().and_then(|replaced| {
-            let trouble = history::trouble_at_end(self.view, replaced, self.now_ms);
-            let noted = Deployment {
-                trouble,
-                ..Deployment::clone(replaced)
-            };
-            (noted != **replaced).then(|| Change::update(noted))
-        });
-        let forgotten = older.split_off(older.len().min(KEPT_DEPLOYMENTS - 1));
+            .map(|earlier| &**earlier)
+            .filter(|earlier| earlier.number + 1 < number)
+            .chain(&closed);
+        let (older, forgotten) = history::retain(earlier.collect());
         let mut specs: Vec<&StackSpec> = older.iter().map(|older| &older.spec).collect();
         specs.push(&deployment.spec);
         objects::forget(&mut self, &specs);
@@ -240,7 +238,9 @@ impl Draft<'_, '_> {
             },
             Change::create(deployment),
         ];
-        changes.extend(replaced);
+        if closed.as_ref() != previous {
+            changes.extend(closed.clone().map(Change::update));
+        }
         changes.extend(forgotten.into_iter().map(Change::remove));
         changes.append(&mut self.changes);
         DeploymentPlan {
@@ -311,6 +311,9 @@ fn deploy_service(
         draft.now_ms,
         &mut *draft.ids,
     );
+    draft
+        .generations
+        .insert(requested.name.clone(), specified.service.generation);
     if specified.changes.is_empty() {
         return Ok(());
     }

@@ -1,14 +1,15 @@
-//! How deployments ended, and which one is running.
+//! Which deployments are kept, which one is running, and which one a rollback returns to.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
-use model::{Deployment, RolloutState, Service, ServiceSpec, Stack};
+use model::{Deployment, Service, ServiceSpec, Stack};
 use store::View;
 
-use crate::{service, status};
+use crate::service;
 
-const FAILED: &str = "failed";
-const ROLLED_BACK: &str = "rolled back";
+/// How many of the newest deployments of a stack are kept.
+const KEPT_DEPLOYMENTS: usize = 10;
 
 /// What a deployment has changed in the services of the one before, one line each:
 /// `web: image: blog:v1 -> blog:v2`.
@@ -40,76 +41,40 @@ pub fn running(view: &View, stack: &Stack) -> Option<u64> {
     running.map(|deployment| deployment.number).max()
 }
 
-/// Why a deployment did not succeed, for people: `rolled back: shop_web: 1 of 3 tasks failed`.
-/// Empty if it did, or still may.
-pub fn trouble(view: &View, deployment: &Deployment, now_ms: i64) -> String {
-    let mut outcome = ROLLED_BACK;
-    let mut reasons = Vec::new();
-    for requested in &deployment.spec.services {
-        let Some(known) = find_service(view, deployment, requested) else {
-            continue;
-        };
-        let Some((what, why)) = trouble_of(view, known, requested, now_ms) else {
-            continue;
-        };
-        if what == FAILED {
-            outcome = FAILED;
-        }
-        reasons.push(match why.as_str() {
-            "" => requested.name.clone(),
-            why => format!("{}: {why}", requested.name),
-        });
-    }
-    match reasons.is_empty() {
-        true => String::new(),
-        false => format!("{outcome}: {}", reasons.join("; ")),
-    }
+/// Returns the deployment that `stack rollback` restores: the last one before the newest that
+/// worked.
+pub fn rollback_target<'a>(view: &'a View, stack: &Stack) -> Option<&'a Deployment> {
+    view.deployments_of(&stack.id)
+        .map(|deployment| &**deployment)
+        .filter(|deployment| deployment.number < stack.deployment && deployment.has_worked())
+        .max_by_key(|deployment| deployment.number)
 }
 
-/// The same for a deployment that is about to be replaced, which should be complete by now.
-pub(super) fn trouble_at_end(view: &View, deployment: &Deployment, now_ms: i64) -> String {
-    let trouble = trouble(view, deployment, now_ms);
-    let mut services = deployment.spec.services.iter();
-    let is_under_way = services.any(|requested| {
-        let known = find_service(view, deployment, requested);
-        let rollout = known.and_then(|known| known.rollout.as_ref());
-        rollout.is_some_and(|rollout| rollout.state() == RolloutState::Updating)
-    });
-    match trouble.is_empty() && is_under_way {
-        true => "incomplete: replaced during its update".to_owned(),
-        false => trouble,
-    }
+/// Returns the deployment that a stack depends on to get well again: the [`rollback_target`], for
+/// as long as the newest deployment has not worked.
+pub fn fallback<'a>(view: &'a View, stack: &Stack) -> Option<&'a Deployment> {
+    let newest = super::deploy::newest(view, &stack.id)?;
+    rollback_target(view, stack).filter(|_| !newest.has_worked())
 }
 
-fn trouble_of(
-    view: &View,
-    service: &Service,
-    requested: &ServiceSpec,
-    now_ms: i64,
-) -> Option<(&'static str, String)> {
-    let rollout = service.rollout.as_ref();
-    let returned = rollout.filter(|rollout| {
-        matches!(
-            rollout.state(),
-            RolloutState::RollingBack | RolloutState::RollbackPaused | RolloutState::RolledBack
-        )
-    });
-    match (returned, service::matches_spec(view, service, requested)) {
-        (Some(rollout), false) => Some((ROLLED_BACK, rollout.reason.clone())),
-        (None, true) => {
-            let status = status::of(view, service, now_ms);
-            // If the update completed, later failures don't count.
-            let failed = status.failed || (status.failing && rollout.is_none());
-            let why = status.reasons.into_iter().next().unwrap_or_default();
-            failed.then_some((FAILED, why.to_string()))
+/// Splits the earlier deployments into those that are kept beside a new one, and those that are
+/// forgotten. The last one that worked is kept, however many have failed since.
+pub(super) fn retain(mut earlier: Vec<&Deployment>) -> (Vec<&Deployment>, Vec<&Deployment>) {
+    earlier.sort_by_key(|deployment| Reverse(deployment.number));
+    let last_good = earlier.iter().position(|one| one.has_worked());
+    let (mut kept, mut forgotten) = (Vec::new(), Vec::new());
+    for (index, deployment) in earlier.into_iter().enumerate() {
+        if index + 1 < KEPT_DEPLOYMENTS || Some(index) == last_good {
+            kept.push(deployment);
+        } else {
+            forgotten.push(deployment);
         }
-        // The service was changed since, or rolled back to this deployment.
-        _ => None,
     }
+    (kept, forgotten)
 }
 
 /// The service that a deployment names.
-fn find_service<'a>(
+pub(super) fn find_service<'a>(
     view: &'a View,
     deployment: &Deployment,
     requested: &ServiceSpec,

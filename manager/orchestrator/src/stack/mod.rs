@@ -2,7 +2,7 @@
 //!
 //! A deployment is one transaction. It creates networks, secrets and configs first, then services
 //! in the order of their dependencies, and removes what is no longer listed. Rollouts and gates
-//! decide when tasks start.
+//! decide when tasks start, and the [`Judge`] decides how the deployment has ended.
 
 use model::{Deployment, ServiceSpec, Stack, StackSpec};
 use store::{Change, View};
@@ -16,22 +16,26 @@ mod feasible;
 mod history;
 mod implicit;
 mod objects;
+mod outcome;
 mod plan;
 #[cfg(test)]
 mod points;
 mod removal;
 #[cfg(test)]
 mod tests;
+mod traffic;
 mod waves;
 
 pub(crate) use deploy::{check_name, check_overlap};
 pub use error::StackError;
-pub use history::{changes, running, trouble};
+pub use history::{changes, fallback, rollback_target, running};
 pub use implicit::join;
+pub use outcome::{Decisions, Judge, Observations, pending};
 pub use plan::{ChangeKind, DeploymentPlan, PlannedChange};
+pub use traffic::SiteCount;
 
 /// The changes that a deployment needs. Empty, and without a new deployment, if the stack already
-/// matches.
+/// matches a deployment that has succeeded or still may.
 pub fn deploy(
     view: &View,
     spec: &StackSpec,
@@ -56,11 +60,11 @@ pub fn roll_back(
         .map(|deployment| &**deployment)
         .collect();
     kept.sort_by_key(|deployment| deployment.number);
-    let wanted = |deployment: &&&Deployment| match to {
-        Some(number) if number > 0 => deployment.number == number,
-        _ => deployment.number < stack.deployment && deployment.trouble.is_empty(),
+    let target = match to {
+        Some(number) if number > 0 => kept.iter().copied().find(|one| one.number == number),
+        _ => rollback_target(view, stack),
     };
-    let Some(target) = kept.iter().rev().find(wanted) else {
+    let Some(target) = target else {
         let known: Vec<String> = kept.iter().map(|kept| kept.number.to_string()).collect();
         if known.is_empty() {
             let stack = stack.name.clone();
@@ -83,6 +87,16 @@ pub fn roll_back(
         .iter()
         .partition(|deployment| deployment.number <= target.number);
     let mut later: std::collections::BTreeSet<String> = after.iter().flat_map(names).collect();
+    // Deployments that are no longer kept may have added services too.
+    if after
+        .first()
+        .is_some_and(|next| next.number > target.number + 1)
+    {
+        let added = view
+            .services_of(&stack.id)
+            .filter(|service| service.meta.created_ms > target.meta.created_ms);
+        later.extend(added.map(|service| service.spec.name.clone()));
+    }
     for name in before.iter().flat_map(names) {
         later.remove(&name);
     }

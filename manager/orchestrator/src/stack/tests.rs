@@ -1,11 +1,10 @@
 use model::{
-    ConfigSpec, FileReference, NetworkAttachment, NetworkSpec, PortSpec, Rollout, RolloutState,
-    SecretSpec, ServiceSpec, Stack, StackSpec, TaskState,
+    ConfigSpec, DeploymentOutcome, FileReference, NetworkAttachment, NetworkSpec, PortSpec,
+    Rollout, RolloutState, SecretSpec, ServiceSpec, Stack, StackSpec, TaskState,
 };
 
 use super::{
     ChangeKind, DeploymentPlan, PlannedChange, StackError, deploy, reconcile, roll_back, running,
-    trouble,
 };
 use crate::allocator;
 use crate::gate::scene::{Scene, replicas};
@@ -64,6 +63,14 @@ pub(super) fn carry_on(scene: &mut Scene) {
         scene.apply(plan.changes);
     }
     panic!("the stack comes to no rest");
+}
+
+/// Records that the newest deployment has succeeded.
+fn succeed(scene: &mut Scene) {
+    let newest = deploy::newest(&scene.state, &known(scene).id);
+    let mut record = newest.expect("a deployment").clone();
+    record.set_outcome(DeploymentOutcome::Succeeded);
+    scene.apply(vec![store::Change::update(record)]);
 }
 
 fn told(planned: &[PlannedChange]) -> Vec<String> {
@@ -375,6 +382,7 @@ fn what_cannot_be_meant_is_refused() {
 fn a_stack_returns_to_an_earlier_deployment() {
     let mut scene = Scene::new();
     up(&mut scene, &whole("a"));
+    succeed(&mut scene);
     let mut second = whole("b");
     second.services.push(service("extra"));
     up(&mut scene, &second);
@@ -449,9 +457,9 @@ fn a_rollback_passes_over_what_did_not_work() {
         (**newest.expect("a deployment")).clone()
     };
     up(&mut scene, &version(1));
+    succeed(&mut scene);
     up(&mut scene, &version(2));
     assert_eq!(running(&scene.state, &known(&scene)), Some(2));
-    assert_eq!(trouble(&scene.state, &newest(&scene), scene.now_ms), "");
 
     // It returns by itself.
     let web = scene.state.services().named("shop_web");
@@ -467,7 +475,6 @@ fn a_rollback_passes_over_what_did_not_work() {
     });
     assert_eq!(running(&scene.state, &known(&scene)), Some(1));
     let told = "rolled back: shop_web: 1 of 1 tasks failed";
-    assert_eq!(trouble(&scene.state, &newest(&scene), scene.now_ms), told);
 
     up(&mut scene, &version(3));
     let shop = known(&scene);

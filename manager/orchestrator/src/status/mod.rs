@@ -29,6 +29,8 @@ pub struct ServiceStatus {
     pub completed: u64,
     /// The number of running tasks that have the newest revision.
     pub current: u64,
+    /// The number of tasks that are no longer wanted, and may still be answering requests.
+    pub stopping: u64,
     /// The images that running tasks were made from.
     pub images: Vec<String>,
     /// Whether everything is as it is wanted.
@@ -127,6 +129,7 @@ pub fn of(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
                 healthy + completed == status.wanted && meant + completed == status.wanted
             }
         };
+    status.stopping = stopping(view, service, status.converged);
     status.reasons = reasons(view, service, &remaining_slots, &status, now_ms);
     let obstacles = |lines: Vec<String>| lines.into_iter().map(|line| Obstacle.with(line));
     status.reasons.splice(0..0, obstacles(data_waits));
@@ -155,6 +158,17 @@ pub fn of(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
         }
     }
     status
+}
+
+/// Counts the tasks that are on their way out. Once a service has converged, that includes every
+/// task of another revision. Tasks on a node that is down are not waited for.
+fn stopping(view: &View, service: &Service, is_converged: bool) -> u64 {
+    let is_outdated =
+        |task: &Task| is_converged && !service.spec.is_job() && task.revision != service.revision;
+    view.tasks_of(&service.id)
+        .filter(|task| task.is_live() && slots::may_live(view, task))
+        .filter(|task| task.draining_ms != 0 || !task.is_wanted() || is_outdated(task))
+        .count() as u64
 }
 
 /// The tasks that get no traffic because their node has stopped answering, one line for each.

@@ -3,6 +3,7 @@
 //! are void.
 
 pub(crate) mod certificates;
+mod deployments;
 mod gossip;
 mod history;
 mod images;
@@ -50,6 +51,7 @@ pub(crate) async fn lead(manager: Manager) {
                 works.spawn(images::keep(manager.clone()));
                 works.spawn(certificates::maintain(manager.clone()));
                 works.spawn(requests::judge_updates(manager.clone()));
+                works.spawn(deployments::record_results(manager.clone()));
                 works.spawn(history::record(manager.clone()));
                 works.spawn(volumes::follow(manager.clone()));
                 works.spawn(volumes::fence(manager.clone(), now.term));

@@ -1,10 +1,13 @@
 //! Asks the nodes for their request counters, and compares the old and new tasks of updates.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api::v1::CountRequestsReply;
 use model::http::Site;
 use model::{Node, RolloutState, Service};
+use orchestrator::rollout::errors::Requests;
+use orchestrator::stack::SiteCount;
 use store::{Change, View};
 use tokio::time::{Instant, sleep};
 use tonic::Status;
@@ -84,8 +87,27 @@ pub(crate) async fn count(manager: &Manager, stack: &str) -> Result<CountRequest
     })
 }
 
-/// Returns the names of the nodes that have not answered in time.
-async fn refresh(manager: &Manager) -> Vec<String> {
+/// Returns the requests that the nodes have reported until now, by service ID.
+pub(super) fn site_counts(manager: &Manager, view: &View) -> BTreeMap<String, SiteCount> {
+    let counts = manager.dispatcher().requests();
+    let mut sites = BTreeMap::<String, SiteCount>::new();
+    for (id, count) in &counts.totals {
+        sites.entry(id.clone()).or_default().ended = Requests {
+            total: count.total,
+            failed: count.failed,
+        };
+    }
+    for (name, waiting) in counts.waiting.values().flatten() {
+        if let Some(service) = view.services().named(name) {
+            let site = sites.entry(service.id.clone()).or_default();
+            site.waiting = site.waiting.saturating_add(*waiting);
+        }
+    }
+    sites
+}
+
+/// Asks all nodes for their counters. Returns the names of those that have not answered in time.
+pub(super) async fn refresh(manager: &Manager) -> Vec<String> {
     let (rounds, deadline) = (
         manager.dispatcher().count_round(),
         Instant::now() + INTERVAL,

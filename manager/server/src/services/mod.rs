@@ -56,6 +56,7 @@ use crate::unauthenticated::MAX_UNAUTHENTICATED_BYTES;
 pub(crate) use cluster::trust;
 pub use cluster::{check_pools, check_spec, refuse_beside_majority};
 pub(crate) use overview::all_alerts;
+pub(crate) use stacks::status_reader;
 
 /// All services of a manager.
 pub(crate) fn routes(manager: &Manager) -> Routes {

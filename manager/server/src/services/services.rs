@@ -280,6 +280,7 @@ fn with_status(
         wanted: status.wanted,
         completed: status.completed,
         current: status.current,
+        stopping: status.stopping,
         converged: status.converged,
         reasons: status.reasons,
         failed: status.failed,

@@ -7,8 +7,9 @@ use api::v1::{
     DeployStackReply, DeployStackRequest, ListStacksReply, PlannedChange, RemoveStackReply,
     RollbackStackRequest, StackView,
 };
-use model::{Config, Deployment, Secret, Stack, StackSpec};
+use model::{Config, Deployment, Secret, Service, Stack, StackSpec};
 use orchestrator::stack::{self, DeploymentPlan};
+use orchestrator::status::ServiceStatus;
 use prost::Message;
 use store::change::Action;
 use store::{Change, Kind, Object, View};
@@ -83,13 +84,7 @@ pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<StackView
     shown.running = stack::running(&view, known).unwrap_or(0);
     let mut deployments: Vec<&Arc<Deployment>> = view.deployments_of(&known.id).collect();
     deployments.sort_by_key(|deployment| std::cmp::Reverse(deployment.number));
-    let stripped = deployments.into_iter().map(|one| {
-        let mut stripped = strip::deployment(one);
-        if one.number == known.deployment {
-            stripped.trouble = stack::trouble(&view, one, now);
-        }
-        stripped
-    });
+    let stripped = deployments.into_iter().map(|one| strip::deployment(one));
     shown.deployments = stripped.collect();
     Ok(shown)
 }
@@ -120,6 +115,16 @@ pub(crate) async fn remove(
     Ok(RemoveStackReply { warnings })
 }
 
+/// Returns a function that tells the status of a service, as clients are shown it.
+pub(crate) fn status_reader<'a>(
+    manager: &Manager,
+    view: &'a View,
+    now_ms: i64,
+) -> impl Fn(&Service) -> ServiceStatus + use<'a> {
+    let problems = Problems::of(view, manager);
+    move |service| services::status_of(view, service, now_ms, &problems)
+}
+
 /// Plans a deployment, and commits it unless only the plan is requested.
 async fn carry_out(
     manager: &Manager,
@@ -148,6 +153,7 @@ async fn carry_out(
             let mut deploy = decide(view)?;
             if let Some(deployment) = new_deployment(&mut deploy.changes) {
                 deployment.actor = actor::current();
+                request_id.clone_into(&mut deployment.request_id);
             }
             let changes = std::mem::take(&mut deploy.changes);
             admit_networks(&changes)?;
@@ -163,9 +169,13 @@ async fn carry_out(
     // It was done before, and the answer was lost.
     view = manager.replica().view();
     let known = find(view.stacks(), name_or_id)?;
+    let own = view
+        .deployments_of(&known.id)
+        .find(|deployment| deployment.request_id == request_id);
     Ok(DeployStackReply {
         stack_id: known.id.clone(),
-        deployment: known.deployment,
+        // A request that only renews credentials makes no deployment.
+        deployment: own.map_or(known.deployment, |own| own.number),
         version,
         ..DeployStackReply::default()
     })

@@ -43,6 +43,7 @@ pub(super) fn config(config: &Config) -> Config {
 /// A deployment without the contents of secrets and configs, and without registry credentials.
 pub(super) fn deployment(deployment: &Deployment) -> Deployment {
     let mut deployment = deployment.clone();
+    deployment.request_id.clear();
     for secret in &mut deployment.spec.secrets {
         secret.data = Bytes::new();
     }

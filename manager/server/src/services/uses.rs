@@ -8,7 +8,8 @@ use tonic::Status;
 const MAX_NAMED: usize = 5;
 
 /// Refuses to remove an object that services use: in their specification, or in a revision that
-/// tasks may still run.
+/// tasks may still run. It also refuses if a stack needs the object to return to a deployment that
+/// worked.
 pub(super) fn refuse_if_used<T: Stored>(
     view: &View,
     object: &T,
@@ -23,19 +24,39 @@ pub(super) fn refuse_if_used<T: Stored>(
         })
         .map(|service| service.spec.name.as_str())
         .collect();
+    let name = object.unique_name().unwrap_or_else(|| object.id());
     if users.is_empty() {
-        return Ok(());
+        let is_needed_by = |spec: &ServiceSpec| names(spec, object) || uses(&spec.task, object);
+        return refuse_if_fallback_needs(view, T::NOUN, name, is_needed_by);
     }
     let more = match users.len().saturating_sub(MAX_NAMED) {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
     let named = users[..users.len().min(MAX_NAMED)].join(", ");
-    let name = object.unique_name().unwrap_or_else(|| object.id());
     Err(Status::failed_precondition(format!(
         "the {} `{name}` is used by {named}{more}: update or remove these services first",
         T::NOUN
     )))
+}
+
+fn refuse_if_fallback_needs(
+    view: &View,
+    noun: &str,
+    name: &str,
+    is_needed_by: impl Fn(&ServiceSpec) -> bool,
+) -> Result<(), Status> {
+    for stack in view.stacks().iter() {
+        if let Some(fallback) = orchestrator::stack::fallback(view, stack)
+            && fallback.spec.services.iter().any(&is_needed_by)
+        {
+            return Err(Status::failed_precondition(format!(
+                "the {noun} `{name}` is needed to roll stack `{}` back to deployment {}, the last one that worked: deploy a version that works without it, or remove the stack",
+                stack.name, fallback.number
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn is_user(view: &View, service: &Service, uses: impl Fn(&TaskSpec) -> bool) -> bool {
@@ -55,7 +76,10 @@ fn is_user(view: &View, service: &Service, uses: impl Fn(&TaskSpec) -> bool) -> 
 
 #[cfg(test)]
 mod tests {
-    use model::{FileReference, Revision, Secret, Service, Task, TaskSpec, TaskState};
+    use model::{
+        Deployment, DeploymentOutcome, FileReference, Revision, Secret, Service, ServiceSpec,
+        Stack, Task, TaskSpec, TaskState,
+    };
     use store::{Change, State, Transaction, View};
 
     use super::refuse_if_used;
@@ -107,6 +131,51 @@ mod tests {
         });
         assert_eq!(applied.reply.refusal, None);
         state
+    }
+
+    #[test]
+    fn what_the_last_good_deployment_needs_stays_until_another_one_has_worked() {
+        let mut secret = Secret::default();
+        secret.spec.name = "password".to_owned();
+        let uses = |task: &TaskSpec, _: &Secret| !task.container.secrets.is_empty();
+        let deployment = |number, outcome: DeploymentOutcome, secret| {
+            let mut deployment = Deployment {
+                id: Deployment::id_of("shop", number),
+                stack_id: "shop".to_owned(),
+                number,
+                outcome: outcome.into(),
+                ..Deployment::default()
+            };
+            deployment.spec.services.push(ServiceSpec {
+                task: task(secret),
+                ..ServiceSpec::default()
+            });
+            Change::create(deployment)
+        };
+        for (newest, may_go) in [
+            (DeploymentOutcome::Pending, false),
+            (DeploymentOutcome::Failed, false),
+            (DeploymentOutcome::Succeeded, true),
+        ] {
+            let stack = Stack {
+                id: "shop".to_owned(),
+                name: "shop".to_owned(),
+                deployment: 2,
+                ..Stack::default()
+            };
+            let mut state = State::default();
+            state.advance(1, 1);
+            state.apply(Transaction {
+                changes: vec![
+                    Change::create(stack),
+                    deployment(1, DeploymentOutcome::Succeeded, Some("password")),
+                    deployment(2, newest, None),
+                ],
+                ..Transaction::default()
+            });
+            let answer = refuse_if_used(&state, &secret, |_, _| false, uses);
+            assert_eq!(answer.is_ok(), may_go, "{newest:?}");
+        }
     }
 
     #[test]

@@ -96,9 +96,11 @@ fn of_stack(view: &View, stack: &Stack) -> Details {
             title: format!("Deployment {} ({})", deployment.number, deployment.reason),
             at_ms: deployment.meta.created_ms,
             changes: match deployments.get(index + 1) {
-                Some(before) => changes(&before.spec.services),
+                Some(before) if before.number + 1 == deployment.number => {
+                    changes(&before.spec.services)
+                }
                 None if deployment.number == 1 => changes(&[]),
-                None => vec!["earlier deployments are no longer kept".to_owned()],
+                _ => vec!["earlier deployments are no longer kept".to_owned()],
             },
         }
     });

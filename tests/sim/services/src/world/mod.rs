@@ -1,6 +1,7 @@
 //! The world, as tests talk to it.
 
 mod data;
+mod deployments;
 mod failures;
 pub(crate) mod volumes;
 
@@ -387,6 +388,7 @@ impl World {
             let leader = self.leader.get_or_insert_default();
             let Some(round) = leader.round(&self.state, &acks, self.now_ms, &mut self.rng) else {
                 self.nothing_is_left();
+                self.record_results();
                 return any;
             };
             any = true;
@@ -455,7 +457,10 @@ impl World {
             Some(leader) => leader.planner.next_due(),
             None => Some(self.leads_from_ms),
         };
-        let next = containers.chain(silent).chain(leader);
+        let next = containers
+            .chain(silent)
+            .chain(leader)
+            .chain(self.next_proof_ms());
         next.filter(|at_ms| *at_ms > self.now_ms).min()
     }
 

@@ -1,0 +1,140 @@
+//! Whether a site answers once the tasks of a deployment run. Running tasks are no success if most
+//! requests fail, as they do with a wrong port.
+
+use crate::rollout::errors::Requests;
+
+/// The time between two counts, in milliseconds.
+const INTERVAL_MS: i64 = 2_000;
+/// How long new tasks may keep requests waiting, in milliseconds.
+const PATIENCE_MS: i64 = 60_000;
+/// Fewer failures prove nothing.
+const MIN_FAILED: u64 = 3;
+
+/// The requests of a site since the leader began to count.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SiteCount {
+    /// The requests that have ended.
+    pub ended: Requests,
+    /// The number of requests that wait for a task now.
+    pub waiting: u64,
+}
+
+/// What the requests of a site have shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Answers {
+    Unknown,
+    /// Most requests are answered, or there are none.
+    Fine,
+    Failing,
+}
+
+/// Follows the requests of one site during one deployment.
+#[derive(Debug)]
+pub(super) struct SiteWatch {
+    /// The count when the deployment began.
+    before: Requests,
+    /// Whether an earlier leader has begun the deployment, so that its counts are lost.
+    is_inherited: bool,
+    last: Option<Sample>,
+    /// The failures since the last interval in which most requests were answered.
+    failures: u64,
+    answers: Answers,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Sample {
+    ended: Requests,
+    at_ms: i64,
+    first_at_ms: i64,
+}
+
+impl SiteWatch {
+    pub(super) fn new(before: SiteCount, is_inherited: bool) -> SiteWatch {
+        SiteWatch {
+            before: before.ended,
+            is_inherited,
+            last: None,
+            failures: 0,
+            answers: Answers::Unknown,
+        }
+    }
+
+    pub(super) fn answers(&self) -> Answers {
+        self.answers
+    }
+
+    /// Whether it is time for the next count. It is also if the clock was set back.
+    pub(super) fn is_due(&self, now_ms: i64) -> bool {
+        let is_recent = |last: Sample| (0..INTERVAL_MS).contains(&(now_ms - last.at_ms));
+        self.answers == Answers::Unknown && !self.last.is_some_and(is_recent)
+    }
+
+    /// Takes a count from a time at which all tasks work.
+    pub(super) fn observe(&mut self, count: SiteCount, now_ms: i64) {
+        let first_at_ms = self.last.map_or(now_ms, |last| last.first_at_ms);
+        let sample = Sample {
+            ended: count.ended,
+            at_ms: now_ms,
+            first_at_ms,
+        };
+        let Some(last) = self.last.replace(sample) else {
+            // A change that replaces no task can be over before the next request comes, so any
+            // site that has visitors is watched.
+            if count.ended.total == 0 && count.waiting == 0 && !self.is_inherited {
+                self.answers = Answers::Fine;
+            }
+            return;
+        };
+        let watched_ms = now_ms - first_at_ms;
+        let recent = count.ended.since(last.ended);
+        // A request that is still connecting to its first task is in neither count.
+        let has_stalled = recent.total == 0
+            && count.ended.since(self.before).total > 0
+            && watched_ms < 2 * INTERVAL_MS;
+        let is_failing = recent.failed > recent.total / 2;
+        if is_failing {
+            self.failures += recent.failed;
+        } else if recent.total > 0 {
+            self.failures = 0;
+        }
+        let is_doubtful = count.waiting > 0 || has_stalled || is_failing;
+        if self.failures >= MIN_FAILED || (is_doubtful && watched_ms > PATIENCE_MS) {
+            self.answers = Answers::Failing;
+        } else if !is_doubtful {
+            self.answers = Answers::Fine;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each count is `(total, failed, waiting)`.
+    fn answers(is_inherited: bool, counts: &[(u64, u64, u64)]) -> Answers {
+        let mut watch = SiteWatch::new(SiteCount::default(), is_inherited);
+        let mut now_ms = 0;
+        for &(total, failed, waiting) in counts {
+            assert!(watch.is_due(now_ms), "it has decided early: {counts:?}");
+            let ended = Requests { total, failed };
+            watch.observe(SiteCount { ended, waiting }, now_ms);
+            now_ms += INTERVAL_MS;
+        }
+        watch.answers()
+    }
+
+    #[test]
+    fn a_site_fails_if_most_of_its_requests_keep_failing() {
+        use Answers::{Failing, Fine, Unknown};
+        assert_eq!(answers(false, &[(0, 0, 0)]), Fine);
+        assert_eq!(answers(true, &[(0, 0, 0)]), Unknown);
+        assert_eq!(answers(false, &[(9, 9, 0)]), Unknown);
+        assert_eq!(answers(false, &[(9, 9, 0), (20, 12, 0)]), Fine);
+        assert_eq!(answers(false, &[(9, 0, 0), (17, 8, 0)]), Failing);
+        assert_eq!(answers(false, &[(9, 0, 0), (11, 2, 0)]), Unknown);
+        assert_eq!(answers(false, &[(1, 0, 0), (3, 2, 0), (4, 3, 0)]), Failing);
+        assert_eq!(answers(false, &[(9, 0, 0); 3]), Fine);
+        assert_eq!(answers(false, &[(0, 0, 1); 31]), Unknown);
+        assert_eq!(answers(false, &[(0, 0, 1); 32]), Failing);
+    }
+}
