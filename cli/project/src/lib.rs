@@ -9,7 +9,7 @@
 //! the next step for one replica (`step`), and whether something is ready (`readiness`). A
 //! [`Runner`] carries that out, with one thread for each service. The rules that a cluster has too
 //! come from `orchestrator` and `model`: the order of services, how many replicas meet a condition,
-//! and the pace of an update (`rollout`).
+//! the pace of an update (`rollout`), and whether it fails too many requests (`requests`).
 
 mod desired;
 mod dry_run;
@@ -21,6 +21,7 @@ mod networks;
 mod pre_start;
 mod readiness;
 mod replica;
+mod requests;
 mod resources;
 mod rollout;
 mod runner;

@@ -43,10 +43,14 @@ pub(crate) fn of_condition(condition: DependencyCondition, state: &State) -> Ver
     }
 }
 
-/// For `up --wait`: a container is healthy, has exited with 0, or has no health check and has
-/// survived its start, which was `age` ago.
+/// For `up --wait`: a container is healthy, has exited with 0 by itself, or has no health
+/// check and has survived its start, which was `age` ago.
 pub(crate) fn of_result(state: &State, age: Duration) -> Verdict {
     match (state.status, state.exit_code) {
+        // Many programs exit with 0 when they are stopped, as they are by the next `up`.
+        (Status::Exited, _) if state.stopped => {
+            Verdict::Failed("was stopped or replaced by a later command".to_owned())
+        }
         (Status::Exited, Some(0)) => Verdict::Ready,
         (Status::Running, _) if state.health.is_none() && age < SETTLING => {
             Verdict::Waiting("has only just started".to_owned())
@@ -206,6 +210,9 @@ mod tests {
             assert_eq!(letters, expected, "{text}");
         }
         assert_eq!(letter(&of_result(&state("running"), Duration::ZERO)), 'W');
+        let mut stopped = state("exited 0");
+        stopped.stopped = true;
+        assert_eq!(letter(&of_result(&stopped, SETTLING)), 'F');
     }
 
     #[test]

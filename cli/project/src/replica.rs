@@ -14,6 +14,7 @@ use crate::error::{Error, Result};
 use crate::labels;
 use crate::pre_start::PreStart;
 use crate::readiness::{self, Expectation, Verdict};
+use crate::requests::RequestWatch;
 use crate::runner::{Runner, is_active};
 use crate::step::{self, Goal, Observed, Step};
 
@@ -297,19 +298,72 @@ impl<'a> Replica<'a> {
 
     fn switch(&mut self) -> Result<()> {
         self.tell("Replacing: the new container starts first");
-        let new = self.containers[1].id().to_owned();
-        let ready = self
-            .start(&self.containers[1])
-            .and_then(|()| self.wait_for_successor());
-        if let Err(error) = ready {
-            self.discard()?;
-            return Err(self.not_replaced(error));
+        match self.try_beside_old() {
+            // The trial lasts until the takeover, so that no request returns to the old container.
+            Ok(_trial) => Ok(self.runner.engine.take_over(self.containers[1].id())?),
+            Err(error) => {
+                self.discard()?;
+                Err(self.not_replaced(error))
+            }
         }
-        Ok(self.runner.engine.take_over(&new)?)
     }
 
-    fn wait_for_successor(&self) -> Result<()> {
+    /// Starts the new container and waits until it has shown that it works. If its site has
+    /// visitors, it gets their requests on trial.
+    fn try_beside_old(&self) -> Result<Option<sites::Trial>> {
         let (old, new) = (&self.containers[0], &self.containers[1]);
+        let watch = self.watch_requests()?;
+        self.start(new)?;
+        self.wait_for_successor(old.listeners().ports)?;
+        let Some(mut watch) = watch else {
+            return Ok(None);
+        };
+        watch.count(self.runner)?;
+        let trial = sites::Trial::begin(self.runner.engine, new.id())?;
+        if let Err(error) = watch.judge(self.runner, &self.name, new) {
+            drop(trial);
+            self.stop_successor();
+            return Err(error);
+        }
+        Ok(Some(trial))
+    }
+
+    fn watch_requests(&self) -> Result<Option<RequestWatch>> {
+        let template = &self.rules.template;
+        if self.spec.http.is_none() {
+            return Ok(None);
+        }
+        // Replicas that have yet to be replaced show how the old version answers meanwhile.
+        let mut old = BTreeSet::new();
+        for other in self
+            .runner
+            .replicas(std::slice::from_ref(&template.service.name))?
+        {
+            let matches = template.matches(&template.replica(labels::number(&other))?, &other);
+            if !(self.rules.is_current)(&other, matches) {
+                old.insert(other.short_id().to_owned());
+            }
+        }
+        RequestWatch::begin(
+            self.runner,
+            &template.service.spec,
+            old,
+            &self.containers[1],
+        )
+    }
+
+    /// Stops a new container that has served, so that it can finish its requests and its writes.
+    fn stop_successor(&self) {
+        let new = &self.containers[1];
+        // It is removed by force next.
+        if let Err(error) = self.runner.stop_container(new, self.rules.stop_timeout) {
+            self.runner.warn(&sys::error::chain(&error));
+        }
+    }
+
+    /// `old_ports` are the TCP ports that the old container listens on, or did.
+    fn wait_for_successor(&self, old_ports: BTreeSet<u16>) -> Result<()> {
+        let new = &self.containers[1];
         let service = &self.rules.template.service.spec;
         let monitor_ms = orchestrator::rollout::monitor_ms(&service.update_config());
         let tcp = self
@@ -318,7 +372,7 @@ impl<'a> Replica<'a> {
             .iter()
             .filter(|port| port.protocol == Protocol::Tcp);
         let expected = Expectation {
-            old_ports: old.listeners().ports,
+            old_ports,
             published: tcp
                 .flat_map(|port| port.pairs().map(|(_, own)| own))
                 .chain(
@@ -353,13 +407,23 @@ impl<'a> Replica<'a> {
 
     fn swap(&mut self) -> Result<()> {
         let (old, new) = (self.containers[0].clone(), self.containers[1].clone());
+        let old_ports = old.listeners().ports;
+        let watch = self.watch_requests()?;
         if is_active(&old) {
             let reason = self.why_stop_first().map(|why| format!(", because {why}"));
             let reason = reason.unwrap_or_default();
             self.tell(&format!("Replacing: the old container stops first{reason}"));
             self.runner.stop_container(&old, self.rules.stop_timeout)?;
         }
-        let Err(error) = self.start(&new) else {
+        let tried = self.start(&new).and_then(|()| {
+            let Some(watch) = watch else {
+                return Ok(());
+            };
+            self.wait_for_successor(old_ports)
+                .and_then(|()| watch.judge(self.runner, &self.name, &new))
+                .inspect_err(|_| self.stop_successor())
+        });
+        let Err(error) = tried else {
             return Ok(());
         };
         // The old one matters more than what is left of the new one: the next `up` removes that.

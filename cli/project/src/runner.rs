@@ -200,7 +200,13 @@ impl<'a> Runner<'a> {
         let result = self.wait("Service", waiter, timeout, |_| {
             let mut verdicts = Vec::new();
             for container in containers {
-                let verdict = judge(&self.engine.container(container.id())?.state);
+                let verdict = match self.engine.container(container.id()) {
+                    Ok(now) => judge(&now.state),
+                    Err(error) if error.kind() == ErrorKind::NotFound => {
+                        Verdict::Failed("was replaced or removed by a later command".to_owned())
+                    }
+                    Err(error) => return Err(error.into()),
+                };
                 if matches!(verdict, Verdict::Failed(_)) {
                     failed = Some(container);
                 }

@@ -64,7 +64,7 @@ pub enum Recreate {
 impl Runner<'_> {
     /// Creates, replaces, starts and removes containers until `services` of the project are as its
     /// files say. Their images must be on this host. A service that fails holds up only those that
-    /// depend on it.
+    /// depend on it. Returns the containers that the services have because of this call.
     ///
     /// # Errors
     /// One for each service that failed, or the one that ended the command early.
@@ -73,7 +73,7 @@ impl Runner<'_> {
         project: &Project,
         services: &[&Service],
         options: &UpOptions,
-    ) -> Result<(), Vec<Error>> {
+    ) -> Result<Vec<Container>, Vec<Error>> {
         let lock = self.lock().map_err(|error| vec![error])?;
         let existing = self.begin(project, services, options);
         let run = Run {
@@ -101,7 +101,8 @@ impl Runner<'_> {
         }
         let errors: Vec<Error> = results.into_iter().filter_map(Result::err).collect();
         if errors.is_empty() {
-            Ok(())
+            let own = services.iter().flat_map(|one| run.containers_of(&one.name));
+            Ok(own.collect())
         } else {
             Err(errors)
         }
@@ -376,16 +377,25 @@ impl Run<'_> {
             false => options.replicas(service),
         };
         let numbers = scope::replica_numbers(&present, count);
-        let replicas = numbers.iter().map(replica);
-        let config = service.spec.update_config();
-        let mut containers = runner.roll_out(config, replicas.collect::<Result<_>>()?)?;
-        containers.sort_by_key(labels::number);
-        let surplus = existing
+        let replicas: Vec<Replica<'_>> = numbers.iter().map(replica).collect::<Result<_>>()?;
+        let surplus: Vec<&Container> = existing
             .iter()
-            .filter(|one| !numbers.contains(&labels::number(one)));
-        try_in_parallel(surplus, |one| {
-            runner.remove(one, options.stop_timeout, false)
-        })?;
+            .filter(|one| !numbers.contains(&labels::number(one)))
+            .collect();
+        let stops_containers = !surplus.is_empty() || replicas.iter().any(Replica::needs_update);
+        let update = || -> Result<Vec<Container>> {
+            let containers = runner.roll_out(service.spec.update_config(), replicas)?;
+            try_in_parallel(surplus, |one| {
+                runner.remove(one, options.stop_timeout, false)
+            })?;
+            Ok(containers)
+        };
+        let mut containers = if stops_containers && Site::served(&service.spec).is_some() {
+            runner.counting_requests(&service.name, &site::name(self.project, service), update)?
+        } else {
+            update()?
+        };
+        containers.sort_by_key(labels::number);
         if rules.start && !containers.is_empty() {
             // A service that runs unchanged is still not up if its dependency has failed.
             pass_gate()?;

@@ -21,7 +21,7 @@ use super::source::{ProjectArgs, Timeout, report, report_all};
 use super::watch::Watcher;
 use crate::certificate::scope as certificates;
 use crate::context::Context;
-use crate::failure::{Failure, Outcome, print_stderr, warn};
+use crate::failure::{Failure, Outcome, print_error, print_stderr, warn};
 
 /// Create and start the services of a compose file on this host
 #[derive(Debug, clap::Args)]
@@ -398,6 +398,7 @@ fn in_foreground(
         started: services.iter().map(|one| one.name.clone()).collect(),
         shown: shown.map(|one| one.name.clone()).collect(),
         result: OnceLock::new(),
+        own: OnceLock::new(),
     };
     thread::scope(|scope| foreground.run(scope, services))
 }
@@ -414,6 +415,8 @@ struct Foreground<'a> {
     shown: Vec<String>,
     /// Whether the services have come up, once that is known.
     result: OnceLock<bool>,
+    /// Their containers, if they have come up. A later `up` may replace them.
+    own: OnceLock<Vec<Container>>,
 }
 
 impl<'a> Foreground<'a> {
@@ -478,7 +481,8 @@ impl<'a> Foreground<'a> {
         let result = self
             .runner
             .up(self.project, services, &self.args.options(services));
-        let is_up = result.map_err(report_all).is_ok();
+        let own = result.map_err(report_all);
+        let is_up = own.map(|own| self.own.get_or_init(|| own)).is_ok();
         self.result.get_or_init(|| is_up);
         self.output.wake();
     }
@@ -527,9 +531,19 @@ impl<'a> Foreground<'a> {
         let Some(service) = &self.args.exit_code_from else {
             return otherwise.unwrap_or(0);
         };
+        // The replica that has ended first decides, because the others were stopped for it.
         let watched = containers
             .iter()
-            .find(|one| labels::service(one) == service && one.state.finished_at >= Some(begun));
+            .filter(|one| labels::service(one) == service && one.state.finished_at >= Some(begun))
+            .min_by_key(|one| one.state.finished_at);
+        if let (Some(watched), Some(own)) = (watched, self.own.get())
+            && own.iter().all(|one| one.id() != watched.id())
+        {
+            print_error(&format!(
+                "--exit-code-from {service}: its container was replaced by a later command"
+            ));
+            return 1;
+        }
         let code = watched.and_then(|container| container.state.exit_code);
         // A service that never ran has not succeeded.
         code.or(otherwise.filter(|code| *code != 0)).unwrap_or(1)

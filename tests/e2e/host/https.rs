@@ -168,6 +168,40 @@ fn no_request_fails_while_the_only_container_is_replaced_restarted_or_frozen() {
 }
 
 #[test]
+fn a_version_whose_requests_fail_replaces_nothing() {
+    let Some(sites) = Sites::start() else { return };
+    let keys = |config: &str| {
+        format!(
+            "ports: [{{published: 8080, target: 80, mode: http}}], deploy: {{update_config: {{{config}}}}}"
+        )
+    };
+    sites.up("a", "one", &keys("")).ok();
+    sites.until("curl -f localhost:8080/[1-30]");
+    let _visitor = sites
+        .host
+        .spawn_script("exec curl -s --rate 50/s localhost:8080/[1-100000] >/dev/null");
+    for config in ["monitor: 1h", "monitor: 1h, order: stop-first"] {
+        let words = ["the new tasks failed", "requests failed during the update"];
+        sites.up("a", "broken", &keys(config)).refused(1, &words);
+        sites.host.script("curl -f localhost:8080").ok().has("one ");
+        sites.host.script("minictl ps -aq | wc -l").prints("1");
+    }
+
+    // An `up` that is killed during the comparison leaves the requests to the old container.
+    let file = site(&sites.image, "two", &keys("monitor: 1h"));
+    sites.host.write_file("compose.yml", file);
+    let killed = sites.host.spawn_script("exec minictl compose -p a up -d");
+    sites.until("curl localhost:8080 | grep two");
+    killed.kill9();
+    sites.until("curl localhost:8080 | grep one");
+
+    sites.up("a", "two", &keys("monitor: 100ms")).ok();
+    sites.host.script("curl -f localhost:8080").ok().has("two ");
+    let unchecked = keys("failure_action: continue");
+    sites.up("a", "broken", &unchecked).ok();
+}
+
+#[test]
 fn a_name_is_only_ordered_if_it_leads_here_and_is_renewed_by_itself() {
     let Some(sites) = Sites::start() else { return };
     let binding = r#""externalAccountBindingRequired": true, "externalAccountMACKeys": {"me": "c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0"}, "certificateValidityPeriod": 40,"#;

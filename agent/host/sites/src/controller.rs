@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::error::Error;
 use crate::services::{self, Run};
 use crate::store::Certificates;
+use crate::trial;
 
 /// How often the proxy and the certificates are looked at.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -160,7 +161,7 @@ impl Controller<'_> {
             .await
             .unwrap_or_else(|error| self.of_all(&sys::error::chain(&error)));
             self.shared.applied.send_replace(());
-            let socket = self.proxy_socket();
+            let socket = proxy_socket(self.shared.engine);
             tokio::spawn(async move {
                 // A proxy that doesn't answer has no requests to wait for.
                 let _ = timeout(DRAIN, drain(&socket, leaving.trim())).await;
@@ -169,24 +170,25 @@ impl Controller<'_> {
         }
     }
 
-    fn proxy_socket(&self) -> PathBuf {
-        self.shared
-            .engine
-            .sites_socket()
-            .with_file_name("ingress.sock")
-    }
-
     fn read_containers(&mut self, leaving: &str) -> Result<(), Error> {
+        let mut has_trial = false;
         if self.is_stale {
-            self.shared
-                .containers
-                .send_replace(services::containers(self.shared.engine)?);
+            let mut containers = services::containers(self.shared.engine)?;
+            for container in &mut containers {
+                if trial::is_on_trial(self.shared.engine, container)? {
+                    // For the ingress, it is as if the container had taken over.
+                    container.record.spec.replaces = None;
+                    has_trial = true;
+                }
+            }
+            self.shared.containers.send_replace(containers);
         }
         let containers = self.shared.containers.borrow();
-        // The pause for a snapshot ends without an event.
-        self.is_stale = containers
-            .iter()
-            .any(|it| it.state.status == Status::Paused);
+        // A trial, and the pause for a snapshot, end without an event.
+        self.is_stale = has_trial
+            || containers
+                .iter()
+                .any(|it| it.state.status == Status::Paused);
         self.leaving = containers
             .iter()
             .map(services::run_of)
@@ -292,7 +294,7 @@ impl Controller<'_> {
         let mut client = Client::ensure(
             &self.shared.engine.launcher(),
             &program,
-            &self.proxy_socket(),
+            &proxy_socket(self.shared.engine),
         )
         .await?;
         let problems = client.apply(config).await?.problems;
@@ -302,7 +304,7 @@ impl Controller<'_> {
 
     async fn close(&self) -> Result<Option<OwnedFd>, Error> {
         let mut proxy = None;
-        if let Ok(mut client) = Client::connect(&self.proxy_socket()).await {
+        if let Ok(mut client) = Client::connect(&proxy_socket(self.shared.engine)).await {
             client.apply(&Config::default()).await?;
             proxy = sys::process::pidfd(client.pid().await?.cast_signed()).ok();
             client.stop().await?;
@@ -311,6 +313,11 @@ impl Controller<'_> {
         files::remove(&self.shared.engine.sites_socket())?;
         Ok(proxy)
     }
+}
+
+/// Returns the path of the proxy's control socket.
+pub(crate) fn proxy_socket(engine: &Engine) -> PathBuf {
+    engine.sites_socket().with_file_name("ingress.sock")
 }
 
 /// Waits until a container has no requests.

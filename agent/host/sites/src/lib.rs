@@ -10,11 +10,13 @@ mod controller;
 mod error;
 mod services;
 mod store;
+mod trial;
 
 pub use controller::serve;
 pub use error::Error;
 pub use services::{check, create};
 pub use store::Certificates;
+pub use trial::{Trial, counters};
 
 fn now_ms() -> i64 {
     jiff::Timestamp::now().as_millisecond()

@@ -3,6 +3,7 @@
 mod faults;
 mod options;
 mod restarts;
+mod results;
 mod scope;
 mod verbs;
 mod volumes;

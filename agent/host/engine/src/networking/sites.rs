@@ -39,6 +39,12 @@ impl Engine {
         self.config.run_root.join("sites/control.sock")
     }
 
+    /// While this file is locked, a container on standby gets the requests of its site, in place of
+    /// its predecessor. The file is removed with the container.
+    pub fn site_trial_lock(&self, id: &str) -> PathBuf {
+        self.layout.file(id, "trial.lock")
+    }
+
     /// Opens the ports of this host's ingress in other firewalls.
     pub fn open_site_ports(&self, ports: &BTreeSet<u16>) -> Result<()> {
         Ok(self.networks.open_ports(network::Ingress::Host, ports)?)
