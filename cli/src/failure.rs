@@ -87,6 +87,11 @@ impl Failure {
         self.code
     }
 
+    /// Returns the message, which is empty if the failure was reported already.
+    pub(crate) fn message(&self) -> &str {
+        self.message.as_deref().unwrap_or_default()
+    }
+
     /// The message, for the caller to report.
     pub(crate) fn into_message(self) -> String {
         self.message.unwrap_or_default()

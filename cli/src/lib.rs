@@ -61,6 +61,8 @@ mod manifest;
 mod network;
 mod node;
 mod output;
+#[cfg(target_os = "linux")]
+mod problems;
 mod progress;
 mod provision;
 mod reach;

@@ -45,6 +45,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "mini.v1.TaskSummary.phase",
             r#"#[serde(serialize_with = "crate::overview::serialize_phase")]"#,
         )
+        // The page gets them in its headline.
+        .field_attribute("mini.v1.Overview.problems", "#[serde(skip)]")
         .bytes(".")
         .codec_path("crate::codec::SmallCodec")
         .extern_path(".mini.objects.v1", "::model")

@@ -3,6 +3,7 @@
 
 mod circles;
 mod dependencies;
+mod problems;
 mod wording;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +18,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("sys", &[]),
     ("spec", &[]),
     ("proxy", &[]),
+    ("diagnosis", &[]),
+    ("checkup", &["api", "diagnosis", "engine", "model", "spec"]),
     ("runtime", &["proxy", "spec"]),
     ("times", &["spec"]),
     ("registries", &[]),
@@ -29,6 +32,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "engine",
         &[
+            "diagnosis",
             "dockerfile",
             "images",
             "mirror",
@@ -54,7 +58,15 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     (
         "dashboard",
-        &["api", "connections", "engine", "model", "spec"],
+        &[
+            "api",
+            "checkup",
+            "connections",
+            "diagnosis",
+            "engine",
+            "model",
+            "spec",
+        ],
     ),
     ("lab", &["network"]),
     (
@@ -72,14 +84,17 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("model", &["spec"]),
     ("wal", &[]),
     ("acme", &["identity", "model"]),
-    ("sites", &["acme", "engine", "ingress", "model"]),
+    (
+        "sites",
+        &["acme", "diagnosis", "engine", "ingress", "model"],
+    ),
     ("identity", &[]),
     ("base2histogram", &[]),
     ("chrono-tz", &[]),
     ("consensus", &["wal"]),
     ("store", &["model"]),
     ("orchestrator", &["model", "spec", "store"]),
-    ("api", &["model"]),
+    ("api", &["diagnosis", "model"]),
     (
         "server",
         &[
@@ -87,6 +102,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "api",
             "connections",
             "consensus",
+            "diagnosis",
             "identity",
             "model",
             "orchestrator",
@@ -99,8 +115,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "minid",
         &[
             "api",
+            "checkup",
             "connections",
             "dashboard",
+            "diagnosis",
             "engine",
             "gossip",
             "identity",
@@ -132,6 +150,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "project",
         &[
             "compose",
+            "diagnosis",
             "engine",
             "model",
             "orchestrator",
@@ -145,8 +164,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "api",
             "backup",
             "builder",
+            "checkup",
             "compose",
             "dashboard",
+            "diagnosis",
             "docker-objects",
             "dockerfile",
             "engine",
@@ -173,7 +194,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     ("testkit", &[]),
-    ("tests", &["testkit"]),
+    ("tests", &["diagnosis", "testkit"]),
     ("load", &[]),
     ("simulation", &["consensus", "wal"]),
     ("world", &["model", "orchestrator", "store"]),
@@ -197,6 +218,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
 const PURE: &[&str] = &[
     "spec",
     "connections",
+    "diagnosis",
     "dockerfile",
     "docker-objects",
     "model",

@@ -8,9 +8,9 @@ use model::{Dependency, DependencyCondition};
 /// The name of the project. Containers, networks and volumes have it.
 pub const PROJECT: &str = engine::COMPOSE_PROJECT_LABEL;
 /// The directory of the project.
-pub const DIRECTORY: &str = "com.docker.compose.project.working_dir";
+pub const DIRECTORY: &str = engine::COMPOSE_DIRECTORY_LABEL;
 /// The compose files, separated by commas.
-pub const FILES: &str = "com.docker.compose.project.config_files";
+pub const FILES: &str = engine::COMPOSE_FILES_LABEL;
 /// The name of the service.
 pub const SERVICE: &str = engine::COMPOSE_SERVICE_LABEL;
 pub(crate) const NUMBER: &str = "com.docker.compose.container-number";
@@ -21,7 +21,7 @@ pub(crate) const HASH: &str = "com.docker.compose.config-hash";
 /// The ID of the image.
 pub(crate) const IMAGE: &str = "com.docker.compose.image";
 /// `SERVICE:CONDITION:RESTART`, separated by commas.
-pub const DEPENDS_ON: &str = "com.docker.compose.depends_on";
+pub const DEPENDS_ON: &str = engine::COMPOSE_DEPENDS_ON_LABEL;
 /// The ID of the container that this one was created to replace.
 pub const REPLACES: &str = engine::docker::REPLACES_LABEL;
 /// The key of a network in the files.
@@ -51,8 +51,7 @@ pub(crate) const PRE_STOP: &str = "mini.compose.pre-stop";
 /// The value of a label; empty if the container doesn't have it. Labels of its image don't count:
 /// an image that was committed from a container of a project has them all.
 pub fn get<'a>(container: &'a Container, label: &str) -> &'a str {
-    let value = container.record.spec.container.labels.get(label);
-    value.map_or("", String::as_str)
+    container.own_label(label).unwrap_or_default()
 }
 
 /// The name of the container's service.
@@ -73,27 +72,7 @@ pub fn is_one_off(container: &Container) -> bool {
 /// The name that a container has when its update is finished. Until then, the short ID of its
 /// predecessor comes before it.
 pub fn final_name(container: &Container) -> &str {
-    let predecessor = get(container, REPLACES);
-    match container.name().split_once('_') {
-        Some((id, name))
-            if id.len() == container.short_id().len() && predecessor.starts_with(id) =>
-        {
-            name
-        }
-        _ => container.name(),
-    }
-}
-
-/// Whether one of `all` containers waits until this one has completed.
-pub fn is_awaited_job(container: &Container, all: &[Container]) -> bool {
-    let is_sibling = |other: &&Container| get(other, PROJECT) == get(container, PROJECT);
-    all.iter()
-        .filter(is_sibling)
-        .flat_map(dependencies)
-        .any(|on| {
-            on.service == service(container)
-                && on.condition() == DependencyCondition::CompletedSuccessfully
-        })
+    container.final_name()
 }
 
 /// The labels for dependencies, which have the short names of services.

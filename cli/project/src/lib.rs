@@ -34,6 +34,6 @@ mod writers;
 pub use desired::{build_order, replicas, select};
 pub use error::{Error, Result};
 pub use lifecycle::DownOptions;
-pub use runner::{Event, Runner, is_active, is_unfinished_update};
+pub use runner::{Event, Runner, is_active};
 pub use scope::{RemoveImages, Selection, Verb};
 pub use up::{Recreate, UpOptions};

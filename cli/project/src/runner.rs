@@ -51,13 +51,6 @@ pub fn is_active(container: &Container) -> bool {
     !matches!(container.state.status, Status::Created | Status::Exited)
 }
 
-/// Whether a container is the new one of an update that was interrupted. The next `up` finishes it.
-pub fn is_unfinished_update(engine: &Engine, container: &Container) -> bool {
-    let project = labels::get(container, labels::PROJECT);
-    labels::final_name(container) != container.name()
-        && !Runner::new(engine, project, &|_| {}).is_locked()
-}
-
 impl<'a> Runner<'a> {
     /// A runner for the project with this name, which need not exist.
     pub fn new(engine: &'a Engine, name: &'a str, report: &'a (dyn Fn(Event<'_>) + Sync)) -> Self {
@@ -131,8 +124,7 @@ impl<'a> Runner<'a> {
     }
 
     fn lock_path(&self) -> PathBuf {
-        let directory = self.engine.config().run_root.join("projects");
-        directory.join(format!("{}.lock", self.name))
+        self.engine.project_lock(self.name)
     }
 
     /// The directory with the secrets and configs of the project.

@@ -406,11 +406,12 @@ impl Run<'_> {
                 return Err(Error::Paused(paused.name().to_owned()));
             }
             if Site::served(&service.spec).is_some()
-                && let Some(problem) = runner.engine.sync_sites("")?.into_iter().find(|it| {
-                    it.service == site::name(self.project, service) && !it.of_certificate
+                && let Some(problem) = runner.engine.sync_sites("")?.into_iter().find(|problem| {
+                    problem.kind == diagnosis::Kind::Site
+                        && problem.concerns(&site::name(self.project, service))
                 })
             {
-                return Err(Error::NotReady(problem.text));
+                return Err(Error::NotReady(problem.to_string()));
             }
         }
         Ok(containers)

@@ -1,14 +1,16 @@
 //! `minictl alert check`.
 
+use diagnosis::{Problem, Subject};
 use jiff::Timestamp;
 
+use super::delivery::send_queue;
 use super::message::Message;
 use super::store::{Document, Store};
 use crate::context::Context;
 use crate::failure::{Failure, Outcome};
+use crate::problems;
 use crate::remote::Client;
-use crate::system::doctor;
-use crate::why;
+use crate::why::Report;
 
 /// Check this host once, and send the alerts that are due; mini-alert.timer runs this
 #[derive(Debug, clap::Args)]
@@ -24,30 +26,15 @@ pub(crate) fn check(args: &Args, context: &Context) -> Outcome {
         true => Store::Cluster(Box::new(Client::of(context)?)),
         false => Store::of_host(context)?,
     };
-    let findings = match &store {
-        Store::Cluster(client) => doctor::cluster::examine(client, false)?,
-        Store::Host { .. } => {
-            let of_host = doctor::host::check(context);
-            // Nodes and services are left to the leader.
-            let (of_daemon, _) =
-                doctor::cluster::check_daemon(context, "this host", |_| Ok(Vec::new()));
-            [of_host, of_daemon].concat()
-        }
+    let mut list = match &store {
+        Store::Cluster(client) => problems::of_cluster(client, false)?,
+        // Nodes and services of a cluster are left to its leader.
+        Store::Host { .. } => problems::of_host(context)?.problems,
     };
-    let explain = |subject: &str| {
-        let text = match (&store, subject.split_once(' ')) {
-            (Store::Cluster(client), Some(("service", name))) => why::explain_service(client, name),
-            (Store::Host { .. }, Some(("container", name))) => {
-                why::explain_container(context, name)
-            }
-            _ => Ok(String::new()),
-        };
-        // The alert is more important than its explanation.
-        crate::failure::or_warn("an explanation", text)
-    };
+    list.retain(Problem::needs_action);
+    let explain = |subject: &Subject| Report::of(subject.clone(), &list).to_string();
     let now_ms = Timestamp::now().as_millisecond();
-    let document =
-        store.record(|it| it.tracker.observe(&findings, it.after_ms, now_ms, explain))?;
+    let document = store.record(|it| it.tracker.observe(&list, it.after_ms, now_ms, explain))?;
     deliver(&store, &document)?;
     Ok(0)
 }
@@ -56,23 +43,23 @@ pub(crate) fn check(args: &Args, context: &Context) -> Outcome {
 /// while the webhook fails, so that its receiver notices that too.
 pub(super) fn deliver(store: &Store, document: &Document) -> Result<(), Failure> {
     let Document { name, tracker, .. } = document;
-    let mut error = None;
-    if !tracker.queue.is_empty() {
-        match document
-            .webhook
-            .request(Some(Message::of(tracker, name, document.format)))
-        {
-            Ok(()) => drop(store.record(|it| it.tracker.acknowledge(tracker))?),
-            Err(failure) => error = Some(("alerts are", failure)),
-        }
+    let (receipt, failure) = send_queue(tracker, |notices, omitted| {
+        let message = Message::of(notices, omitted, name, document.format);
+        document.webhook.request(Some(message))
+    });
+    if !receipt.accepted.is_empty() {
+        store.record(|document| document.tracker.acknowledge(&receipt))?;
     }
+    let mut error = failure.map(|reason| ("alerts are", reason));
     if error.is_none()
         && let Some(url) = &document.heartbeat
     {
-        error = url.request(None).err().map(|it| ("the heartbeat is", it));
+        error = url
+            .request(None)
+            .err()
+            .map(|reason| ("the heartbeat is", reason));
     }
-    let error = error.map(|(what, failure)| {
-        let reason = failure.into_message();
+    let error = error.map(|(what, reason)| {
         format!("{what} not delivered: {reason}; repair the receiver, or change its URL with `minictl alert set`")
     });
     store.record(|it| it.error.clone_from(&error))?;

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::tracker::{Notice, Status, Tracker};
+use super::tracker::{Notice, Status};
 
 /// The maximum size of a text. ntfy turns more than 4,096 bytes into an attachment, and Slack
 /// splits more than 4,000 characters.
@@ -26,17 +26,18 @@ pub(super) struct Message {
 }
 
 impl Message {
-    /// `source` is the name of the cluster or the host.
-    pub(super) fn of(tracker: &Tracker, source: &str, format: Format) -> Message {
-        let text = text(tracker, source);
+    /// `omitted` is the number of earlier notices that are lost. `source` is the name of the cluster
+    /// or the host.
+    pub(super) fn of(notices: &[Notice], omitted: usize, source: &str, format: Format) -> Message {
+        let text = text(notices, omitted, source);
         let as_json = vec![("content-type", "application/json")];
         let (headers, body) = match format {
             Format::Json => {
                 let body = json!({
                     "source": source,
                     "text": text,
-                    "alerts": tracker.queue,
-                    "omitted": tracker.omitted,
+                    "alerts": notices,
+                    "omitted": omitted,
                 });
                 (as_json, body.to_string())
             }
@@ -50,7 +51,7 @@ impl Message {
             }
             Format::Ntfy => {
                 let is_bad = |it: &Notice| matches!(it.status, Status::Firing | Status::Flapping);
-                match tracker.queue.iter().any(is_bad) {
+                match notices.iter().any(is_bad) {
                     true => (vec![("x-priority", "high"), ("x-tags", "warning")], text),
                     false => (vec![("x-tags", "white_check_mark")], text),
                 }
@@ -61,15 +62,12 @@ impl Message {
 }
 
 /// One line for each notice, and then the details, so that these are cut off first.
-fn text(tracker: &Tracker, source: &str) -> String {
+fn text(notices: &[Notice], omitted: usize, source: &str) -> String {
     let mut text = String::new();
-    if tracker.omitted > 0 {
-        text += &format!(
-            "[{source}] {} earlier alerts are omitted\n",
-            tracker.omitted
-        );
+    if omitted > 0 {
+        text += &format!("[{source}] {} earlier alerts are omitted\n", omitted);
     }
-    for notice in &tracker.queue {
+    for notice in notices {
         let what = format!("{} ({})", notice.subject, notice.problems.join(", "));
         let headline = match notice.status {
             Status::Firing => format!("Problem: {what}"),
@@ -80,7 +78,7 @@ fn text(tracker: &Tracker, source: &str) -> String {
         let time = Timestamp::from_millisecond(notice.time_ms).unwrap_or_default();
         text += &format!("[{source}] {headline}, {}\n", time.strftime("%F %R UTC"));
     }
-    for notice in &tracker.queue {
+    for notice in notices {
         match (notice.why.trim_end(), notice.text.as_str()) {
             ("", "") => {}
             ("", problem) => text += &format!("\n{}: {problem}\n", notice.subject),
@@ -90,7 +88,7 @@ fn text(tracker: &Tracker, source: &str) -> String {
     if text.len() > MAX_BYTES {
         let end = (0..MAX_BYTES).rfind(|at| text.is_char_boundary(*at));
         text.truncate(end.unwrap_or(0));
-        let count = tracker.queue.len();
+        let count = notices.len();
         text += &format!("…\nThis message of {count} alerts was cut; see `minictl doctor`.\n");
     }
     text
@@ -98,14 +96,17 @@ fn text(tracker: &Tracker, source: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use diagnosis::{Kind, Object, Problem, Subject};
+
     use super::*;
-    use crate::system::doctor::finding::Finding;
+    use crate::alert::tracker::Tracker;
 
     fn message(count: usize, problem: &str, format: Format) -> Message {
-        let found = (0..count).map(|it| Finding::of(&format!("node{it}"), "disk", problem));
+        let node = |number| Subject::Node(Object::new("", &format!("node{number}")));
+        let found = (0..count).map(|number| Problem::new(node(number), Kind::Disk, problem));
         let mut tracker = Tracker::default();
         tracker.observe(&Vec::from_iter(found), 0, 0, |_| String::new());
-        Message::of(&tracker, "prod", format)
+        Message::of(&tracker.queue, 0, "prod", format)
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! the [`store`] before they are sent, and removed after the [`webhook`] has accepted them.
 
 mod check;
+mod delivery;
 mod message;
 mod off;
 mod set;

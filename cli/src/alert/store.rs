@@ -9,7 +9,7 @@ use model::Alerting;
 use serde::{Deserialize, Serialize};
 use sys::files::{self, Durable, if_there};
 use sys::lock::{self, Lock};
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::message::Format;
 use super::tracker::Tracker;
@@ -18,8 +18,6 @@ use crate::context::Context;
 use crate::failure::{Failure, warn};
 use crate::remote::Client;
 
-/// `mini-alert.service` only runs if the data root has this file.
-const FILE: &str = "alerts.json";
 pub(super) const OFF: &str = "alerts are off; set them up with `minictl alert set --webhook URL`";
 
 /// Everything that is stored while alerts are on.
@@ -147,25 +145,6 @@ impl Store {
     }
 }
 
-/// Why the alerts of this host are not delivered, for `doctor`.
-pub(crate) fn problem_of_host(context: &Context) -> Result<Option<String>, Failure> {
-    Ok(Files::of(&context.config()?)
-        .load()?
-        .and_then(|it| it.error))
-}
-
-/// The same for the cluster.
-pub(crate) fn problem_of_cluster(client: &Client) -> Result<Option<String>, Failure> {
-    match get(client) {
-        Ok(stored) => Ok(parse(&stored.document)?.and_then(|it| it.error)),
-        // The leader is of an earlier version, or the caller may not see secrets.
-        Err(status) if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) => {
-            Ok(None)
-        }
-        Err(status) => Err(client.failure(&status)),
-    }
-}
-
 /// The two copies of a host's document.
 pub(super) struct Files {
     /// In the run root, which is in memory, so that a full disk can be reported.
@@ -176,10 +155,8 @@ pub(super) struct Files {
 
 impl Files {
     fn of(config: &engine::Config) -> Files {
-        Files {
-            current: config.run_root.join(FILE),
-            durable: config.data_root.join(FILE),
-        }
+        let [current, durable] = checkup::alert_files(config);
+        Files { current, durable }
     }
 
     fn load(&self) -> Result<Option<Document>, Failure> {
@@ -229,6 +206,10 @@ fn update(
         Ok(Alerting {
             interval_ms: new.as_ref().map_or(0, interval),
             failing: new.as_ref().is_some_and(|it| it.error.is_some()),
+            error: new
+                .as_ref()
+                .and_then(|new| new.error.clone())
+                .unwrap_or_default(),
             document: serde_json::to_string(&new).map_err(|error| Failure::of(&error))?,
             ..stored
         })

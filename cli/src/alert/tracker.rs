@@ -3,16 +3,15 @@
 
 use std::collections::BTreeMap;
 
+use diagnosis::{Kind, Problem, Subject};
 use serde::{Deserialize, Serialize};
-
-use crate::system::doctor::finding::{Finding, UNCHECKED};
 
 /// How long a problem is remembered after it has gone. If it comes back meanwhile, its times add
 /// up.
 const MEMORY_MS: i64 = 30 * 60_000;
 /// The maximum number of queued notices. Older ones are only counted.
 const MAX_QUEUED: usize = 100;
-/// The maximum number of notices of one check that get an explanation, which takes time.
+/// The maximum number of notices of one check that get the text of `why`, which is long.
 const MAX_EXPLAINED: usize = 5;
 /// The maximum length of a text in a notice.
 const MAX_CHARS: usize = 1500;
@@ -21,7 +20,7 @@ const MAX_CHARS: usize = 1500;
 #[serde(default)]
 pub(super) struct Tracker {
     /// By subject, and then by kind.
-    pub(super) problems: BTreeMap<String, BTreeMap<String, Problem>>,
+    pub(super) problems: BTreeMap<String, BTreeMap<String, Course>>,
     /// What the webhook has not accepted yet, the oldest first.
     pub(super) queue: Vec<Notice>,
     /// The number of notices that did not fit into the queue.
@@ -29,9 +28,10 @@ pub(super) struct Tracker {
     last_id: i64,
 }
 
+/// How the problems of one subject and kind have come and gone.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Problem {
+pub(super) struct Course {
     is_present: bool,
     /// When it last came or went.
     changed_ms: i64,
@@ -68,32 +68,44 @@ pub(super) enum Status {
     Test,
 }
 
+/// What has become of the queued notices, by their IDs.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Receipt {
+    pub(super) accepted: Vec<i64>,
+    /// The webhook has refused these, but accepted a later one.
+    pub(super) given_up: Vec<i64>,
+    /// The number of omitted notices that the webhook was told of.
+    pub(super) omitted: usize,
+}
+
 impl Tracker {
-    /// Takes the result of a check, and queues the notices that are due. `after_ms` is how long a
+    /// Takes a list of problems, and queues the notices that are due. `after_ms` is how long a
     /// problem must last. `explain` returns the text of `why` for a subject.
     pub(super) fn observe(
         &mut self,
-        findings: &[Finding],
+        list: &[Problem],
         after_ms: i64,
         now_ms: i64,
-        explain: impl Fn(&str) -> String,
+        explain: impl Fn(&Subject) -> String,
     ) {
-        let mut found = BTreeMap::<&str, Vec<&Finding>>::new();
-        let mut is_complete = true;
-        for finding in findings.iter().filter(|it| !it.is_note) {
-            found.entry(&finding.subject).or_default().push(finding);
-            let known = self.problems.entry(finding.subject.clone()).or_default();
-            for kind in &finding.kinds {
-                known.entry(kind.clone()).or_default();
-                is_complete &= kind != UNCHECKED;
-            }
+        let mut found = BTreeMap::<String, Vec<&Problem>>::new();
+        // A webhook can't be told that it fails.
+        for problem in list
+            .iter()
+            .filter(|problem| problem.needs_action() && problem.kind != Kind::Webhook)
+        {
+            let subject = problem.subject.to_string();
+            let known = self.problems.entry(subject.clone()).or_default();
+            known.entry(problem.kind.to_string()).or_default();
+            found.entry(subject).or_default().push(problem);
         }
+        let is_complete = list.iter().all(|problem| problem.kind != Kind::Unchecked);
         let of = |subject: &str| found.get(subject).into_iter().flatten();
 
         let mut due = BTreeMap::<(Status, String), Vec<String>>::new();
         self.problems.retain(|subject, known| {
             known.retain(|kind, problem| {
-                let is_present = of(subject).any(|it| it.kinds.contains(kind));
+                let is_present = of(subject).any(|found| found.kind.name() == kind);
                 // A problem has not gone just because it could not be looked for.
                 if !is_present && !is_complete {
                     return true;
@@ -117,10 +129,12 @@ impl Tracker {
                 ..Notice::default()
             };
             if status != Status::Resolved {
-                let texts = Vec::from_iter(of(&notice.subject).map(|it| it.problem.as_str()));
+                let texts: Vec<String> = of(&notice.subject).map(ToString::to_string).collect();
                 notice.text = cut(texts.join("; "));
-                if number < MAX_EXPLAINED {
-                    notice.why = cut(explain(&notice.subject));
+                if number < MAX_EXPLAINED
+                    && let Some(problem) = of(&notice.subject).next()
+                {
+                    notice.why = cut(explain(&problem.subject));
                 }
             }
             self.push(notice, now_ms);
@@ -143,14 +157,16 @@ impl Tracker {
         self.last_id
     }
 
-    /// Removes what was queued in an earlier state, which the webhook has accepted.
-    pub(super) fn acknowledge(&mut self, sent: &Tracker) {
-        self.queue.retain(|it| it.id > sent.last_id);
-        self.omitted = self.omitted.saturating_sub(sent.omitted);
+    /// Removes the notices that the webhook has accepted, and counts those that are given up as
+    /// omitted.
+    pub(super) fn acknowledge(&mut self, receipt: &Receipt) {
+        let is_done = |id| receipt.accepted.contains(&id) || receipt.given_up.contains(&id);
+        self.queue.retain(|notice| !is_done(notice.id));
+        self.omitted = self.omitted.saturating_sub(receipt.omitted) + receipt.given_up.len();
     }
 }
 
-impl Problem {
+impl Course {
     /// A word for people; `None` if it is only remembered.
     pub(super) fn state(&self) -> Option<&'static str> {
         match (self.is_firing, self.is_present) {
@@ -197,16 +213,17 @@ mod tests {
     fn notices(minutes: &str) -> Vec<String> {
         let mut tracker = Tracker::default();
         for (minute, letter) in (0..).zip(minutes.chars().chain(['.'; 31])) {
-            let kinds: &[&str] = match letter {
-                't' => &["tasks"],
-                'v' => &["volume"],
-                'b' => &["tasks", "volume"],
-                '?' => &[UNCHECKED],
-                _ => &[],
+            let kinds: &[Kind] = match letter {
+                't' => &[Kind::Failing],
+                'v' => &[Kind::Volume],
+                'b' => &[Kind::Failing, Kind::Volume],
+                '?' => &[Kind::Unchecked],
+                _ => &[Kind::RolledBack, Kind::Webhook],
             };
-            let finding = |kind: &&str| Finding::of("web", kind, format!("for {minute} minutes"));
-            let found = Vec::from_iter(kinds.iter().map(finding).chain([Finding::note("starts")]));
-            tracker.observe(&found, 120_000, minute * 60_000, str::to_owned);
+            let problem =
+                |kind: &Kind| Problem::new(Subject::Host, *kind, format!("for {minute} minutes"));
+            let found: Vec<Problem> = kinds.iter().map(problem).collect();
+            tracker.observe(&found, 120_000, minute * 60_000, Subject::to_string);
         }
         assert!(tracker.problems.is_empty());
         let show = |it: &Notice| {
@@ -224,18 +241,18 @@ mod tests {
     fn a_problem_is_reported_when_it_lasts_and_when_it_has_ended() {
         for (minutes, expected) in [
             ("tt", ""),
-            ("tttttt", "2 Firing tasks, 8 Resolved tasks"),
-            ("ttt..t", "2 Firing tasks, 8 Resolved tasks"),
-            ("t...t...t", "8 Firing tasks, 11 Resolved tasks"),
-            ("bbb", "2 Firing tasks+volume, 5 Resolved tasks+volume"),
+            ("tttttt", "2 Firing failing, 8 Resolved failing"),
+            ("ttt..t", "2 Firing failing, 8 Resolved failing"),
+            ("t...t...t", "8 Firing failing, 11 Resolved failing"),
+            ("bbb", "2 Firing failing+volume, 5 Resolved failing+volume"),
             (
                 "vvvbbbv",
-                "2 Firing volume, 5 Firing tasks, 8 Resolved tasks, 9 Resolved volume",
+                "2 Firing volume, 5 Firing failing, 8 Resolved failing, 9 Resolved volume",
             ),
-            ("ttt??", "2 Firing tasks, 7 Resolved tasks"),
+            ("ttt??", "2 Firing failing, 7 Resolved failing"),
             (
                 "ttt...ttt",
-                "2 Firing tasks, 5 Resolved tasks, 8 Flapping tasks, 39 Resolved tasks",
+                "2 Firing failing, 5 Resolved failing, 8 Flapping failing, 39 Resolved failing",
             ),
         ] {
             assert_eq!(notices(minutes).join(", "), expected, "{minutes}");
@@ -254,14 +271,21 @@ mod tests {
     #[test]
     fn a_full_queue_counts_what_it_omits_and_keeps_what_was_not_sent() {
         let mut tracker = Tracker::default();
-        let found = Vec::from_iter((0..130).map(|it| Finding::of(&it.to_string(), "disk", "")));
-        tracker.observe(&found, 0, 0, str::to_owned);
+        let node = |number: u32| Subject::Node(diagnosis::Object::new("", &number.to_string()));
+        let found: Vec<Problem> = (0..130)
+            .map(|number| Problem::new(node(number), Kind::Disk, ""))
+            .collect();
+        tracker.observe(&found, 0, 0, Subject::to_string);
         let sent = tracker.clone();
         assert_eq!((sent.queue.len(), sent.omitted), (100, 30));
-        tracker.observe(&found, 0, 5000, str::to_owned);
+        tracker.observe(&found, 0, 5000, Subject::to_string);
         assert_eq!(tracker, sent, "nothing has to be stored");
         let id = tracker.push(Notice::default(), 0);
-        tracker.acknowledge(&sent);
+        tracker.acknowledge(&Receipt {
+            accepted: sent.queue.iter().map(|notice| notice.id).collect(),
+            given_up: Vec::new(),
+            omitted: sent.omitted,
+        });
         assert_eq!(Vec::from_iter(tracker.queue.iter().map(|it| it.id)), [id]);
     }
 }

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use reqwest::Url;
 use reqwest::redirect::Policy;
+use reqwest::{StatusCode, Url};
 use serde::{Deserialize, Serialize};
 use sys::error::chain;
 
@@ -12,6 +12,32 @@ use super::message::Message;
 use crate::failure::Failure;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The statuses with which a receiver may object to the content of a message. Firewalls for web
+/// applications use 403 and 406.
+const REFUSALS: [StatusCode; 5] = [
+    StatusCode::BAD_REQUEST,
+    StatusCode::FORBIDDEN,
+    StatusCode::NOT_ACCEPTABLE,
+    StatusCode::PAYLOAD_TOO_LARGE,
+    StatusCode::UNPROCESSABLE_ENTITY,
+];
+
+/// Why a request was not accepted, with a sentence that has no secret.
+#[derive(Debug, PartialEq)]
+pub(super) enum Undelivered {
+    /// The receiver may accept another message.
+    Refused(String),
+    /// It accepts none now.
+    Failed(String),
+}
+
+impl fmt::Display for Undelivered {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Undelivered::Refused(reason) | Undelivered::Failed(reason)) = self;
+        f.write_str(reason)
+    }
+}
 
 /// An HTTP URL of which only the scheme, the host and the port are ever shown.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -35,7 +61,7 @@ impl SecretUrl {
     }
 
     /// Sends a message with POST, or without one a GET. Only a status of 2xx is a success.
-    pub(super) fn request(&self, message: Option<Message>) -> Result<(), Failure> {
+    pub(super) fn request(&self, message: Option<Message>) -> Result<(), Undelivered> {
         // This only fails if it was done before.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let exchange = async {
@@ -54,16 +80,25 @@ impl SecretUrl {
             }
             request.send().await
         };
+        let failed = |reason: String| Undelivered::Failed(format!("{self} {reason}"));
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
-            .build()?;
-        let reason = match runtime.block_on(exchange) {
-            Ok(response) if response.status().is_success() => return Ok(()),
-            Ok(response) => format!("answers {}", response.status()),
-            Err(error) if error.is_timeout() => format!("does not answer within {TIMEOUT:?}"),
-            Err(error) => format!("can't be reached: {}", chain(&error.without_url())),
-        };
-        Err(Failure::new(format!("{self} {reason}")))
+            .build()
+            .map_err(|error| failed(format!("can't be reached: {error}")))?;
+        match runtime.block_on(exchange).map(|response| response.status()) {
+            Ok(status) if status.is_success() => Ok(()),
+            Ok(status) if REFUSALS.contains(&status) => {
+                Err(Undelivered::Refused(format!("{self} answers {status}")))
+            }
+            Ok(status) => Err(failed(format!("answers {status}"))),
+            Err(error) if error.is_timeout() => {
+                Err(failed(format!("does not answer within {TIMEOUT:?}")))
+            }
+            Err(error) => Err(failed(format!(
+                "can't be reached: {}",
+                chain(&error.without_url())
+            ))),
+        }
     }
 }
 

@@ -1,6 +1,5 @@
 //! Texts about the managers of a cluster. Pure.
 
-use api::v1::StatusReply;
 use model::Availability;
 
 /// The command for joining. The token is not an argument, because other users can see arguments.
@@ -28,42 +27,6 @@ pub(crate) fn even_managers_warning(managers: usize) -> Option<String> {
     ))
 }
 
-/// The number of managers, the quorum, and how many may fail.
-pub(crate) fn fault_tolerance(managers: usize, reachable: usize) -> String {
-    let quorum = managers / 2 + 1;
-    let plural = if managers == 1 { "manager" } else { "managers" };
-    let left = reachable.saturating_sub(quorum);
-    let more = if reachable < managers { " more" } else { "" };
-    let spare = if reachable < quorum {
-        format!("has lost its quorum: {reachable} of {managers} answer")
-    } else if left == 0 {
-        let further = if more.is_empty() { "" } else { "further " };
-        format!("no {further}manager may fail")
-    } else {
-        format!("tolerates the loss of {left}{more}")
-    };
-    format!("{managers} {plural}, quorum {quorum}, {spare}")
-}
-
-/// The number of voting managers, and how many of them are reachable.
-pub(crate) fn voters(reply: &StatusReply) -> (usize, usize) {
-    let voters = reply.managers.iter().filter(|manager| manager.voter);
-    voters.fold((0, 0), |(all, reachable), manager| {
-        (all + 1, reachable + usize::from(manager.reachable))
-    })
-}
-
-/// That too few managers answer, and what to do; nothing while enough do.
-pub(crate) fn no_quorum(managers: usize, reachable: usize) -> Option<String> {
-    let quorum = managers / 2 + 1;
-    let answer = if reachable == 1 { "answers" } else { "answer" };
-    (managers > 0 && reachable < quorum).then(|| {
-        format!(
-            "the cluster has no leader: {quorum} of its {managers} managers must answer, but only {reachable} {answer}; start the others, or, if they are lost for good, see `minictl cluster init --force-new-cluster`"
-        )
-    })
-}
-
 /// `active`, `pause` or `drain`, for clap.
 pub(crate) fn availability(word: &str) -> Result<Availability, String> {
     word.parse()
@@ -72,7 +35,7 @@ pub(crate) fn availability(word: &str) -> Result<Availability, String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{even_managers_warning, fault_tolerance, join_command, no_quorum};
+    use super::{even_managers_warning, join_command};
 
     #[test]
     fn a_host_joins_without_a_token_among_the_arguments() {
@@ -102,51 +65,6 @@ mod tests {
         ];
         for (managers, expected) in table {
             assert_eq!(even_managers_warning(managers).as_deref(), expected);
-        }
-    }
-
-    #[test]
-    fn too_few_managers_are_told_with_what_to_do() {
-        let table = [
-            (0, 0, None),
-            (1, 1, None),
-            (3, 2, None),
-            (
-                3,
-                1,
-                Some("2 of its 3 managers must answer, but only 1 answers; start"),
-            ),
-            (
-                5,
-                2,
-                Some("3 of its 5 managers must answer, but only 2 answer; start"),
-            ),
-        ];
-        for (managers, reachable, expected) in table {
-            let told = no_quorum(managers, reachable);
-            assert_eq!(told.is_some(), expected.is_some(), "{told:?}");
-            assert!(
-                told.unwrap_or_default()
-                    .contains(expected.unwrap_or_default())
-            );
-        }
-    }
-
-    #[test]
-    fn what_may_still_be_lost_is_told() {
-        let table = [
-            (1, 1, "1 manager, quorum 1, no manager may fail"),
-            (3, 3, "3 managers, quorum 2, tolerates the loss of 1"),
-            (3, 2, "3 managers, quorum 2, no further manager may fail"),
-            (5, 4, "5 managers, quorum 3, tolerates the loss of 1 more"),
-            (
-                3,
-                1,
-                "3 managers, quorum 2, has lost its quorum: 1 of 3 answer",
-            ),
-        ];
-        for (managers, reachable, expected) in table {
-            assert_eq!(fault_tolerance(managers, reachable), expected);
         }
     }
 }

@@ -1,9 +1,10 @@
 //! `minictl cluster status`.
 
 use api::v1::{GetStatusRequest, ManagerStatus, StatusReply};
+use diagnosis::quorum;
 use serde_json::{Value, json};
 
-use super::messages::{even_managers_warning, fault_tolerance, no_quorum, voters};
+use super::messages::even_managers_warning;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
 use crate::output::format::{Columns, listing};
@@ -61,17 +62,17 @@ pub(crate) fn status(args: &Args, context: &Context) -> Outcome {
         print(&format!("{}\n\n", summary(&reply)))?;
     }
     print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
-    let (all, reachable) = voters(&reply);
-    no_quorum(all, reachable).map_or(Ok(0), |problem| Err(Failure::new(problem)))
+    let (all, reachable) = reply.voters();
+    quorum::lost(all, reachable).map_or(Ok(0), |problem| Err(Failure::new(problem.to_string())))
 }
 
 fn summary(reply: &StatusReply) -> String {
-    let (all, reachable) = voters(reply);
+    let (all, reachable) = reply.voters();
     let mut text = format!(
         "Cluster {}, term {}: {}",
         reply.cluster_id,
         reply.term,
-        fault_tolerance(all, reachable)
+        quorum::fault_tolerance(all, reachable)
     );
     if let Some(cost) = even_managers_warning(all) {
         text.push_str(&format!("\n{cost}"));

@@ -55,8 +55,7 @@ impl Context {
 
     /// Whether this host was made a node, and its daemon should run.
     pub(crate) fn is_member(&self) -> bool {
-        self.config()
-            .is_ok_and(|config| config.data_root.join("cluster/node.json").exists())
+        self.config().is_ok_and(|config| checkup::is_node(&config))
     }
 
     /// The engine's settings as the command line has them.

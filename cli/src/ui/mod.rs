@@ -50,8 +50,11 @@ pub(crate) fn ui(args: Args, context: &Context) -> Outcome {
     }
     let is_local = context.is_local();
     // An ordinary user who may use the cluster needs no engine, and may be unable to open one.
-    let needs_engine = is_local && remote::manager(context)?.is_none();
-    let engine = needs_engine.then(|| context.engine()).transpose();
+    let is_root = sys::user_namespace::ordinary_user().is_none();
+    let needs_engine = is_local && (is_root || remote::manager(context)?.is_none());
+    let engine = needs_engine
+        .then(|| context.engine_without_heal())
+        .transpose();
     let client = Client::of(context)?;
     if engine.is_err() && context.own_socket().exists() {
         // More likely, the user wants the cluster and may not use its socket.

@@ -119,10 +119,11 @@ fn report_problems(engine: &Engine) -> Result<(), Failure> {
     for error in engine.damaged_volumes()? {
         Failure::from(error).report();
     }
-    engine
-        .backup_problems()?
-        .iter()
-        .for_each(|problem| warn(problem));
+    for volume in engine.volumes()? {
+        if let Some(problem) = engine.backup_problem(&volume) {
+            warn(&problem.to_string());
+        }
+    }
     Ok(())
 }
 

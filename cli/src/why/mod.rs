@@ -1,22 +1,20 @@
-//! `minictl why`: why something doesn't run, or doesn't answer.
-//!
-//! [`gather`] collects the facts. [`container`] and [`service`] are pure, and turn them into a
-//! [`Report`].
+//! `minictl why`: prints the entries of the lists of problems that concern one thing, with its
+//! state and the end of its log.
 
-mod container;
-mod gather;
-mod listeners;
+mod cluster;
+mod host;
 mod report;
-mod service;
 
-use jiff::Timestamp;
-use project::labels;
+use diagnosis::Subject;
 
-use crate::compose_files;
+pub(crate) use self::report::Report;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
-use crate::remote::{Client, manager, not_in_cluster};
-use report::{Finding, Report};
+use crate::remote::{manager, not_in_cluster};
+use crate::{compose_files, problems};
+
+/// How many lines of a log are shown.
+const LOG_LINES: u64 = 10;
 
 /// Explain why a container, service or project is not running or not answering
 #[derive(Debug, clap::Args)]
@@ -26,10 +24,11 @@ Examples:
   minictl why web
   minictl why blog_db.1
 
-Exit codes: 0 no problem found, 1 problems found.")]
+Exit codes: 0 no problem found, 1 it has a problem, is stopped or is still starting.")]
 pub(crate) struct Args {
-    /// A container, compose project or compose service of this host, or a service, task or stack of
-    /// the cluster (default: the project of the compose file in this directory)
+    /// A container, compose project or compose service of this host, the host's name, or a service,
+    /// task, stack or node of the cluster (default: the project of the compose file in this
+    /// directory)
     #[arg(value_name = "NAME")]
     name: Option<String>,
 }
@@ -41,38 +40,10 @@ pub(crate) fn why(args: &Args, context: &Context) -> Outcome {
     };
     let texts: Vec<String> = reports.iter().map(Report::to_string).collect();
     print(&texts.join("\n"))?;
-    Ok(i32::from(reports.iter().any(Report::has_problems)))
+    Ok(i32::from(!reports.iter().all(Report::is_well)))
 }
 
-/// What `why` prints about a service, but without its log, which may contain secrets.
-pub(crate) fn explain_service(client: &Client, name: &str) -> Result<String, Failure> {
-    let found = gather::services(client, None, name)?;
-    Ok(found
-        .iter()
-        .map(|facts| without_log(service::diagnose(facts, Timestamp::now())))
-        .collect())
-}
-
-/// The same for a container of this host.
-pub(crate) fn explain_container(context: &Context, name: &str) -> Result<String, Failure> {
-    let found = gather::containers(&context.engine_without_heal()?, name)?;
-    Ok(found
-        .iter()
-        .map(|facts| without_log(container::diagnose(facts, Timestamp::now())))
-        .collect())
-}
-
-/// Empty if the problem has just gone.
-fn without_log(mut report: Report) -> String {
-    report.log.clear();
-    match report.has_problems() {
-        true => report.to_string(),
-        false => String::new(),
-    }
-}
-
-/// One report for each container of the project in the working directory, and one for each of its
-/// services that has none.
+/// Reports on the project in the working directory.
 fn of_this_project(context: &Context) -> Result<Vec<Report>, Failure> {
     if context.ssh_host().is_none() {
         context.require_local()?;
@@ -83,52 +54,61 @@ fn of_this_project(context: &Context) -> Result<Vec<Report>, Failure> {
     })?;
     request.only_printed = true;
     let (project, _) = compose::load_project(&request).map_err(|error| Failure::of(&error))?;
-    let found = gather::project(&context.engine()?, &project.name)?;
-    let now = Timestamp::now();
-    let mut reports: Vec<Report> = found
-        .iter()
-        .map(|facts| container::diagnose(facts, now))
-        .collect();
-    for service in &project.services {
-        let is_own = |facts: &container::Facts| labels::service(&facts.container) == service.name;
-        if project::replicas(service) > 0 && !found.iter().any(is_own) {
-            let advice = format!("create it with `minictl up -d {}`", service.name);
-            reports.push(Report {
-                title: format!("service {}", service.name),
-                findings: vec![Finding::problem("it has no container", advice)],
-                log: Vec::new(),
-            });
-        }
-    }
-    Ok(reports)
+    context.forward_if_remote()?;
+    let here = problems::of_host(context)?;
+    host::project(&here.engine?, &here.problems, &project)
 }
 
-/// One report for each object that the name stands for. This host is searched first.
+/// Reports on each object that the name stands for. This host is searched first.
 fn reports(name: &str, context: &Context) -> Result<Vec<Report>, Failure> {
-    let now = Timestamp::now();
     context.forward_if_remote()?;
-    let engine = context.is_local().then(|| context.engine()).transpose();
-    let here = engine.as_ref().ok().and_then(Option::as_ref);
-    if let Some(engine) = here {
-        let found = gather::containers(engine, name)?;
-        if !found.is_empty() {
-            let diagnose = |facts| container::diagnose(facts, now);
-            return Ok(found.iter().map(diagnose).collect());
-        }
+    let here = context
+        .is_local()
+        .then(|| problems::of_host(context))
+        .transpose()?;
+    let mut found = Vec::new();
+    if let Some(here) = &here
+        && let Ok(engine) = &here.engine
+    {
+        found = host::containers(engine, &here.problems, name)?;
     }
-    if let Some(client) = manager(context)? {
-        let found = gather::services(&client, here, name)?;
-        if !found.is_empty() {
-            let diagnose = |facts| service::diagnose(facts, now);
-            return Ok(found.iter().map(diagnose).collect());
-        }
+    if !found.is_empty() {
+        return Ok(found);
     }
-    if !context.is_local() {
+    let this_host = here.as_ref().filter(|_| name == engine::system::name());
+    // A manager without a leader knows no services, but has a problem of its own.
+    let is_impaired =
+        this_host.is_some_and(|here| matches!(here.daemon, checkup::Daemon::Impaired(_)));
+    if !is_impaired && let Some(client) = manager(context)? {
+        found = cluster::services(&client, here.as_ref(), name)?;
+        if !found.is_empty() {
+            return Ok(found);
+        }
+        found = cluster::nodes(&client, name)?;
+    }
+    if let Some(here) = this_host {
+        let mut report = Report::of(Subject::Host, &here.problems);
+        report
+            .entries
+            .extend(Report::of(Subject::Cluster, &here.problems).entries);
+        found.push(report);
+    }
+    if !found.is_empty() {
+        return Ok(found);
+    }
+    let Some(here) = here else {
         return Err(not_in_cluster("service, task or stack", name));
-    }
+    };
     // Without access to this host's containers, the name may be one of them.
-    engine?;
+    here.engine?;
     Err(Failure::new(format!(
         "no container, project, service, task or stack is named {name}; see `minictl ps -a`, or `minictl service ls` on a manager"
     )))
+}
+
+fn lines(log: &[u8]) -> Vec<String> {
+    String::from_utf8_lossy(log)
+        .lines()
+        .map(str::to_owned)
+        .collect()
 }

@@ -2,95 +2,110 @@
 
 use std::fmt;
 
-use nix::sys::signal::Signal;
+use diagnosis::{Kind, Problem, Subject};
 
-/// What was found about one container, service or task.
-#[derive(Debug, Default)]
-pub(super) struct Report {
+/// The entries of a list of problems that concern one subject.
+#[derive(Debug)]
+pub(crate) struct Report {
     /// The object and its state, such as `container web: Up 2 minutes`.
     pub(super) title: String,
-    pub(super) findings: Vec<Finding>,
-    /// The last lines of its log. They are printed only if there is a problem.
+    pub(super) subject: Subject,
+    pub(super) entries: Vec<Problem>,
+    /// The last lines of its log. They are printed only if it doesn't work.
     pub(super) log: Vec<String>,
 }
 
-/// One sentence about the object.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Finding {
-    pub(super) text: String,
-    /// What to do next; `None` if this is only a note.
-    pub(super) advice: Option<String>,
-}
-
-impl Finding {
-    pub(super) fn problem(text: impl Into<String>, advice: impl Into<String>) -> Finding {
-        Finding {
-            text: text.into(),
-            advice: Some(advice.into()),
-        }
-    }
-
-    pub(super) fn note(text: impl Into<String>) -> Finding {
-        Finding {
-            text: text.into(),
-            advice: None,
-        }
-    }
-}
-
 impl Report {
-    pub(super) fn has_problems(&self) -> bool {
-        self.findings.iter().any(|finding| finding.advice.is_some())
+    /// Selects the entries that are about a subject, or from which it suffers.
+    pub(crate) fn of(subject: Subject, list: &[Problem]) -> Report {
+        let concerns = |problem: &&Problem| match subject.id() {
+            Some(id) => problem.concerns(id),
+            None => problem.subject == subject,
+        };
+        Report {
+            title: subject.to_string(),
+            entries: list.iter().filter(concerns).cloned().collect(),
+            subject,
+            log: Vec::new(),
+        }
+    }
+
+    /// Returns whether the subject has no problem, and is neither stopped nor still starting.
+    pub(super) fn is_well(&self) -> bool {
+        let explains = |entry: &Problem| {
+            entry.needs_action() || matches!(entry.kind, Kind::Stopped | Kind::Starting)
+        };
+        !self.entries.iter().any(explains)
     }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}", self.title)?;
-        if !self.has_problems() {
+        if self.is_well() {
             writeln!(f, "  no problem found")?;
         }
-        for Finding { text, advice } in &self.findings {
-            match advice {
-                Some(advice) => writeln!(f, "  problem: {}\n     next: {advice}", plain(text))?,
-                None => writeln!(f, "     note: {}", plain(text))?,
+        let (problems, notices): (Vec<_>, Vec<_>) =
+            self.entries.iter().partition(|entry| entry.needs_action());
+        for (label, entries) in [("problem", problems), ("note", notices)] {
+            for entry in entries {
+                write!(f, "{label:>9}: ")?;
+                if entry.subject != self.subject {
+                    write!(f, "{}: ", entry.subject)?;
+                }
+                writeln!(f, "{}", entry.cause)?;
+                if let Some(advice) = &entry.advice {
+                    writeln!(f, "     next: {}", advice.text)?;
+                }
             }
         }
-        if self.has_problems() && !self.log.is_empty() {
+        if !self.is_well() && !self.log.is_empty() {
             writeln!(f, "  last lines of its log:")?;
             for line in &self.log {
-                writeln!(f, "    {}", plain(line))?;
+                // The output of a container must not control the terminal.
+                writeln!(f, "    {}", line.trim_end().replace(char::is_control, " "))?;
             }
         }
         Ok(())
     }
 }
 
-/// The output of a container as one line that can't control the terminal.
-fn plain(text: &str) -> String {
-    text.trim_end().replace(char::is_control, " ")
-}
+#[cfg(test)]
+mod tests {
+    use diagnosis::{Advice, Object};
 
-/// What an exit code means, for a sentence such as `it exited with code 127: …`.
-pub(super) fn exit_meaning(code: i32) -> String {
-    let signal = code
-        .checked_sub(128)
-        .and_then(|number| Signal::try_from(number).ok());
-    match (code, signal) {
-        (0, _) => "its command has finished".to_owned(),
-        (126, _) => "a command could not be executed".to_owned(),
-        (127, _) => "a command or a shared library was not found".to_owned(),
-        (_, Some(Signal::SIGILL)) => {
-            "SIGILL, the program needs another kind of processor".to_owned()
-        }
-        (_, Some(Signal::SIGSYS)) => "SIGSYS, the seccomp profile forbids a system call".to_owned(),
-        (
-            _,
-            Some(signal @ (Signal::SIGSEGV | Signal::SIGABRT | Signal::SIGBUS | Signal::SIGFPE)),
-        ) => {
-            format!("{signal}, the program has crashed")
-        }
-        (_, Some(signal)) => format!("it was ended by {signal}"),
-        (_, None) => "the program has reported an error".to_owned(),
+    use super::*;
+
+    #[test]
+    fn a_report_has_what_concerns_its_subject_and_a_log_only_if_that_helps() {
+        let container = |name| Subject::Container(Object::new(name, name));
+        let list = [
+            Problem::new(container("web"), Kind::Detail, "is private"),
+            Problem::new(container("db"), Kind::Failing, "is down"),
+            Problem::new(Subject::Host, Kind::Disk, "is full")
+                .with_advice(Advice::text("make room"))
+                .affecting(["web".to_owned()]),
+        ];
+        let print = |list: &[Problem]| {
+            let log = vec!["last \x1b[2Jwords\n".to_owned()];
+            Report {
+                log,
+                ..Report::of(container("web"), list)
+            }
+            .to_string()
+        };
+        assert_eq!(
+            print(&list[..2]),
+            "container web\n  no problem found\n     note: is private\n"
+        );
+        let expected = "\
+container web
+  problem: this host: is full
+     next: make room
+     note: is private
+  last lines of its log:
+    last  [2Jwords
+";
+        assert_eq!(print(&list), expected);
     }
 }

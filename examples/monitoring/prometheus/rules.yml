@@ -11,7 +11,7 @@ groups:
         expr: max_over_time(mini_host_problem[1m])
         for: 3m
         annotations:
-          summary: "{{ $labels.instance }} {{ $labels.container }} has a problem ({{ $labels.problem }}); run minictl doctor there"
+          summary: "{{ $labels.instance }} {{ $labels.container }}{{ $labels.service }} has a problem ({{ $labels.problem }}); run minictl doctor there"
       - alert: MiniNoLeader
         expr: absent(mini_raft_is_leader == 1)
         for: 1m

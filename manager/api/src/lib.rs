@@ -6,6 +6,7 @@ pub mod codec;
 pub mod connect;
 pub mod metadata;
 pub mod overview;
+pub mod problems;
 pub mod refusal;
 pub mod retry;
 

@@ -9,8 +9,6 @@ use crate::v1::{Fact, Link, SubjectRef, UsageSample};
 
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
-/// The alert for a node that is not down yet.
-pub const NODE_IS_SILENT: &str = "does not answer other nodes: start its minid, or open port 7946 (tcp and udp) between all nodes";
 
 /// Samples are averaged by the minute once they are this old.
 const RECENT_MS: i64 = 2 * MINUTE_MS;

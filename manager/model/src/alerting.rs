@@ -24,4 +24,7 @@ pub struct Alerting {
     /// Settings and state, as JSON that only `minictl` reads. It contains secret URLs.
     #[prost(string, tag = "5")]
     pub document: String,
+    /// Why it is `failing`, without the secret parts of URLs.
+    #[prost(string, tag = "6")]
+    pub error: String,
 }

@@ -151,6 +151,10 @@ pub struct NodeStatus {
     /// Whether it has been down for so long that the leases of its tasks have expired.
     #[prost(bool, tag = "5")]
     pub fenced: bool,
+    /// Whether it was a manager until the cluster was restored or forced to continue without it,
+    /// and has not registered since. Its disk may still hold the old cluster.
+    #[prost(bool, tag = "20")]
+    pub former_manager: bool,
 }
 
 impl NodeStatus {

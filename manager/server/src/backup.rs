@@ -197,7 +197,7 @@ pub async fn settle(
                     });
                 } else {
                     node.spec.role = NodeRole::Worker.into();
-                    node.member = None;
+                    node.status.former_manager |= node.member.take().is_some();
                 }
                 if node != **known {
                     changes.push(store::Change::update(node));

@@ -99,7 +99,8 @@
 //! | Why was this connection to a manager closed? | `unauthenticated.rs` |
 //! | Why was this node turned away? | `services/description.rs` |
 //! | When is a node down? | `sessions.rs` |
-//! | Which tasks does the dashboard show, and what is red? | `services/overview/`, `agent/frontend/dashboard/src/headline.rs` |
+//! | What is wrong with the cluster? | `services/diagnose/` |
+//! | Which tasks does the dashboard show? | `services/overview/`, `agent/frontend/dashboard/src/headline.rs` |
 //! | Which nodes have acknowledged a change? | `dispatcher/acks.rs`, `manager/orchestrator/src/acks.rs` |
 //! | Which node gets the packets if two have the same address? | `dispatcher/topology/addresses.rs` |
 

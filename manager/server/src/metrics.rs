@@ -13,7 +13,7 @@
 //! | `mini_tasks_pending` | gauge | | tasks that are wanted and have no node |
 //! | `mini_tasks_waiting_for_data` | gauge | | tasks that wait because the node with their data can't run them |
 //! | `mini_alerts` | gauge | `kind`, `name` | on the leader: the problems of each node and service that `doctor` shows |
-//! | `mini_problem` | gauge | `kind`, `name`, `problem` | on the leader: 1 for each kind of problem that a node or a service has |
+//! | `mini_problem` | gauge | `kind`, `name`, `problem` | on the leader: 1 for each kind of problem that a node, a service or the cluster has |
 //! | `mini_certificate_problem` | gauge | `service`, `names`, `issuer` | 1 if the certificate of a site needs a person; `certificate ls` says why |
 //! | `mini_certificate_end_seconds` | gauge | `service`, `names`, `issuer` | when it expires, or 0 before it is issued: seconds since 1970 (UTC) |
 //! | `mini_scheduler_placements_total` | counter | | tasks that were given a node |
@@ -35,11 +35,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use diagnosis::Subject;
 use model::{NodeState, TaskState};
 use store::View;
 
 use crate::manager::Manager;
-use crate::services::{all_alerts, certificates};
+use crate::services::{certificates, diagnose};
 
 /// A number under a name.
 #[derive(Clone, Debug, PartialEq)]
@@ -87,16 +88,25 @@ impl Manager {
         let mut counts = BTreeMap::<_, usize>::new();
         let mut problems = BTreeSet::new();
         if self.status().leadership.is_self {
-            for (kind, name, alerts) in all_alerts(self, &view) {
-                problems.extend(alerts.kinds.into_iter().map(|it| (kind, name.clone(), it)));
-                *counts.entry((kind, name)).or_default() += alerts.texts.len();
+            let nodes = view.nodes().iter().map(|node| diagnose::node_subject(node));
+            let services = view
+                .services()
+                .iter()
+                .map(|service| diagnose::service_subject(service));
+            let labels = |subject: &Subject| {
+                let name = subject
+                    .object()
+                    .map_or(self.cluster_id(), |object| &object.name);
+                (subject.noun(), name.to_owned())
+            };
+            for subject in nodes.chain(services) {
+                counts.insert(labels(&subject), 0);
             }
-            if view.alerting().is_some_and(|it| it.failing) {
-                problems.insert((
-                    "cluster",
-                    self.cluster_id().to_owned(),
-                    "webhook".to_owned(),
-                ));
+            let all = diagnose::all(self, &view, &BTreeSet::new());
+            for problem in all.iter().filter(|problem| problem.needs_action()) {
+                let (noun, name) = labels(&problem.subject);
+                problems.insert((noun, name.clone(), problem.kind.name().to_owned()));
+                *counts.entry((noun, name)).or_default() += 1;
             }
         }
         metrics.extend(problems.into_iter().map(|(kind, name, problem)| Metric {

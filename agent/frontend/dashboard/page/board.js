@@ -171,7 +171,10 @@ function drawHeadline() {
   setText($("#headline"), headline.text);
   document.title = count ? `${plural(count, "problem")} · mini` : "mini";
   $("#problems").hidden = !count;
-  redraw($("#problems ul"), headline.problems, (all) => all.map((it) => el("li", {}, link(it.subject, it.text))));
+  $("#notices").hidden = !headline.notices.length;
+  const item = ({ subject, text }) => el("li", {}, subject ? link(subject, text) : el("span", {}, text));
+  redraw($("#problems ul"), headline.problems, (all) => all.map(item));
+  redraw($("#notices ul"), headline.notices, (all) => all.map(item));
 }
 
 const isShown = (task) => matches(task.name, stackOf(task), task.phase, nodes.get(task.node)?.name, services.get(task.service)?.ports);

@@ -4,14 +4,13 @@
 use std::ffi::OsString;
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use api::overview::Subject;
 use api::v1::host_client::HostClient;
 use api::v1::host_reply::State as HostState;
 use api::v1::{Details, GetHostRequest, Overview, SubjectRef, WatchOverviewRequest};
+use diagnosis::{Kind, Problem};
 use engine::Engine;
 use model::NodeRole;
 use tokio::sync::watch;
@@ -31,6 +30,8 @@ const SILENCE: Duration = Duration::from_secs(8);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// How often a host checks whether it has become a manager.
 const ROLE_INTERVAL: Duration = Duration::from_secs(3);
+/// How often this host is checked for the problems that no event announces.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the board is kept current after its last viewer has left.
 const LINGER: Duration = Duration::from_secs(600);
 
@@ -39,7 +40,7 @@ const LINGER: Duration = Duration::from_secs(600);
 pub struct Setup {
     /// The connection to a `minid`. If that is a manager, the dashboard shows its cluster.
     pub daemon: Channel,
-    /// The containers to show otherwise.
+    /// The containers to show otherwise. The problems of this host are shown in either case.
     pub engine: Option<Engine>,
     /// The path of `minictl`, and the options that make it use the same daemon and the same
     /// containers.
@@ -64,6 +65,8 @@ struct Inner {
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) board: Board,
+    /// The last list that an overview had.
+    problems: Vec<Problem>,
     /// `None` before the first overview.
     pub(crate) headline: Option<Headline>,
     /// Why the board is out of date; empty while it is live.
@@ -213,28 +216,21 @@ impl Dashboard {
 
     /// Returns without an error when the host has become a manager.
     async fn follow_host(&self, host: &Host) -> Result<()> {
-        let answers = AtomicBool::new(self.is_manager().await.is_some());
-        let promoted = async {
+        let (others, receiver) = watch::channel(host.problems_without_events(self.daemon()).await);
+        let check = async {
             loop {
-                sleep(ROLE_INTERVAL).await;
-                match self.is_manager().await {
-                    Some(true) => break,
-                    answer => answers.store(answer.is_some(), Relaxed),
-                }
+                sleep(CHECK_INTERVAL).await;
+                others.send_replace(host.problems_without_events(self.daemon()).await);
             }
         };
-        let publish = |mut overview: Overview| {
-            if !answers.load(Relaxed) && host.is_node() {
-                let problem = "this host is a node of a cluster, but minid doesn't answer: see `systemctl status minid`";
-                overview
-                    .nodes
-                    .iter_mut()
-                    .for_each(|node| problem.clone_into(&mut node.problem));
+        let promoted = async {
+            while self.is_manager().await != Some(true) {
+                sleep(ROLE_INTERVAL).await;
             }
-            self.publish(overview);
         };
         tokio::select! {
-            followed = host.follow(publish) => followed,
+            followed = host.follow(receiver, |overview| self.publish(overview, &[])) => followed,
+            () = check => Ok(()),
             () = promoted => Ok(()),
         }
     }
@@ -244,18 +240,51 @@ impl Dashboard {
         let mut stream = answer(control.watch_overview(WatchOverviewRequest {}))
             .await?
             .into_inner();
-        while let Some(overview) = answer(stream.message()).await? {
-            self.publish(overview);
+        // The leader doesn't see the containers and the setup of this manager's host.
+        let own = watch::Sender::new(self.host_problems().await);
+        let check = async {
+            loop {
+                sleep(CHECK_INTERVAL).await;
+                own.send_replace(self.host_problems().await);
+            }
+        };
+        let follow = async {
+            while let Some(overview) = answer(stream.message()).await? {
+                self.publish(overview, &own.borrow());
+            }
+            Err(Error::LeaderStopped)
+        };
+        tokio::select! {
+            followed = follow => followed,
+            () = check => Ok(()),
         }
-        Err(Error::LeaderStopped)
     }
 
-    fn publish(&self, overview: Overview) {
+    async fn host_problems(&self) -> Vec<Problem> {
+        match &self.0.host {
+            Some(host) => host.problems(self.daemon()).await,
+            None => Vec::new(),
+        }
+    }
+
+    /// `others` are problems to show beside those of the overview.
+    fn publish(&self, mut overview: Overview, others: &[Problem]) {
         self.0.state.send_modify(|state| {
+            if let Some(list) = overview.problems.take() {
+                state.problems = list.into();
+            } else if overview.complete {
+                let cause = "its leader runs an earlier version, which sends no list of problems";
+                state.problems = vec![Problem::new(
+                    diagnosis::Subject::Cluster,
+                    Kind::Unchecked,
+                    cause,
+                )];
+            }
             let sent_ms = overview.now_ms;
             state.clock_offset_ms = sent_ms - now_ms();
             state.board.apply(overview);
-            state.headline = Some(Headline::of(&state.board.objects, sent_ms));
+            let problems = state.problems.iter().chain(others);
+            state.headline = Some(Headline::of(&state.board.objects, problems, sent_ms));
             state.stale.clear();
         });
     }

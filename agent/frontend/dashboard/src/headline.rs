@@ -2,12 +2,16 @@
 
 use api::overview::{Phase, Subject};
 use api::v1::{RequestCount, ServiceSummary};
+use diagnosis::{Kind, Problem};
 use serde::Serialize;
 
 use crate::board::Objects;
+use crate::host::HOST_ID;
+use crate::printable;
 
-/// The maximum number of problems, and of updates, that are named.
+/// The maximum number of problems, notices and updates that are named.
 const MAX_PROBLEMS: usize = 20;
+const MAX_NOTICES: usize = 5;
 const MAX_UPDATES: usize = 2;
 
 /// The top of the first screen.
@@ -15,34 +19,65 @@ const MAX_UPDATES: usize = 2;
 pub struct Headline {
     /// `3 of 3 managers · 5 nodes · 41 of 42 tasks · blog updates 2/3 · 0 failed requests in 5 min`
     pub text: String,
-    /// The first 20 things that need a person.
-    pub problems: Vec<Problem>,
+    /// The first 20 problems.
+    pub problems: Vec<Entry>,
     /// How many there are in all.
     pub problem_count: usize,
+    /// The first five notices that the rest of the board doesn't show.
+    pub notices: Vec<Entry>,
 }
 
-/// Something that won't get better by itself.
+/// A problem or a notice, as it is drawn.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Problem {
-    /// Where to look.
-    pub subject: Subject,
-    /// The name of the subject and the reason.
+pub struct Entry {
+    /// Where to look; `None` if the board doesn't have the subject.
+    pub subject: Option<Subject>,
+    /// The name of the subject, the cause and the advice.
     pub text: String,
 }
 
 impl Headline {
-    pub(crate) fn of(objects: &Objects, now_ms: i64) -> Headline {
-        let mut problems = problems(objects);
-        let problem_count = problems.len();
-        problems.truncate(MAX_PROBLEMS);
-        let parts = match objects.is_host() {
-            true => host_parts(objects),
-            false => cluster_parts(objects, now_ms),
+    pub(crate) fn of<'a>(
+        objects: &Objects,
+        list: impl Iterator<Item = &'a Problem> + Clone,
+        now_ms: i64,
+    ) -> Headline {
+        let parts = if objects.is_host() {
+            host_parts(objects)
+        } else {
+            cluster_parts(objects, now_ms)
         };
+        let problems = list.clone().filter(|problem| problem.needs_action());
+        let notices = list.filter(|problem| problem.kind == Kind::RolledBack);
+        let entry = |problem| Entry::of(objects, problem);
         Headline {
             text: parts.join(" · "),
-            problems,
-            problem_count,
+            problem_count: problems.clone().count(),
+            problems: problems.take(MAX_PROBLEMS).map(entry).collect(),
+            notices: notices.take(MAX_NOTICES).map(entry).collect(),
+        }
+    }
+}
+
+impl Entry {
+    fn of(objects: &Objects, problem: &Problem) -> Entry {
+        let id = match &problem.subject {
+            diagnosis::Subject::Host => Some(HOST_ID),
+            subject => subject.id(),
+        };
+        let subject = id.and_then(|id| match id.to_owned() {
+            id if objects.nodes.contains_key(&id) => Some(Subject::Node(id)),
+            id if objects.services.contains_key(&id) => Some(Subject::Service(id)),
+            id if objects.tasks.contains_key(&id) => Some(Subject::Task(id)),
+            _ => None,
+        });
+        let name = match problem.subject.object() {
+            Some(object) => object.name.clone(),
+            None => problem.subject.to_string(),
+        };
+        Entry {
+            subject,
+            text: printable(&format!("{name}: {problem}")),
         }
     }
 }
@@ -110,32 +145,6 @@ fn failed_requests(count: RequestCount, now_ms: i64) -> String {
     }
 }
 
-fn problems(objects: &Objects) -> Vec<Problem> {
-    let problem = |subject: fn(String) -> Subject, id: &str, name: &str, reason: &str| {
-        (!reason.is_empty()).then(|| Problem {
-            subject: subject(id.to_owned()),
-            text: format!("{name}: {reason}"),
-        })
-    };
-    let nodes = objects.nodes.values();
-    let mut problems: Vec<Problem> = nodes
-        .filter_map(|it| problem(Subject::Node, &it.id, &it.name, &it.problem))
-        .collect();
-    let services = objects.services.values();
-    problems
-        .extend(services.filter_map(|it| problem(Subject::Service, &it.id, &it.name, &it.problem)));
-    if objects.is_host() {
-        // In a cluster, a failed task is replaced, and its service says if that doesn't help.
-        let failed = objects
-            .tasks
-            .values()
-            .filter(|task| task.phase() == Phase::Failed);
-        problems
-            .extend(failed.filter_map(|it| problem(Subject::Task, &it.id, &it.name, &it.detail)));
-    }
-    problems
-}
-
 /// `1 task`, `2 tasks`
 pub(crate) fn plural(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
@@ -148,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_update_is_no_problem_and_a_lost_manager_is_one() {
+    fn an_update_or_a_rollback_is_no_problem_and_a_lost_manager_is_one() {
         let node = |id: &str, role: &str, problem: &str| NodeSummary {
             id: id.to_owned(),
             name: id.to_owned(),
@@ -186,7 +195,21 @@ mod tests {
             requests: Some(RequestCount::default()),
             ..Overview::default()
         });
-        let well = Headline::of(&objects, 298_000);
+        let object = |id| diagnosis::Object::new(id, id);
+        let list = [
+            Problem::new(
+                diagnosis::Subject::Service(object("blog")),
+                Kind::RolledBack,
+                "went back",
+            ),
+            Problem::new(
+                diagnosis::Subject::Node(object("b")),
+                Kind::Unreachable,
+                "the node is down",
+            ),
+        ];
+        let well = Headline::of(&objects, list[..1].iter(), 298_000);
+        assert_eq!(well.notices[0].text, "blog: went back");
         assert_eq!(
             well.text,
             "2 of 2 managers · 3 nodes · 2 of 3 tasks · blog updating 1/3 · 0 failed requests in 5 min"
@@ -197,11 +220,15 @@ mod tests {
             nodes: vec![node("b", "manager", "the node is down")],
             ..Overview::default()
         });
-        let unwell = Headline::of(&objects, 0);
+        let unwell = Headline::of(&objects, list.iter(), 0);
         assert_eq!(
             unwell.text,
             "1 of 2 managers · 2 of 3 nodes · 2 of 3 tasks · blog updating 1/3"
         );
         assert_eq!(unwell.problems[0].text, "b: the node is down");
+        assert_eq!(
+            unwell.problems[0].subject,
+            Some(Subject::Node("b".to_owned()))
+        );
     }
 }

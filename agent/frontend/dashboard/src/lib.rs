@@ -9,8 +9,8 @@
 //! ```
 //!
 //! A [`Dashboard`] follows one stream of changes, however many viewers it has. Each viewer has a
-//! session, which answers [`Request`]s with [`Reply`]s. The views only draw: what is shown, what
-//! needs a person, and which actions there are is decided here and by the leader. Actions and
+//! session, which answers [`Request`]s with [`Reply`]s. The views only draw: what is shown and
+//! which actions there are is decided here, and the problems are the lists of `diagnosis`. Actions and
 //! shells run `minictl`, so the command line that a viewer is shown is the one that runs.
 //!
 //! The leader summarizes the services that events concern, and sends the summaries that differ; all
@@ -44,7 +44,7 @@ pub use actions::{Action, Offer, Plan, shell_arguments};
 pub use api::overview::{Phase, Subject};
 pub use board::Objects;
 pub use feed::{Dashboard, Setup};
-pub use headline::{Headline, Problem};
+pub use headline::{Entry, Headline};
 pub use host_meter::HostMeter;
 pub use listing::{Listing, Table};
 pub use logs::LogLine;

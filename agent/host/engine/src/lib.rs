@@ -168,7 +168,7 @@ pub use network::{
     Driver, Endpoint, Listeners, Network, NetworkSpec, OverlaySpec, PortMapping, Protocol,
 };
 pub use networking::predefined;
-pub use networking::sites::SiteProblem;
+pub use networking::sites::site_subject;
 pub use prune::{PruneCondition, PruneReport, PruneSpec};
 pub use runtime::detach::reset_inherited;
 pub use runtime::monitor::attach as attach_packet;
@@ -189,3 +189,9 @@ pub const ADOPTED_LABEL: &str = "mini.adopted";
 pub const COMPOSE_PROJECT_LABEL: &str = "com.docker.compose.project";
 /// The label with which they name the service of a container.
 pub const COMPOSE_SERVICE_LABEL: &str = "com.docker.compose.service";
+/// The label with the directory of a container's project.
+pub const COMPOSE_DIRECTORY_LABEL: &str = "com.docker.compose.project.working_dir";
+/// The label with the compose files of a container's project, separated by commas.
+pub const COMPOSE_FILES_LABEL: &str = "com.docker.compose.project.config_files";
+/// The label with the dependencies of a container: `SERVICE:CONDITION:RESTART`, separated by commas.
+pub const COMPOSE_DEPENDS_ON_LABEL: &str = "com.docker.compose.depends_on";

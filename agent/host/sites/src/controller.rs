@@ -6,7 +6,8 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use engine::{Container, Engine, Event, EventKind, SiteProblem, Status};
+use diagnosis::{Kind, Problem};
+use engine::{Container, Engine, Event, EventKind, Status, site_subject};
 use ingress::{Client, Config, Service};
 use model::site::{Issuer, SiteKeys};
 use model::{SiteCertificate, http};
@@ -19,6 +20,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::Error;
+use crate::requests::SiteRequests;
 use crate::services::{self, Run};
 use crate::store::Certificates;
 use crate::trial;
@@ -60,6 +62,7 @@ pub fn serve(engine: &Engine) -> Result<(), Error> {
             leaving: BTreeSet::new(),
             is_stale: true,
             active: None,
+            requests: SiteRequests::new(),
         };
         tokio::select! {
             result = controller.run(listener) => result,
@@ -121,6 +124,7 @@ struct Controller<'a> {
     is_stale: bool,
     /// When one of them was last seen running.
     active: Option<Instant>,
+    requests: SiteRequests,
 }
 
 impl Controller<'_> {
@@ -202,14 +206,14 @@ impl Controller<'_> {
         Ok(())
     }
 
-    fn of_all(&self, text: &str) -> Vec<SiteProblem> {
+    fn of_all(&self, text: &str) -> Vec<Problem> {
         services::sites(&self.shared.containers.borrow())
             .map(|it| problem(&it.service, text))
             .collect()
     }
 
     /// The configuration, and its problems.
-    fn plan(&mut self) -> (Config, Vec<SiteProblem>) {
+    fn plan(&mut self) -> (Config, Vec<Problem>) {
         let (containers, mut config, mut problems) = (
             self.shared.containers.borrow(),
             Config::default(),
@@ -245,15 +249,14 @@ impl Controller<'_> {
             .iter()
             .filter(|it| !it.problem.is_empty())
         {
-            problems.extend(it.services.iter().map(|name| SiteProblem {
-                of_certificate: true,
-                ..problem(name, &it.problem)
-            }));
+            let problem =
+                |name: &String| Problem::new(site_subject(name), Kind::Certificate, &it.problem);
+            problems.extend(it.services.iter().map(problem));
         }
         (config, problems)
     }
 
-    async fn reconcile(&mut self) -> Result<Vec<SiteProblem>, Error> {
+    async fn reconcile(&mut self) -> Result<Vec<Problem>, Error> {
         let (config, mut problems) = self.plan();
         let (unserved, mut open) = (self.apply(&config).await?, BTreeSet::new());
         for listener in &config.listeners {
@@ -277,7 +280,8 @@ impl Controller<'_> {
         }
         self.shared.engine.open_site_ports(&open)?;
         let mut seen = BTreeSet::new();
-        problems.retain(|it| seen.insert((it.service.clone(), it.text.clone())));
+        problems.retain(|it| seen.insert((it.subject.clone(), it.cause.clone())));
+        problems.extend(self.requests.problems(&self.shared.containers.borrow()));
         Ok(problems)
     }
 
@@ -287,6 +291,7 @@ impl Controller<'_> {
             && known == config
             && let Ok(stats) = client.stats().await
         {
+            self.requests.record(&stats);
             return Ok(stats.problems);
         }
         self.served = None;
@@ -298,6 +303,7 @@ impl Controller<'_> {
         )
         .await?;
         let problems = client.apply(config).await?.problems;
+        self.requests.record(&client.stats().await?);
         self.served = Some((client, config.clone()));
         Ok(problems)
     }
@@ -339,17 +345,13 @@ async fn drain(socket: &Path, id: &str) -> ingress::Result<()> {
     Ok(())
 }
 
-async fn reply(caller: Option<UnixStream>, problems: Vec<SiteProblem>) {
+async fn reply(caller: Option<UnixStream>, problems: Vec<Problem>) {
     if let (Some(mut stream), Ok(text)) = (caller, serde_json::to_vec(&problems)) {
         // The caller may be gone.
         let _ = stream.write_all(&text).await;
     }
 }
 
-fn problem(service: &str, text: &str) -> SiteProblem {
-    SiteProblem {
-        service: service.to_owned(),
-        text: text.to_owned(),
-        of_certificate: false,
-    }
+fn problem(service: &str, cause: &str) -> Problem {
+    Problem::new(site_subject(service), Kind::Site, cause)
 }

@@ -8,6 +8,7 @@
 
 mod controller;
 mod error;
+mod requests;
 mod services;
 mod store;
 mod trial;

@@ -6,7 +6,7 @@
 //! | `mini_build_info` | gauge | `version`, `feature_level` | always 1 |
 //! | `mini_node_state` | gauge | `state` | 1 for this host's state: `inactive`, `locked`, `member`, `failed` |
 //! | `mini_host_alerts` | gauge | | problems of this host and its containers that `doctor` shows |
-//! | `mini_host_problem` | gauge | `container`, `problem` | 1 for each kind of these problems |
+//! | `mini_host_problem` | gauge | `container`, `problem`, `service` | 1 for each kind of these problems |
 //! | `mini_node_connected` | gauge | | 1 while it has a session with the managers |
 //! | `mini_node_certificate_end_seconds` | gauge | | when its certificate ends: seconds since 1970 (UTC) |
 //! | `mini_node_tasks` | gauge | `state` | tasks of the cluster that are here, by the state they have reached |
@@ -31,6 +31,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use connections::{Client, Connections};
+use diagnosis::{Problem, Subject};
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
@@ -46,6 +47,7 @@ use worker::WorkerStats;
 use crate::daemon::{Daemon, Phase};
 use crate::error::{Error, Result};
 use crate::member::Member;
+use crate::options::Options;
 
 /// The format, as Prometheus names it.
 const FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -156,27 +158,38 @@ fn reply(status: StatusCode, format: &'static str, text: String) -> Response<Ful
     reply
 }
 
-/// A host that can't be checked has that as its alert.
-fn host_alerts(config: engine::Config) -> Vec<Metric> {
-    let found = engine::Engine::open(config).and_then(|engine| {
-        let (containers, now) = (engine.containers(true)?, jiff::Timestamp::now());
-        let failing = containers.iter().filter(|it| it.alert(now).is_some());
-        let own = engine
-            .alerts()?
-            .into_iter()
-            .map(|(kind, _)| (String::new(), kind));
-        Ok(Vec::from_iter(own.chain(
-            failing.map(|it| (it.name().to_owned(), "failing")),
-        )))
-    });
-    let found = found.unwrap_or_else(|_| vec![(String::new(), "unchecked")]);
+/// Gathers the list of this host's problems. A host that can't be checked has that as its problem.
+async fn host_problems(options: &Options) -> Vec<Problem> {
+    let daemon = checkup::Daemon::ask(api::connect::unix(&options.socket)).await;
+    let config = crate::work::config(options);
+    let gather = move || match engine::Engine::open(config) {
+        Ok(engine) => checkup::of_host(&engine, &daemon),
+        Err(error) => vec![checkup::unchecked(&error)],
+    };
+    let gathered = tokio::task::spawn_blocking(gather).await;
+    gathered.unwrap_or_else(|error| vec![checkup::unchecked(&error)])
+}
+
+fn about_problems(mut problems: Vec<Problem>) -> Vec<Metric> {
+    problems.retain(Problem::needs_action);
     let help = "Problems of this host and its containers that need a person.";
-    let mut metrics = vec![gauge("mini_host_alerts", help, found.len() as f64)];
-    for (container, kind) in BTreeSet::from_iter(found) {
-        let metric = gauge("mini_host_problem", "A problem on this host.", 1.0);
+    let mut metrics = vec![gauge("mini_host_alerts", help, problems.len() as f64)];
+    let labels = |problem: &Problem| {
+        let (container, service) = match &problem.subject {
+            Subject::Container(container) => (container.name.clone(), String::new()),
+            Subject::Service(service) => (String::new(), service.name.clone()),
+            Subject::Cluster | Subject::Host | Subject::Node(_) => Default::default(),
+        };
+        (container, problem.kind, service)
+    };
+    for (container, kind, service) in problems.iter().map(labels).collect::<BTreeSet<_>>() {
         metrics.push(labelled(
-            metric,
-            &[("container", &container), ("problem", kind)],
+            gauge("mini_host_problem", "A problem on this host.", 1.0),
+            &[
+                ("container", &container),
+                ("problem", kind.name()),
+                ("service", &service),
+            ],
         ));
     }
     metrics
@@ -187,9 +200,7 @@ async fn text(daemon: &Daemon) -> String {
         .manager()
         .map_or_else(|_| Vec::new(), |manager| manager.metrics());
     metrics.extend(about_host(&daemon.phase()));
-    let config = crate::work::config(daemon.options());
-    let of_host = tokio::task::spawn_blocking(|| host_alerts(config)).await;
-    metrics.extend(of_host.into_iter().flatten());
+    metrics.extend(about_problems(host_problems(daemon.options()).await));
     let mut served = String::new();
     if let Phase::Member(member) = daemon.phase() {
         metrics.extend(about_member(&member));

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::v1::{ArchivedLogs, ExecInput, ExecOutput, ExecSpec, Problem};
+use api::v1::{ArchivedLogs, ExecInput, ExecOutput, ExecSpec, Problem, TaskSockets};
 use bytes::Bytes;
 use model::TaskAddress;
 use tokio::sync::mpsc;
@@ -80,6 +80,11 @@ pub trait Executor: Send + Sync + 'static {
 
     /// The usage of running containers; those that cannot be measured are left out.
     async fn usage(&self, containers: Vec<String>) -> BTreeMap<String, Reading>;
+
+    /// The sockets on which a container listens; `None` if they can't be read.
+    async fn sockets(&self, _container: String) -> Option<TaskSockets> {
+        None
+    }
 
     /// The last results of a container's health check, the oldest first.
     async fn health_results(&self, _container: &str) -> Result<Vec<engine::HealthLog>, Failure> {

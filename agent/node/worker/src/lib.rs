@@ -42,6 +42,7 @@ mod local;
 mod network_updater;
 mod outbox;
 mod serve;
+mod sockets;
 mod state;
 pub mod step;
 mod unavailable;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::v1::TaskUsage;
 
 use crate::executor::Reading;
+use crate::sockets::SocketReadings;
 
 /// Readings closer to each other than this say little.
 const LEAST_NANOSECONDS: u64 = 500_000_000;
@@ -16,6 +17,7 @@ pub(crate) struct Meter {
     last: BTreeMap<String, Reading>,
     /// Tasks of other nodes that had requests in the last report.
     asked: BTreeSet<String>,
+    pub(crate) sockets: SocketReadings,
 }
 
 impl Meter {
@@ -45,6 +47,7 @@ impl Meter {
                         cpus: cpu as f64 / wall as f64,
                         memory_bytes: reading.memory_bytes,
                         requests_per_second: requests.get(task).copied().unwrap_or_default(),
+                        sockets: self.sockets.of(task),
                     });
                 }
             }

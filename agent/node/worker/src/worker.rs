@@ -71,6 +71,11 @@ impl Worker {
                 let living = state.living();
                 let containers = living.values().cloned().collect();
                 let readings = executor.usage(containers).await;
+                let now = std::time::Instant::now();
+                for task in meter.sockets.due(&living, now) {
+                    let sockets = executor.sockets(living[&task].clone()).await;
+                    meter.sockets.put(task, sockets, now);
+                }
                 let served = executor.served().await.unwrap_or_default();
                 let mut requests = served.requests_per_second();
                 let mut by_task = BTreeMap::new();

@@ -197,6 +197,8 @@ fn top(state: &State, width: usize, limit: usize) -> Column {
                 Color::DarkRed,
             )
         }));
+        let notices = headline.notices.iter().take(limit);
+        lines.extend(notices.map(|notice| Line::new(format!("note: {}", notice.text))));
         lines.extend(board::updates(&state.objects).take(limit));
     }
     lines.push(Line::new("─".repeat(width.min(1000))));

@@ -12,6 +12,7 @@ mod progress;
 mod requests;
 mod revisions;
 mod session_streams;
+mod sites;
 mod statuses;
 mod storage;
 mod streams;

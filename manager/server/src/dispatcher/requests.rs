@@ -8,6 +8,7 @@ use model::Service;
 use store::View;
 
 use super::revisions::RevisionCounts;
+use super::sites::SiteHistories;
 
 const WINDOW_MS: i64 = 300_000;
 /// Counts of the window are added up in steps of this length.
@@ -32,6 +33,7 @@ pub(crate) struct RequestCounts {
     /// The last round of counting that each node has answered.
     pub(crate) rounds: BTreeMap<String, u64>,
     pub(crate) revisions: RevisionCounts,
+    pub(crate) sites: SiteHistories,
     /// The requests that wait for a task, by node and service name.
     pub(crate) waiting: BTreeMap<String, BTreeMap<String, u64>>,
 }
@@ -62,6 +64,7 @@ impl RequestCounts {
             };
             self.revisions
                 .put(view, node_id, &now.tasks, began_ms, now_ms);
+            self.sites.put(service, node_id, now, began_ms, now_ms);
             let known = self.reported.entry(node_id.to_owned()).or_default();
             let (total, failed) = match known.insert(now.service.clone(), (now.total, now.failed)) {
                 Some((total, failed)) if total <= now.total => {
@@ -117,6 +120,7 @@ impl RequestCounts {
                 .is_some_and(|it| it.status.gets_traffic())
         });
         self.revisions.prune(view, now_ms);
+        self.sites.prune(view);
         self.reported.retain(|id, services| {
             services.retain(|name, _| view.services().named(name).is_some());
             view.nodes().get(id).is_some()

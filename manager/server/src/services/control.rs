@@ -10,8 +10,8 @@ use tonic::{Request, Response, Status, Streaming};
 use super::request::request_id;
 use super::while_leading::while_leading;
 use super::{
-    alerting, certificates, cluster, configs, events, images, keys, networks, nodes, overview,
-    secrets, services, stacks, tasks, volumes, watch,
+    alerting, certificates, cluster, configs, diagnose, events, images, keys, networks, nodes,
+    overview, secrets, services, stacks, tasks, volumes, watch,
 };
 use crate::errands::{exec, logs};
 use crate::leader::requests;
@@ -419,6 +419,11 @@ impl Service for Control {
         events::list(&self.0, request.into_inner())
             .await
             .map(Response::new)
+    }
+
+    async fn list_problems(&self, request: Request<ListProblemsRequest>) -> Answer<ProblemList> {
+        let problems = diagnose::list(&self.0, request.get_ref().probe_nodes).await?;
+        Ok(Response::new(problems.into_iter().collect()))
     }
 
     async fn get_alerting(&self, _: Request<GetAlertingRequest>) -> Answer<model::Alerting> {

@@ -387,6 +387,7 @@ impl Dispatcher {
             if comes {
                 node.status.state = NodeState::Ready.into();
                 node.status.fenced = false;
+                node.status.former_manager = false;
                 node.status.unreachable = false;
                 node.status.message.clear();
             }

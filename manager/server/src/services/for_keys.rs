@@ -23,7 +23,7 @@ use super::find::find;
 use super::keys::{status, valid};
 use super::request::request_id;
 use super::while_leading::while_leading;
-use super::{certificates, images, services, stacks, tasks};
+use super::{certificates, diagnose, images, services, stacks, tasks};
 use crate::actor;
 use crate::errands::logs;
 use crate::gate::not_for_keys;
@@ -60,6 +60,7 @@ impl KeyApi {
             "Control/GetService" => self.unary(request, Self::service).await,
             "Control/ListServices" => self.unary(request, Self::services).await,
             "Control/ListTasks" => self.unary(request, Self::tasks).await,
+            "Control/ListProblems" => self.unary(request, Self::problems).await,
             "Control/ListImages" => self.unary(request, Self::images).await,
             "Control/CountRequests" => self.unary(request, Self::count_requests).await,
             "Control/Certificates" => self.unary(request, Self::certificates).await,
@@ -154,6 +155,20 @@ impl KeyApi {
             stack: self.stack_id(&stack)?,
         };
         tasks::list(&self.manager, &request).await
+    }
+
+    /// Returns the problems of the key's services, and those of nodes from which they suffer.
+    async fn problems(self, _: Request<ListProblemsRequest>) -> Result<ProblemList, Status> {
+        let is_own = |id: &str| self.service_id(id).is_ok();
+        let mut problems = diagnose::list(&self.manager, false).await?;
+        problems.retain_mut(|problem| {
+            problem.affects.retain(|id| is_own(id));
+            match &problem.subject {
+                diagnosis::Subject::Service(service) => is_own(&service.id),
+                _ => !problem.affects.is_empty(),
+            }
+        });
+        Ok(problems.into_iter().collect())
     }
 
     async fn images(self, request: Request<ImageRequest>) -> Result<ListImagesReply, Status> {

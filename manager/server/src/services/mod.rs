@@ -1,13 +1,13 @@
 //! The gRPC services: one file for each, and one for each noun of the control API.
 
 mod alerting;
-mod alerts;
 mod authority;
 pub(crate) mod certificates;
 mod cluster;
 mod configs;
 mod control;
 mod description;
+pub(crate) mod diagnose;
 mod dispatcher;
 pub(crate) mod events;
 pub(crate) mod find;
@@ -55,7 +55,6 @@ use crate::unauthenticated::MAX_UNAUTHENTICATED_BYTES;
 
 pub(crate) use cluster::trust;
 pub use cluster::{check_pools, check_spec, refuse_beside_majority};
-pub(crate) use overview::all_alerts;
 pub(crate) use stacks::status_reader;
 
 /// All services of a manager.

@@ -1,16 +1,17 @@
-//! Problems of nodes: what they report themselves, and what only the leader knows. They include
-//! nodes that are being removed, wait for approval, were refused or can't be drained, so that
-//! people know what to do.
+//! What nodes report about themselves, and what only the leader knows of them and of the services'
+//! volumes and certificates. It goes into the list of problems (see `diagnose`), and tells
+//! deployments whether the nodes can serve them.
 
 use std::collections::BTreeMap;
 use std::sync::PoisonError;
 use std::time::Instant;
 
-use api::v1::Problem;
-use model::{Availability, NodeState, Service};
+use diagnosis::{Advice, Kind, Problem};
+use model::{Availability, Node, NodeState, Service};
 use orchestrator::{allocator, data, volumes};
 use store::View;
 
+use super::diagnose::{node_subject, service_subject};
 use super::{certificates, nodes};
 use crate::clock::now_ms;
 use crate::dispatcher::{ACK_DEADLINE, covered};
@@ -21,8 +22,8 @@ use crate::manager::Manager;
 #[derive(Default)]
 pub(super) struct Problems {
     of_nodes: Vec<OfNode>,
-    /// By service ID: those of its certificate and its volumes, each with its kind.
-    of_services: BTreeMap<String, Vec<(&'static str, String)>>,
+    /// By service ID: those of its certificate and its volumes.
+    of_services: BTreeMap<String, Vec<Problem>>,
     /// The version up to which all nodes that answer have reported their problems.
     reported_up_to: u64,
 }
@@ -30,8 +31,11 @@ pub(super) struct Problems {
 #[derive(PartialEq)]
 struct OfNode {
     node_id: String,
-    hostname: String,
-    problem: Problem,
+    entry: Problem,
+    /// The IDs or names of the services, networks or nodes that it is about; empty for everything.
+    about: Vec<String>,
+    /// The names of the services among these, and of those on these networks.
+    services: Vec<String>,
 }
 
 impl Problems {
@@ -39,71 +43,41 @@ impl Problems {
     pub(super) fn of(view: &View, manager: &Manager) -> Problems {
         // This comes first, because a node reports its problems before its version.
         let reported_up_to = covered(manager, view).of_reachable(view);
-        let mut found = manager.sessions().problems();
-        found.extend(manager.sessions().laggards().overdue(Instant::now()).map(|id| own(id, format!(
-"has not applied changes to services for over {} s, so updates no longer wait for it, and requests through it may fail: see the log of its minid", ACK_DEADLINE.as_secs()))));
-        found.extend(view.nodes().iter().filter_map(|node| {
-            Some(own(
-                &node.id,
-                format!(
-                    "its disk is {}, so it gets no new tasks: run `minictl doctor` there",
-                    node.disk_fault()?
-                ),
-            ))
-        }));
-        {
-            let topology = manager.dispatcher().topology().read();
-            let topology = topology.unwrap_or_else(PoisonError::into_inner);
-            let displaced = topology.address_owners().displaced();
-            found.extend(displaced.filter_map(|(node, other)| {
-                Some((node.to_owned(), displaced_by(view, node, other)?))
-            }));
-        }
-        let known = found.into_iter().filter_map(|(node_id, mut problem)| {
-            let node = view.nodes().get(&node_id)?;
-            problem.services = affected(view, &problem.about);
-            let is_there = node.status.state() == NodeState::Ready;
-            is_there.then(|| OfNode {
-                node_id,
-                hostname: node.description.hostname.clone(),
-                problem,
-            })
-        });
         let policies = volumes::Policies::of(view);
-        // Whether it is there or not.
+        let mut of_nodes = of_ready_nodes(view, manager);
         let mut refused = manager.sessions().refused();
-        let standing = view.nodes().iter().flat_map(|node| {
-            let turned_away = refused.remove(&node.id);
-            let texts = [nodes::unfinished(node), nodes::waits(node), turned_away];
-            let kept = data::kept_by_drain(view, node);
-            texts
+        for node in view.nodes().iter() {
+            let problem = |kind, cause| Problem::new(node_subject(node), kind, cause);
+            let mut entries = Vec::new();
+            entries.extend(nodes::unfinished(node));
+            entries.extend(nodes::waits(node));
+            entries.extend(
+                refused
+                    .remove(&node.id)
+                    .map(|cause| problem(Kind::Membership, cause)),
+            );
+            let of_data = data::kept_by_drain(view, node)
                 .into_iter()
-                .flatten()
-                .chain(kept)
-                .chain(volumes::node_problems(view, &policies, node, now_ms()))
-                .map(move |text| OfNode {
-                    node_id: node.id.clone(),
-                    hostname: node.description.hostname.clone(),
-                    problem: Problem {
-                        about: vec![node.id.clone()],
-                        text,
-                        ..Problem::default()
-                    },
-                })
-        });
+                .chain(volumes::node_problems(view, &policies, node, now_ms()));
+            entries.extend(of_data.map(|cause| problem(Kind::Volume, cause)));
+            of_nodes.extend(entries.into_iter().map(|entry| OfNode::own(node, entry)));
+        }
+
         let mut certificates = certificates::summaries(view);
-        certificates.retain(|it| !it.problem.is_empty());
+        certificates.retain(|certificate| !certificate.problem.is_empty());
         let of_services = view.services().iter().filter_map(|service| {
-            let own = certificates
+            let problem = |kind, cause: &str| Problem::new(service_subject(service), kind, cause);
+            let mut found: Vec<Problem> = certificates
                 .iter()
-                .filter(|it| it.services.contains(&service.spec.name));
-            let mut found = Vec::from_iter(own.map(|it| ("certificate", it.problem.clone())));
+                .filter(|certificate| certificate.services.contains(&service.spec.name))
+                .map(|certificate| problem(Kind::Certificate, &certificate.problem))
+                .collect();
             let of_volumes = volumes::service_problems(view, &policies, service, now_ms());
-            found.extend(of_volumes.into_iter().map(|text| ("volume", text)));
+            found.extend(of_volumes.iter().map(|cause| problem(Kind::Volume, cause)));
             (!found.is_empty()).then(|| (service.id.clone(), found))
         });
         Problems {
-            of_nodes: known.chain(standing).collect(),
+            of_nodes,
             of_services: of_services.collect(),
             reported_up_to,
         }
@@ -114,12 +88,23 @@ impl Problems {
         self.of_nodes == other.of_nodes && self.of_services == other.of_services
     }
 
-    /// The alerts of a service that don't keep its tasks from running.
-    pub(super) fn alerts_of(&self, service: &Service) -> Vec<(&'static str, String)> {
-        self.of_services
-            .get(&service.id)
-            .cloned()
-            .unwrap_or_default()
+    /// Returns the problems of a service's certificate and volumes.
+    pub(super) fn entries_of_service(&self, service: &Service) -> Vec<Problem> {
+        let entries = self.of_services.get(&service.id);
+        entries.cloned().unwrap_or_default()
+    }
+
+    /// Returns the problems of a node, each with the services that it affects.
+    pub(super) fn entries_of_node(&self, view: &View, node_id: &str) -> Vec<Problem> {
+        let entry = |known: &OfNode| {
+            let services = view.services().iter();
+            let affected = services.filter(|service| known.affects(view, service));
+            known
+                .entry
+                .clone()
+                .affecting(affected.map(|service| service.id.clone()))
+        };
+        self.reports_of(node_id).map(entry).collect()
     }
 
     /// Whether the nodes have tried to publish the ports of a service as it is now.
@@ -127,69 +112,126 @@ impl Problems {
         !allocator::publishes(&service.spec) || service.meta.version <= self.reported_up_to
     }
 
-    /// Those of a node.
-    pub(super) fn of_node(&self, node_id: &str) -> Vec<Problem> {
-        let own = self
-            .of_nodes
-            .iter()
-            .filter(|known| known.node_id == node_id);
-        own.map(|known| known.problem.clone()).collect()
+    /// Returns the problems of a node as `node ls` shows them.
+    pub(super) fn of_node(&self, node_id: &str) -> Vec<api::v1::Problem> {
+        let show = |known: &OfNode| api::v1::Problem {
+            about: known.about.clone(),
+            text: known.entry.to_string(),
+            services: known.services.clone(),
+            of_ingress: known.entry.kind == Kind::Site,
+        };
+        self.reports_of(node_id).map(show).collect()
     }
 
     /// The problems that affect a service, one line each; none if it is being removed.
     pub(super) fn of_service(&self, view: &View, service: &Service) -> Vec<String> {
-        let concerns = |known: &&OfNode| {
-            let is_general = known.problem.about.is_empty();
-            if service.removing
-                || !(is_general || known.problem.services.contains(&service.spec.name))
-            {
-                return false;
+        let mut nodes = BTreeMap::<String, Vec<String>>::new();
+        for known in &self.of_nodes {
+            if known.affects(view, service) {
+                let name = known.entry.subject.to_string();
+                nodes.entry(known.entry.to_string()).or_default().push(name);
             }
-            let node = view.nodes().get(&known.node_id);
-            let is_drained =
-                node.is_some_and(|node| node.spec.availability() == Availability::Drain);
-            let mut tasks = view.tasks_on(&known.node_id);
-            (!is_drained && (!is_general || allocator::publishes(&service.spec)))
-                || tasks.any(|task| task.service_id == service.id && task.is_wanted())
-        };
-        let mut nodes = BTreeMap::<&str, Vec<&str>>::new();
-        for known in self.of_nodes.iter().filter(concerns) {
-            nodes
-                .entry(&known.problem.text)
-                .or_default()
-                .push(&known.hostname);
         }
         nodes
             .into_iter()
             .map(|(text, nodes)| format!("{}: {text}", nodes.join(", ")))
             .collect()
     }
+
+    fn reports_of(&self, node_id: &str) -> impl Iterator<Item = &OfNode> {
+        self.of_nodes
+            .iter()
+            .filter(move |known| known.node_id == node_id)
+    }
 }
 
-/// A problem that concerns only the node itself.
-fn own(node: &str, text: String) -> (String, Problem) {
-    let about = vec![node.to_owned()];
-    (
-        node.to_owned(),
-        Problem {
-            about,
-            text,
-            ..Problem::default()
-        },
-    )
+impl OfNode {
+    /// Wraps a problem that concerns only the node itself.
+    fn own(node: &Node, entry: Problem) -> OfNode {
+        OfNode {
+            node_id: node.id.clone(),
+            entry,
+            about: vec![node.id.clone()],
+            services: Vec::new(),
+        }
+    }
+
+    fn affects(&self, view: &View, service: &Service) -> bool {
+        let is_general = self.about.is_empty();
+        if service.removing || !(is_general || self.services.contains(&service.spec.name)) {
+            return false;
+        }
+        let node = view.nodes().get(&self.node_id);
+        let is_drained = node.is_some_and(|node| node.spec.availability() == Availability::Drain);
+        let mut tasks = view.tasks_on(&self.node_id);
+        (!is_drained && (!is_general || allocator::publishes(&service.spec)))
+            || tasks.any(|task| task.service_id == service.id && task.is_wanted())
+    }
 }
 
-fn displaced_by(view: &View, node: &str, other: &str) -> Option<Problem> {
-    let (node, other) = (view.nodes().get(node)?, view.nodes().get(other)?);
-    Some(Problem {
-        about: vec![node.id.clone()],
-        text: format!(
-            "node {} ({}) has the same address, {}, and is reached there instead: give each node its own address, with \
-             --advertise-addr when it joins",
-            other.description.hostname, other.id, node.status.address
-        ),
-        ..Problem::default()
-    })
+/// Returns the problems that only matter while a node is there.
+fn of_ready_nodes(view: &View, manager: &Manager) -> Vec<OfNode> {
+    let ready = |id: &str| {
+        view.nodes()
+            .get(id)
+            .filter(|node| node.status.state() == NodeState::Ready)
+    };
+    let own = |node: &Node, kind, cause: String, advice: &str| {
+        let entry = Problem::new(node_subject(node), kind, cause);
+        OfNode::own(node, entry.with_advice(Advice::text(advice)))
+    };
+    let mut found = Vec::new();
+    let reported = manager.sessions().problems();
+    for (node_id, report) in reported {
+        let Some(node) = ready(&node_id) else {
+            continue;
+        };
+        let kind = if report.of_ingress {
+            Kind::Site
+        } else {
+            Kind::Network
+        };
+        found.push(OfNode {
+            entry: Problem::new(node_subject(node), kind, report.text),
+            services: affected(view, &report.about),
+            about: report.about,
+            node_id,
+        });
+    }
+    for node in manager
+        .sessions()
+        .laggards()
+        .overdue(Instant::now())
+        .filter_map(|id| ready(id))
+    {
+        let cause = format!(
+            "has not applied changes to services for over {} s, so updates no longer wait for it, and requests through it may fail",
+            ACK_DEADLINE.as_secs()
+        );
+        found.push(own(node, Kind::Daemon, cause, "see the log of its minid"));
+    }
+    for node in view.nodes().iter() {
+        if let Some(fault) = node
+            .disk_fault()
+            .filter(|_| node.status.state() == NodeState::Ready)
+        {
+            let cause = format!("its disk is {fault}, so it gets no new tasks");
+            found.push(own(node, Kind::Disk, cause, "run `minictl doctor` there"));
+        }
+    }
+    let topology = manager.dispatcher().topology().read();
+    let topology = topology.unwrap_or_else(PoisonError::into_inner);
+    for (node, other) in topology.address_owners().displaced() {
+        if let (Some(node), Some(other)) = (ready(node), view.nodes().get(other)) {
+            let cause = format!(
+                "node {} ({}) has the same address, {}, and is reached there instead",
+                other.description.hostname, other.id, node.status.address
+            );
+            let advice = "give each node its own address, with --advertise-addr when it joins";
+            found.push(own(node, Kind::Network, cause, advice));
+        }
+    }
+    found
 }
 
 /// The names of the services that a problem with services or networks affects.

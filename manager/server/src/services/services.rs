@@ -12,7 +12,7 @@ use tonic::Status;
 use super::find::find;
 use super::problems::Problems;
 use super::request::check_size;
-use super::{alerts, certificates, nodes, overview, storage, strip};
+use super::{certificates, nodes, storage, strip};
 use crate::clock::now_ms;
 use crate::manager::Manager;
 
@@ -181,16 +181,7 @@ pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<ServiceRe
 pub(crate) async fn list(manager: &Manager, stack: &str) -> Result<ListServicesReply, Status> {
     let view = manager.read().await?;
     let (now, problems) = (now_ms(), Problems::of(&view, manager));
-    let show = |service: &Service| {
-        let status = status_of(&view, service, now, &problems);
-        let of_slot = overview::tasks::shown(&view, service, now).problem;
-        let alerts = alerts::of_service(&view, service, &status, of_slot, &problems, now);
-        ServiceView {
-            alerts: alerts.texts,
-            alert_kinds: alerts.kinds,
-            ..with_status(&view, service, status, &problems)
-        }
-    };
+    let show = |service: &Service| show(&view, service, now, &problems);
     let services = if stack.is_empty() {
         let all = view.services().iter();
         all.map(|service| show(service)).collect()
@@ -286,8 +277,6 @@ fn with_status(
         failed: status.failed,
         node_names: node_names(view, service),
         problems: problems.of_service(view, service),
-        alerts: Vec::new(),
-        alert_kinds: Vec::new(),
         run_failed: status.run_failed,
         failing: status.failing,
         unproven_ms: status.unproven_ms,

@@ -12,18 +12,20 @@ use std::time::Duration;
 
 use api::overview::{Histories, Subject};
 use api::v1::{Details, NodeUsage, Overview, UsageSample};
+use diagnosis::Problem;
 use engine::{Container, Engine, Stats};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
+use tonic::transport::Channel;
 
 use crate::error::{Error, Result};
 use crate::host_meter::HostMeter;
 use crate::{lock, now_ms};
 
+pub(crate) use summaries::HOST_ID;
+
 /// How often usage is measured.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(3);
-/// How often the disk, the networks and the records are checked.
-const ALERTS_INTERVAL: Duration = Duration::from_secs(15);
 /// The minimum pause between two lists of the containers. Events of that time are shown together.
 const MIN_PAUSE: Duration = Duration::from_millis(50);
 
@@ -46,8 +48,6 @@ struct Meters {
     host: HostMeter,
     usage: Option<NodeUsage>,
     containers: HashMap<String, Stats>,
-    alerts: Vec<String>,
-    alerts_at: Option<Instant>,
 }
 
 impl Host {
@@ -65,19 +65,40 @@ impl Host {
         &self.0.engine.config().minirun
     }
 
-    /// Whether it has joined a cluster, according to the files of `minid`.
-    pub(crate) fn is_node(&self) -> bool {
-        self.0
-            .engine
-            .config()
-            .data_root
-            .join("cluster/node.json")
-            .exists()
+    /// Gathers the host's whole list of problems.
+    pub(crate) async fn problems(&self, daemon: Channel) -> Vec<Problem> {
+        let daemon = checkup::Daemon::ask(daemon).await;
+        self.check(move |engine| checkup::of_host(engine, &daemon))
+            .await
     }
 
-    /// Publishes a complete overview now, after each event, and after each measurement. Returns
-    /// only with an error.
-    pub(crate) async fn follow(&self, publish: impl Fn(Overview)) -> Result<()> {
+    /// Gathers the problems that are not of single containers. These have no events.
+    pub(crate) async fn problems_without_events(&self, daemon: Channel) -> Vec<Problem> {
+        let daemon = checkup::Daemon::ask(daemon).await;
+        self.check(move |engine| {
+            let mut problems = checkup::of_system(engine);
+            problems.extend(daemon.problem(checkup::is_node(engine.config())));
+            problems
+        })
+        .await
+    }
+
+    async fn check(
+        &self,
+        gather: impl FnOnce(&Engine) -> Vec<Problem> + Send + 'static,
+    ) -> Vec<Problem> {
+        let host = self.clone();
+        let gathered = tokio::task::spawn_blocking(move || gather(&host.0.engine)).await;
+        gathered.unwrap_or_else(|error| vec![checkup::unchecked(&error)])
+    }
+
+    /// Publishes a complete overview now, after each event, and after each measurement. `others`
+    /// has the current [`Host::problems_without_events`]. Returns only with an error.
+    pub(crate) async fn follow(
+        &self,
+        mut others: watch::Receiver<Vec<Problem>>,
+        publish: impl Fn(Overview),
+    ) -> Result<()> {
         let mut events = self.0.engine.events(false)?;
         let descriptor = events.as_fd().try_clone_to_owned().map_err(Error::Events)?;
         let written = crate::register(descriptor).map_err(Error::Events)?;
@@ -87,34 +108,33 @@ impl Host {
             if is_due {
                 measurement = Instant::now() + MEASURE_INTERVAL;
             }
-            let listed = tokio::task::spawn_blocking(move || host.overview(is_due)).await;
+            let known = others.borrow_and_update().clone();
+            let listed = tokio::task::spawn_blocking(move || host.overview(is_due, known)).await;
             publish(listed.map_err(|error| Error::Events(error.into()))??);
             sleep(MIN_PAUSE).await;
             tokio::select! {
                 ready = written.readable() => ready.map_err(Error::Events)?.clear_ready(),
                 () = sleep_until(measurement) => {}
+                Ok(()) = others.changed() => {}
             }
             events.read::<engine::Event>().map_err(Error::Events)?;
         }
     }
 
-    fn overview(&self, should_measure: bool) -> engine::Result<Overview> {
+    fn overview(
+        &self,
+        should_measure: bool,
+        mut problems: Vec<Problem>,
+    ) -> engine::Result<Overview> {
         let containers: Arc<[Container]> = self.0.engine.containers(true)?.into();
         if should_measure {
             self.measure(&containers);
         }
-        let mut meters = lock(&self.0.meters);
-        if meters
-            .alerts_at
-            .is_none_or(|at| at.elapsed() >= ALERTS_INTERVAL)
-        {
-            let texts = self.0.engine.alerts()?.into_iter().map(|(_, text)| text);
-            (meters.alerts, meters.alerts_at) = (texts.collect(), Some(Instant::now()));
-        }
+        problems.extend(checkup::of_containers(&self.0.engine, &containers));
         let overview = summaries::overview(
             &engine::system::name(),
-            meters.usage,
-            &meters.alerts,
+            lock(&self.0.meters).usage,
+            problems,
             &containers,
             now_ms(),
         );
@@ -167,7 +187,12 @@ impl Host {
 
     /// The details of a subject, or why there are none.
     pub(crate) fn details(&self, subject: &Subject) -> Result<Details> {
-        let details = summaries::details(subject, &self.containers_of(subject));
+        let containers = self.containers_of(subject);
+        let problems = match subject {
+            Subject::Task(_) => checkup::of_containers(&self.0.engine, &containers),
+            _ => Vec::new(),
+        };
+        let details = summaries::details(subject, &containers, &problems);
         Ok(Details {
             usage: lock(&self.0.histories).of(subject),
             ..details.ok_or(Error::Gone)?

@@ -7,12 +7,13 @@ use api::v1::{
     Details, Fact, HealthResult, Link, NodeSummary, NodeUsage, Overview, ServiceSummary,
     TaskSummary,
 };
+use diagnosis::Problem;
 use engine::{
     COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, Container, HealthStatus, State, Status,
 };
 
 /// The ID of the only node.
-pub(super) const HOST_ID: &str = "host";
+pub(crate) const HOST_ID: &str = "host";
 
 /// The project and the service of a container. Labels that it only has from its image don't count.
 fn compose_names(container: &Container) -> Option<(&String, &String)> {
@@ -44,7 +45,7 @@ pub(super) fn subjects(container: &Container) -> impl Iterator<Item = Subject> +
 pub(super) fn overview(
     hostname: &str,
     usage: Option<NodeUsage>,
-    alerts: &[String],
+    problems: Vec<Problem>,
     containers: &[Container],
     now_ms: i64,
 ) -> Overview {
@@ -55,6 +56,9 @@ pub(super) fn overview(
                 id: service_id(names),
                 name: names.1.clone(),
                 stack: names.0.clone(),
+                problem: sentences(&problems, |subject| {
+                    subject.id() == Some(&service_id(names))
+                }),
                 ..ServiceSummary::default()
             });
             service.wanted += 1;
@@ -68,7 +72,7 @@ pub(super) fn overview(
         reachable: true,
         availability: "active".to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        problem: alerts.join("; "),
+        problem: sentences(&problems, |subject| subject.id().is_none()),
         usage,
         ..NodeSummary::default()
     };
@@ -77,15 +81,32 @@ pub(super) fn overview(
         now_ms,
         nodes: vec![node],
         services: services.into_values().collect(),
-        tasks: containers.iter().map(summary).collect(),
+        tasks: containers
+            .iter()
+            .map(|container| summary(container, &problems))
+            .collect(),
+        problems: Some(problems.into_iter().collect()),
         ..Overview::default()
     }
 }
 
-fn summary(container: &Container) -> TaskSummary {
+/// Returns the problems of some subjects that need a person, as one text.
+fn sentences(problems: &[Problem], is_wanted: impl Fn(&diagnosis::Subject) -> bool) -> String {
+    let wanted = problems
+        .iter()
+        .filter(|problem| problem.needs_action() && is_wanted(&problem.subject));
+    wanted
+        .map(Problem::to_string)
+        .collect::<Vec<_>>()
+        .join("; ")
+}
+
+fn summary(container: &Container, problems: &[Problem]) -> TaskSummary {
     let (record, state) = (&container.record, &container.state);
-    let (phase, detail) = match container.alert(jiff::Timestamp::now()) {
-        Some(alert) => (Phase::Failed, alert),
+    let is_own =
+        |problem: &&Problem| problem.needs_action() && problem.subject.id() == Some(container.id());
+    let (phase, detail) = match problems.iter().find(is_own) {
+        Some(problem) => (Phase::Failed, problem.cause.clone()),
         None => phase(state),
     };
     let since = state
@@ -106,7 +127,7 @@ fn summary(container: &Container) -> TaskSummary {
     }
 }
 
-/// The phase of a container that has no alert.
+/// The phase of a container that has no problem.
 fn phase(state: &State) -> (Phase, String) {
     match (
         state.status,
@@ -129,7 +150,11 @@ fn phase(state: &State) -> (Phase, String) {
 }
 
 /// The details of a subject with these containers; `None` if it doesn't exist.
-pub(super) fn details(subject: &Subject, containers: &[Container]) -> Option<Details> {
+pub(super) fn details(
+    subject: &Subject,
+    containers: &[Container],
+    problems: &[Problem],
+) -> Option<Details> {
     let group = |title: &String| Details {
         title: title.clone(),
         links: containers
@@ -144,7 +169,7 @@ pub(super) fn details(subject: &Subject, containers: &[Container]) -> Option<Det
         ..Details::default()
     };
     Some(match subject {
-        Subject::Task(_) => of_container(containers.first()?),
+        Subject::Task(_) => of_container(containers.first()?, problems),
         Subject::Stack(_) => group(compose_names(containers.first()?)?.0),
         Subject::Service(_) => group(compose_names(containers.first()?)?.1),
         Subject::Node(_) => Details {
@@ -162,8 +187,12 @@ pub(super) fn details(subject: &Subject, containers: &[Container]) -> Option<Det
     })
 }
 
-fn of_container(container: &Container) -> Details {
-    let (record, state, summary) = (&container.record, &container.state, summary(container));
+fn of_container(container: &Container, problems: &[Problem]) -> Details {
+    let (record, state, summary) = (
+        &container.record,
+        &container.state,
+        summary(container, problems),
+    );
     let ports = container
         .endpoints
         .iter()

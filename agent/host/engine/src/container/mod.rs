@@ -1,6 +1,7 @@
 //! The record and the state of a container.
 
 pub(crate) mod attach;
+mod compose;
 pub(crate) mod env_file;
 pub(crate) mod exec;
 pub(crate) mod health;
@@ -9,6 +10,7 @@ pub(crate) mod log_archive;
 pub(crate) mod logs;
 pub(crate) mod records;
 pub(crate) mod request;
+mod sockets;
 pub(crate) mod stats;
 pub mod terminal;
 

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use diagnosis::{Advice, Kind, Problem, Subject};
 use nix::sys::statvfs::statvfs;
 use spec::units::binary;
 
@@ -54,13 +55,13 @@ impl Disk {
         self.refusal.is_none() && self.available >= LOW_BELOW
     }
 
-    /// The problem for people, with what to do. It begins before the disk is full.
-    pub(crate) fn problem(&self, directory: &Path) -> Option<String> {
-        let (directory, left) = (directory.display(), binary(self.available));
+    /// Returns the problem of the disk that holds `directory`. It begins before the disk is full.
+    pub fn problem(&self, directory: &Path) -> Option<Problem> {
+        let problem = |cause: String| Problem::new(Subject::Host, Kind::Disk, cause);
+        let directory = directory.display();
         if matches!(self.refusal, Some(libc::EROFS | libc::EIO)) {
-            return Some(format!(
-                "{directory} is read-only: see `dmesg` for errors of its disk"
-            ));
+            let advice = Advice::text("see `dmesg` for errors of its disk");
+            return Some(problem(format!("{directory} is read-only")).with_advice(advice));
         }
         let is_low = self.available < LOW_BELOW
             || spec::disk::is_nearly_full(self.used, self.used + self.available);
@@ -69,9 +70,7 @@ impl Disk {
             None if is_low => "",
             None => return None,
         };
-        Some(format!(
-            "{directory} has {left} left{state}: {}",
-            spec::disk::MAKE_ROOM
-        ))
+        let cause = format!("{directory} has {} left{state}", binary(self.available));
+        Some(problem(cause).with_advice(Advice::text(spec::disk::MAKE_ROOM)))
     }
 }

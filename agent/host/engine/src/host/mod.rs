@@ -1,6 +1,5 @@
 //! Facts about the host: processors, capabilities, devices, name servers.
 
-pub(crate) mod alerts;
 pub(crate) mod disk;
 pub mod socket;
 pub mod system;

@@ -13,6 +13,7 @@ mod message;
 
 use std::process::{Command, Stdio};
 
+use diagnosis::{Kind, Problem, Subject};
 use sys::background::Starting;
 use sys::files::Durable;
 
@@ -92,11 +93,13 @@ impl Engine {
         results.into_iter().collect()
     }
 
-    /// An alert for each log that its receiver does not take.
-    pub fn log_problems(&self) -> Result<Vec<String>> {
+    /// Returns a problem for each log that its receiver does not take.
+    pub fn log_problems(&self) -> Result<Vec<Problem>> {
         let mut problems = Vec::new();
         for id in json::names(&self.layout.forwarded_logs())? {
-            problems.extend(json::read_text(&self.layout.forwarded_log(&id).problem)?);
+            if let Some(cause) = json::read_text(&self.layout.forwarded_log(&id).problem)? {
+                problems.push(Problem::new(Subject::Host, Kind::Log, cause).affecting([id]));
+            }
         }
         Ok(problems)
     }

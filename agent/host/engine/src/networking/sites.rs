@@ -9,8 +9,9 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use diagnosis::{Kind, Object, Problem, Subject};
 use nix::poll::{PollFd, PollFlags, poll};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use sys::background::Starting;
 
 use crate::container::Record;
@@ -20,20 +21,47 @@ use crate::error::{Error, Result};
 const TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Something that keeps a service from being served well.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct SiteProblem {
-    /// The [`HttpSite::service`](crate::HttpSite::service).
-    pub service: String,
-    /// What is wrong, and what to do.
-    pub text: String,
-    /// Whether it is only about a certificate, which may still come.
-    pub of_certificate: bool,
+/// Returns the subject of the problems of a site, from its
+/// [`HttpSite::service`](crate::HttpSite::service).
+pub fn site_subject(service: &str) -> Subject {
+    Subject::Service(Object::new(service, service))
+}
+
+/// An entry of the controller's reply. A controller outlives the upgrade of its program.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Reply {
+    Current(Problem),
+    Earlier {
+        service: String,
+        text: String,
+        of_certificate: bool,
+    },
+}
+
+impl From<Reply> for Problem {
+    fn from(reply: Reply) -> Problem {
+        match reply {
+            Reply::Current(problem) => problem,
+            Reply::Earlier {
+                service,
+                text,
+                of_certificate,
+            } => {
+                let kind = if of_certificate {
+                    Kind::Certificate
+                } else {
+                    Kind::Site
+                };
+                Problem::new(site_subject(&service), kind, text)
+            }
+        }
+    }
 }
 
 impl Engine {
     /// Where the controller answers. It reads a line with the ID of a container that is about to
-    /// stop, or an empty one. It then updates the ingress, and replies with the [`SiteProblem`]s as
+    /// stop, or an empty one. It then updates the ingress, and replies with the [`Problem`]s as
     /// JSON. The socket stays if the controller is killed.
     pub fn sites_socket(&self) -> PathBuf {
         self.config.run_root.join("sites/control.sock")
@@ -51,7 +79,7 @@ impl Engine {
     }
 
     /// Brings the ingress up to date if one should run, and returns its problems.
-    pub fn site_problems(&self) -> Result<Vec<SiteProblem>> {
+    pub fn site_problems(&self) -> Result<Vec<Problem>> {
         if self.sites_socket().exists() {
             self.sync_sites("")
         } else {
@@ -99,12 +127,13 @@ impl Engine {
     }
 
     /// Starts the controller if none runs, and calls it: see [`Engine::sites_socket`].
-    pub fn sync_sites(&self, leaving: &str) -> Result<Vec<SiteProblem>> {
-        let ask = || -> io::Result<_> {
+    pub fn sync_sites(&self, leaving: &str) -> Result<Vec<Problem>> {
+        let ask = || -> io::Result<Vec<Problem>> {
             let mut stream = UnixStream::connect(self.sites_socket())?;
             stream.set_read_timeout(Some(TIMEOUT))?;
             writeln!(stream, "{leaving}")?;
-            Ok(serde_json::from_reader(BufReader::new(stream))?)
+            let replies: Vec<Reply> = serde_json::from_reader(BufReader::new(stream))?;
+            Ok(replies.into_iter().map(Problem::from).collect())
         };
         let (deadline, words) = (
             Instant::now() + TIMEOUT,

@@ -59,6 +59,7 @@ impl Distribution {
                 engine
                     .revive_log_forwarders()
                     .and_then(|()| engine.log_problems())
+                    .map(|found| found.iter().map(ToString::to_string).collect())
             });
             problems.extend(
                 forwarders

@@ -45,6 +45,7 @@ impl AssignedState {
             problems.extend(reason.map(|reason| Problem {
                 about: vec![service.service_id.clone()],
                 text: format!("service {name} is not served over HTTP on port {port}: {reason}"),
+                of_ingress: true,
                 ..Problem::default()
             }));
         }

@@ -476,6 +476,11 @@ impl Executor for EngineExecutor {
         measured.unwrap_or_default()
     }
 
+    async fn sockets(&self, container: String) -> Option<api::v1::TaskSockets> {
+        let read = move |inner: &Inner| Ok(crate::sockets::read(&inner.engine, &container));
+        self.blocking("reading sockets", read).await.ok()?
+    }
+
     async fn health_results(&self, container: &str) -> Result<Vec<engine::HealthLog>, Failure> {
         let health = self.0.engine.container(container)?.state.health;
         Ok(health.map(|health| health.log).unwrap_or_default())

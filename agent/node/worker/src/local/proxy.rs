@@ -211,8 +211,9 @@ pub(super) fn problems(
     holders: &BTreeMap<u16, String>,
 ) -> Vec<Problem> {
     let of_port = |port: u16| services.get(&port).cloned().unwrap_or_default();
-    let taken = holders.iter().map(|(port, holder)| {
-        reservations::problem((network::Protocol::Tcp, *port), holder, of_port(*port))
+    let taken = holders.iter().map(|(port, holder)| Problem {
+        of_ingress: true,
+        ..reservations::problem((network::Protocol::Tcp, *port), holder, of_port(*port))
     });
     let others = unserved.into_iter().filter_map(|problem| {
         if problem.port.is_some_and(|port| holders.contains_key(&port)) {
@@ -226,6 +227,7 @@ pub(super) fn problems(
         Some(Problem {
             about,
             text: problem.text,
+            of_ingress: true,
             ..Problem::default()
         })
     });

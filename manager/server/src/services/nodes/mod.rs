@@ -7,12 +7,14 @@ use std::sync::Arc;
 use api::v1::{
     ListNodesReply, NodeReply, NodeView, RemoveNodeReply, RemoveNodeRequest, UpdateNodeRequest,
 };
+use diagnosis::{Advice, Kind, Problem};
 use model::{Availability, Node, NodeRole, NodeState};
 use orchestrator::data;
 use std::time::Duration;
 use store::{Change, View};
 use tonic::Status;
 
+use super::diagnose;
 use super::problems::Problems;
 use crate::manager::Manager;
 use removal::Step;
@@ -194,13 +196,15 @@ pub(crate) fn find<'a>(view: &'a View, name_or_id: &str) -> Result<&'a Arc<Node>
     }
 }
 
-/// What a pending node waits for, for people; `None` for others.
-pub(crate) fn waits(node: &Node) -> Option<String> {
+/// Returns the problem of a node that waits for approval.
+pub(crate) fn waits(node: &Node) -> Option<Problem> {
     node.pending.then(|| {
         let id = &node.id;
-        format!(
-            "it is waiting for approval and gets no tasks: approve it with `minictl node approve {id}`, or remove it with `minictl node rm --force {id}`"
-        )
+        let sentence =
+            format!("approve it with {{}}, or remove it with `minictl node rm --force {id}`");
+        let cause = "it is waiting for approval and gets no tasks";
+        Problem::new(diagnose::node_subject(node), Kind::Membership, cause)
+            .with_advice(Advice::run(&sentence, format!("minictl node approve {id}")))
     })
 }
 
@@ -211,6 +215,16 @@ fn is_suspected(node: &Node, manager: &Manager) -> bool {
 }
 
 pub(super) fn show(node: &Node, problems: &Problems, manager: &Manager) -> NodeView {
+    let live = live(node, problems, manager);
+    let entries = diagnose::of_node(manager, &manager.replica().view(), node, &live, problems);
+    NodeView {
+        alerts: diagnose::sentences(&entries),
+        ..live
+    }
+}
+
+/// Returns what the leader knows of a node, without its entries in the list of problems.
+pub(super) fn live(node: &Node, problems: &Problems, manager: &Manager) -> NodeView {
     let status = manager.status();
     let place = node.member.as_ref().and_then(|member| {
         status
@@ -225,7 +239,7 @@ pub(super) fn show(node: &Node, problems: &Problems, manager: &Manager) -> NodeV
                 .silent_for
                 .is_some_and(|silent| silent < UNREACHABLE_AFTER)
     });
-    let live = NodeView {
+    NodeView {
         node: Some(node.clone()),
         leader,
         reachable,
@@ -233,17 +247,6 @@ pub(super) fn show(node: &Node, problems: &Problems, manager: &Manager) -> NodeV
         problems: problems.of_node(&node.id),
         data: Vec::new(),
         alerts: Vec::new(),
-        alert_kinds: Vec::new(),
-    };
-    let usage = manager
-        .dispatcher()
-        .usages()
-        .of_node(&node.id, std::time::Instant::now());
-    let alerts = super::alerts::of_node(&manager.replica().view(), node, &live, usage);
-    NodeView {
-        alerts: alerts.texts,
-        alert_kinds: alerts.kinds,
-        ..live
     }
 }
 

@@ -3,6 +3,7 @@
 
 use api::refusal::{Reason, refuse};
 use api::v1::{DepartReply, DepartRequest, RemoveNodeRequest};
+use diagnosis::{Advice, Kind, Problem};
 use jiff::Timestamp;
 use model::{Availability, Cluster, Node, NodeRole, NodeState, Revocation, Task};
 use orchestrator::reaper::may_run_unseen;
@@ -12,6 +13,7 @@ use tonic::{Code, Status};
 
 use crate::clock::now_ms;
 use crate::leader::draw_next_gossip_key;
+use crate::services::diagnose::node_subject;
 
 /// Most tasks that a message names.
 const MAX_NAMED: usize = 5;
@@ -114,15 +116,17 @@ fn clear(node: &Node) -> Vec<Change> {
 }
 
 /// That a node is being removed and has not gone yet, for people; `None` for other nodes.
-pub(crate) fn unfinished(node: &Node) -> Option<String> {
+pub(crate) fn unfinished(node: &Node) -> Option<Problem> {
     if node.leaving_ms == 0 || node.status.state() == NodeState::Disconnected {
         return None;
     }
     let since = Timestamp::from_millisecond(node.leaving_ms).unwrap_or_default();
     let id = &node.id;
-    Some(format!(
-        "it is being removed from the cluster (since {since:.0}): `minictl node rm --force {id}` finishes that, `minictl node update --availability active {id}` cancels it"
-    ))
+    let cause = format!("it is being removed from the cluster (since {since:.0})");
+    let sentence =
+        format!("{{}} finishes that, `minictl node update --availability active {id}` cancels it");
+    let advice = Advice::run(&sentence, format!("minictl node rm --force {id}"));
+    Some(Problem::new(node_subject(node), Kind::Membership, cause).with_advice(advice))
 }
 
 fn remove(view: &View, node: &Node) -> Result<Vec<Change>, Status> {
@@ -337,7 +341,7 @@ mod tests {
         assert_eq!(node.spec.availability(), Availability::Drain);
         assert_eq!(word(&state, &request), "wait");
         node.leaving_ms = 1_700_000_000_123;
-        let told = unfinished(&node).expect("it is still there");
+        let told = unfinished(&node).expect("it is still there").to_string();
         for words in ["(since 2023-11-14T22:13:20Z): ", "node rm --force n`"] {
             assert!(told.contains(words), "{told}");
         }

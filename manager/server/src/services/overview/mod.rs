@@ -4,11 +4,12 @@ mod details;
 mod summaries;
 pub(super) mod tasks;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::time::{Duration, Instant};
 
 use api::v1::Overview;
+use diagnosis::Problem;
 use store::{Event, EventObject, View};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -17,7 +18,7 @@ use tonic::Status;
 pub(super) use details::details;
 
 use super::problems::Problems;
-use super::{alerts, certificates, nodes, services, volumes};
+use super::{certificates, diagnose, nodes, services, volumes};
 use crate::clock::now_ms;
 use crate::manager::Manager;
 
@@ -39,35 +40,6 @@ pub(super) async fn watch(
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move { send_changes(&manager, &sender).await });
     Ok(ReceiverStream::new(receiver))
-}
-
-/// For each node and each service: its kind, its name, and its alerts.
-pub(crate) fn all_alerts(
-    manager: &Manager,
-    view: &View,
-) -> Vec<(&'static str, String, alerts::Alerts)> {
-    let (problems, now) = (Problems::of(view, manager), now_ms());
-    let of_nodes = view.nodes().iter().map(|node| {
-        let shown = nodes::show(node, &problems, manager);
-        (
-            "node",
-            node.description.hostname.clone(),
-            alerts::Alerts {
-                texts: shown.alerts,
-                kinds: shown.alert_kinds,
-            },
-        )
-    });
-    let of_services = view.services().iter().map(|service| {
-        let status = services::status_of(view, service, now, &problems);
-        let of_slot = tasks::shown(view, service, now).problem;
-        (
-            "service",
-            service.spec.name.clone(),
-            alerts::of_service(view, service, &status, of_slot, &problems, now),
-        )
-    });
-    of_nodes.chain(of_services).collect()
 }
 
 /// Returns when the client is gone, or the manager stops or loses its quorum.
@@ -100,7 +72,7 @@ async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, 
             sent.add_nodes_and_lists(manager, &view, &problems, &mut message);
             changed = changed
                 .filter(|_| before.is_same(&problems))
-                .map(|ids| &ids | &sent.unsettled);
+                .map(|ids| &(&ids | &sent.unsettled) | &with_bad_traffic(manager, &view));
         }
         let services = changed.unwrap_or_else(|| {
             let existing = view.services().iter().map(|service| &service.id);
@@ -110,6 +82,16 @@ async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, 
             sent.add_service(manager, &view, &problems, id, &mut message);
             tokio::task::consume_budget().await;
         }
+        if std::mem::take(&mut sent.has_new_problems) || message.complete {
+            let of_services = sent.service_problems.values().flatten();
+            message.problems = Some(
+                sent.node_problems
+                    .iter()
+                    .chain(of_services)
+                    .cloned()
+                    .collect(),
+            );
+        }
         permit.send(Ok(message));
         tokio::time::sleep(MIN_PAUSE.max(started.elapsed() * PAUSE_FACTOR)).await;
         let refresh = refreshed.unwrap_or(started) + REFRESH;
@@ -117,6 +99,16 @@ async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, 
             return;
         }
     }
+}
+
+/// Returns the IDs of the services with a problem that no event announces.
+fn with_bad_traffic(manager: &Manager, view: &View) -> BTreeSet<String> {
+    let now_ms = now_ms();
+    view.services()
+        .iter()
+        .filter(|service| !diagnose::traffic::check(manager, view, service, now_ms).is_empty())
+        .map(|service| service.id.clone())
+        .collect()
 }
 
 /// The IDs of the services that events concern; `None` if they may concern everything.
@@ -146,6 +138,12 @@ struct Sent {
     services: HashMap<String, Hashes>,
     /// The IDs of the services whose summaries may change without an event.
     unsettled: BTreeSet<String>,
+    /// The problems of the nodes and of the cluster as a whole.
+    node_problems: Vec<Problem>,
+    /// By service ID.
+    service_problems: BTreeMap<String, Vec<Problem>>,
+    /// Whether the problems have changed since they were sent.
+    has_new_problems: bool,
 }
 
 impl Sent {
@@ -157,14 +155,23 @@ impl Sent {
         message: &mut Overview,
     ) {
         let mut diff = Diff::new(&self.hasher, std::mem::take(&mut self.nodes));
+        let mut entries = Vec::new();
+        let mut shown = Vec::new();
         for node in view.nodes().iter() {
             let usage = manager
                 .dispatcher()
                 .usages()
                 .of_node(&node.id, Instant::now());
-            let summary = summaries::node(view, node, &nodes::show(node, problems, manager), usage);
+            let live = nodes::live(node, problems, manager);
+            let own = diagnose::of_node(manager, view, node, &live, problems);
+            let summary = summaries::node(view, node, &live, &diagnose::sentences(&own), usage);
             message.nodes.extend(diff.changed(&node.id, summary));
+            entries.extend(own);
+            shown.push(live);
         }
+        entries.extend(diagnose::of_cluster(view, &shown));
+        self.has_new_problems |= entries != self.node_problems;
+        self.node_problems = entries;
         for volume in volumes::summaries(view) {
             message
                 .volumes
@@ -188,14 +195,17 @@ impl Sent {
     ) {
         let mut diff = Diff::new(&self.hasher, self.services.remove(&id).unwrap_or_default());
         self.unsettled.remove(&id);
+        let earlier = self.service_problems.remove(&id).unwrap_or_default();
         let Some(service) = view.services().get(&id) else {
+            self.has_new_problems |= !earlier.is_empty();
             diff.finish(message);
             return;
         };
         let status = services::status_of(view, service, message.now_ms, problems);
         let requests = manager.dispatcher().requests().of_update(service);
         let shown = tasks::shown(view, service, message.now_ms);
-        let alerts = alerts::of_service(
+        let entries = diagnose::of_service(
+            manager,
             view,
             service,
             &status,
@@ -207,12 +217,16 @@ impl Sent {
             view,
             service,
             &status,
-            &alerts.texts,
+            &diagnose::sentences(&entries),
             requests,
             message.now_ms,
         );
-        if !summaries::is_settled(&status, &summary, &shown.tasks) {
+        if !entries.is_empty() || !summaries::is_settled(&status, &summary, &shown.tasks) {
             self.unsettled.insert(id.clone());
+        }
+        self.has_new_problems |= entries != earlier;
+        if !entries.is_empty() {
+            self.service_problems.insert(id.clone(), entries);
         }
         message.services.extend(diff.changed(&id, summary));
         for task in shown.tasks {

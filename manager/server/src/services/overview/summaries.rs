@@ -16,6 +16,7 @@ pub(super) fn node(
     view: &View,
     node: &Node,
     live: &NodeView,
+    problems: &[String],
     usage: Option<NodeUsage>,
 ) -> NodeSummary {
     let is_manager = node.spec.role() == NodeRole::Manager;
@@ -40,7 +41,7 @@ pub(super) fn node(
         availability: node.spec.availability().to_string(),
         version: node.description.version.clone(),
         usage: usage.filter(|_| !state.is_away()),
-        problem: live.alerts.join("; "),
+        problem: problems.join("; "),
     }
 }
 
@@ -48,7 +49,7 @@ pub(super) fn service(
     view: &View,
     service: &Service,
     status: &ServiceStatus,
-    alerts: &[String],
+    problems: &[String],
     requests: Option<RequestCount>,
     now_ms: i64,
 ) -> ServiceSummary {
@@ -88,7 +89,7 @@ pub(super) fn service(
         deployment: stack.map_or(0, |stack| stack.deployment),
         update,
         ports: ports(service),
-        problem: alerts.join("; "),
+        problem: problems.join("; "),
     }
 }
 

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::process::{Command, Stdio};
 
+use diagnosis::{Advice, Kind, Problem, Subject};
 use serde::{Deserialize, Serialize};
 use spec::backup::{Action, Backup, Destination, History, Job, LATEST};
 use spec::schedule::Schedule;
@@ -85,31 +86,30 @@ impl Engine {
         json::write(&path, &ScheduledBackups { schedule, history }, Durable::Yes)
     }
 
-    /// A sentence for each volume whose scheduled backup has failed or is late.
-    pub fn backup_problems(&self) -> Result<Vec<String>> {
-        let problem = |volume: &Volume| -> Result<Option<String>> {
+    /// Returns the problem if the scheduled backup of a volume has failed or is late.
+    pub fn backup_problem(&self, volume: &Volume) -> Option<Problem> {
+        let name = &volume.name;
+        let problem = |cause: String| {
+            Problem::new(
+                Subject::Host,
+                Kind::Volume,
+                format!("volume {name}: {cause}"),
+            )
+        };
+        let check = || -> Result<Option<Problem>> {
             let Some(known) = self.scheduled_backups(volume)? else {
                 return Ok(None);
             };
-            let advice = if known.history.error.is_empty() {
-                "; check that mini-backup.timer is active"
+            let sentence = if known.history.error.is_empty() {
+                "check that mini-backup.timer is active, and back it up now with {}"
             } else {
-                ""
+                "when the cause is gone, back it up with {}"
             };
-            Ok(known
-                .history
-                .problem(&known.cron()?, now_ms())
-                .map(|problem| problem + advice))
+            let advice = Advice::run(sentence, format!("minictl volume backup {name}"));
+            let cause = known.history.problem(&known.cron()?, now_ms());
+            Ok(cause.map(|cause| problem(cause).with_advice(advice)))
         };
-        let volumes = crate::volume::readable(&self.layout.volumes())?.0;
-        let sentence = |it: &Volume| {
-            Some(format!(
-                "volume {}: {}",
-                it.name,
-                problem(it).unwrap_or_else(|error| Some(chain(&error)))?
-            ))
-        };
-        Ok(volumes.iter().filter_map(sentence).collect())
+        check().unwrap_or_else(|error| Some(problem(chain(&error))))
     }
 
     /// Backs up volumes as they are at one instant, and notes the result in their schedules.

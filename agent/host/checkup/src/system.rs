@@ -1,0 +1,133 @@
+//! The checks of everything but single containers and the daemon.
+
+use diagnosis::{Advice, Kind, Problem, Subject};
+use engine::{Container, Disk, Engine, Error, MountKind};
+use sys::error::chain;
+
+use crate::{setup, unchecked, webhook};
+
+/// Checks the host's disk, networks, backups, logs, sites, records, setup and alerts.
+pub fn of_system(engine: &Engine) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    let mut add = |found: engine::Result<Vec<Problem>>| match found {
+        Ok(found) => problems.extend(found),
+        Err(error) => problems.push(unchecked(&error)),
+    };
+    // This comes first, so that nothing is reported that it repairs.
+    add(leftovers(engine));
+    let containers = engine.containers(true).unwrap_or_else(|error| {
+        add(Err(error));
+        Vec::new()
+    });
+    add(Ok(disk(engine, &containers).into_iter().collect()));
+    add(Ok(networks(engine, &containers)));
+    add(backups(engine, &containers));
+    add(engine.log_problems());
+    add(Ok(sites(engine, &containers)));
+    add(records(engine));
+    problems.extend(setup::check(engine.config(), &containers));
+    problems.extend(webhook::check(engine.config()));
+    problems
+}
+
+/// Returns what killed commands have left and can't be cleaned up.
+fn leftovers(engine: &Engine) -> engine::Result<Vec<Problem>> {
+    let causes = engine.heal()?.problems;
+    let problem = |cause| Problem::new(Subject::Host, Kind::Setup, cause);
+    Ok(causes.into_iter().map(problem).collect())
+}
+
+fn disk(engine: &Engine, containers: &[Container]) -> Option<Problem> {
+    let root = &engine.config().data_root;
+    let problem = Disk::of(root)?.problem(root)?;
+    Some(problem.affecting(ids(containers, |_| true)))
+}
+
+fn networks(engine: &Engine, containers: &[Container]) -> Vec<Problem> {
+    let connected = ids(containers, |container| !container.endpoints.is_empty());
+    let problems = engine.network_problems().into_iter().map(|cause| {
+        Problem::new(Subject::Host, Kind::Network, cause).affecting(connected.clone())
+    });
+    let notices = engine.dropping_firewalls().into_iter().map(|chain| {
+        let cause = format!(
+            "{chain} drops forwarded packets; while containers run, rules are added to it that let theirs pass"
+        );
+        Problem::new(Subject::Host, Kind::Detail, cause)
+    });
+    problems.chain(notices).collect()
+}
+
+fn backups(engine: &Engine, containers: &[Container]) -> engine::Result<Vec<Problem>> {
+    let mut problems = Vec::new();
+    for volume in engine.volumes()? {
+        let mounts_it = |container: &Container| {
+            container.record.mounts.iter().any(
+                |mount| matches!(&mount.kind, MountKind::Volume { name, .. } if *name == volume.name),
+            )
+        };
+        if let Some(problem) = engine.backup_problem(&volume) {
+            problems.push(problem.affecting(ids(containers, mounts_it)));
+        }
+    }
+    Ok(problems)
+}
+
+fn sites(engine: &Engine, containers: &[Container]) -> Vec<Problem> {
+    let has_site = |container: &Container| container.record.spec.http.is_some();
+    let found = if containers.iter().any(|one| has_site(one) && one.is_alive()) {
+        engine.sync_sites("")
+    } else {
+        engine.site_problems()
+    };
+    let problems = match found {
+        Ok(problems) => problems,
+        Err(error) => return vec![unchecked(&error).affecting(ids(containers, has_site))],
+    };
+    let with_containers = |problem: Problem| {
+        let affected = ids(containers, |container| {
+            let site = container.record.spec.http.as_ref();
+            site.is_some_and(|site| problem.concerns(&site.service))
+        });
+        problem.affecting(affected)
+    };
+    problems.into_iter().map(with_containers).collect()
+}
+
+fn records(engine: &Engine) -> engine::Result<Vec<Problem>> {
+    let damaged = [
+        engine.damaged_containers()?,
+        engine.damaged_volumes()?,
+        engine.damaged_networks()?,
+    ];
+    Ok(damaged.iter().flatten().map(damaged_record).collect())
+}
+
+fn damaged_record(error: &Error) -> Problem {
+    let problem = |cause: String| Problem::new(Subject::Host, Kind::Record, cause);
+    match error {
+        Error::DamagedContainer { id, why } => {
+            let advice = Advice::run(
+                "remove the container with {}",
+                format!("minictl rm -f {id}"),
+            );
+            problem(format!("the record of container {id} is damaged ({why})")).with_advice(advice)
+        }
+        Error::DamagedVolume { name, files, why } => {
+            let sentence = format!(
+                "copy the files that you need from {}, then remove the volume with {{}}",
+                files.display()
+            );
+            let advice = Advice::run(&sentence, format!("minictl volume rm -f {name}"));
+            problem(format!("the record of volume {name} is damaged ({why})")).with_advice(advice)
+        }
+        other => problem(chain(other)),
+    }
+}
+
+fn ids(containers: &[Container], is_affected: impl Fn(&Container) -> bool) -> Vec<String> {
+    containers
+        .iter()
+        .filter(|container| is_affected(container))
+        .map(|container| container.id().to_owned())
+        .collect()
+}

@@ -1,0 +1,75 @@
+//! Follows the counters of the ingress, to find the sites whose requests mostly fail.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use diagnosis::Problem;
+use diagnosis::requests::{Count, Counters, History};
+use engine::{Container, site_subject};
+use ingress::{ServiceStats, Stats};
+
+/// The name of the only proxy of a host.
+const PROXY: &str = "ingress";
+
+/// The last requests of each site.
+pub(crate) struct SiteRequests {
+    began: Instant,
+    /// By service.
+    histories: BTreeMap<String, History>,
+}
+
+impl SiteRequests {
+    pub(crate) fn new() -> SiteRequests {
+        SiteRequests {
+            began: Instant::now(),
+            histories: BTreeMap::new(),
+        }
+    }
+
+    /// Records a reading of the ingress, and forgets the sites that it no longer serves.
+    pub(crate) fn record(&mut self, stats: &Stats) {
+        let mut earlier = std::mem::take(&mut self.histories);
+        for site in &stats.services {
+            let mut history = earlier.remove(&site.service).unwrap_or_default();
+            history.record(PROXY, counters(site), self.now_ms());
+            self.histories.insert(site.service.clone(), history);
+        }
+    }
+
+    /// Returns a problem for each site whose requests mostly fail.
+    pub(crate) fn problems(&self, containers: &[Container]) -> Vec<Problem> {
+        let check = |(service, history): (&String, &History)| {
+            let serves = |container: &&Container| {
+                let site = container.record.spec.http.as_ref();
+                site.is_some_and(|site| site.service == *service)
+            };
+            let container = containers.iter().find(serves)?;
+            let logs = format!("minictl logs {}", container.name());
+            history.check(site_subject(service), &logs, self.now_ms())
+        };
+        self.histories.iter().filter_map(check).collect()
+    }
+
+    fn now_ms(&self) -> i64 {
+        self.began
+            .elapsed()
+            .as_millis()
+            .try_into()
+            .unwrap_or(i64::MAX)
+    }
+}
+
+fn counters(site: &ServiceStats) -> Counters {
+    let mut tasks = BTreeMap::<String, Count>::new();
+    // A container is one backend for each of its ports.
+    for backend in &site.backends {
+        tasks.entry(backend.id.clone()).or_default().include(Count {
+            total: backend.successes + backend.errors,
+            failed: backend.errors,
+        });
+    }
+    Counters {
+        failed: site.errors,
+        tasks,
+    }
+}

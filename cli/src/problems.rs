@@ -1,0 +1,49 @@
+//! Fetches the lists of problems that `doctor`, `why` and the alerts filter.
+
+use api::v1::ListProblemsRequest;
+use checkup::Daemon;
+use diagnosis::{Kind, Problem, Subject};
+use engine::Engine;
+
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::remote::Client;
+
+/// The list of the host on which the command runs.
+pub(crate) struct OfHost {
+    pub(crate) problems: Vec<Problem>,
+    pub(crate) daemon: Daemon,
+    /// Its containers, or why they can't be seen. That reason is in the list too.
+    pub(crate) engine: Result<Engine, Failure>,
+}
+
+/// Gathers the list of this host.
+pub(crate) fn of_host(context: &Context) -> Result<OfHost, Failure> {
+    // For an ordinary user this enters a user namespace, so it comes before any thread.
+    let engine = context.engine_without_heal();
+    let client = Client::of(context)?;
+    let daemon = client.run(Daemon::ask(client.channel()));
+    let problems = match &engine {
+        Ok(engine) => checkup::of_host(engine, &daemon),
+        Err(failure) => {
+            let unchecked = Problem::new(Subject::Host, Kind::Unchecked, failure.message());
+            let of_daemon = daemon.problem(context.is_member());
+            [unchecked].into_iter().chain(of_daemon).collect()
+        }
+    };
+    Ok(OfHost {
+        problems,
+        daemon,
+        engine,
+    })
+}
+
+/// Asks the leader for the list of its cluster. With `probe_nodes`, it includes the nodes that were
+/// lost a moment ago.
+pub(crate) fn of_cluster(client: &Client, probe_nodes: bool) -> Result<Vec<Problem>, Failure> {
+    let request = ListProblemsRequest { probe_nodes };
+    let list = client.call(request, |channel, request| async move {
+        api::control(channel).list_problems(request).await
+    })?;
+    Ok(list.into())
+}

@@ -1,0 +1,58 @@
+//! The last requests of each site on all nodes, to find those that mostly fail. Pure.
+
+use std::collections::BTreeMap;
+
+use api::v1::ServiceRequests;
+use diagnosis::requests::{Count, Counters, History};
+use model::Service;
+use store::View;
+
+/// By service ID.
+#[derive(Default)]
+pub(crate) struct SiteHistories(BTreeMap<String, History>);
+
+impl SiteHistories {
+    /// Records a node's counters of a site. `began_ms` is when this leader began to count.
+    pub(super) fn put(
+        &mut self,
+        service: &Service,
+        node_id: &str,
+        reported: &ServiceRequests,
+        began_ms: i64,
+        now_ms: i64,
+    ) {
+        let mut counters = Counters {
+            failed: reported.failed,
+            ..Counters::default()
+        };
+        // A task is listed once for each of its ports.
+        for task in &reported.tasks {
+            counters
+                .tasks
+                .entry(task.task_id.clone())
+                .or_default()
+                .include(Count {
+                    total: task.total,
+                    failed: task.failed,
+                });
+        }
+        let history = self.0.entry(service.id.clone()).or_default();
+        if service.meta.created_ms < began_ms {
+            history.start_from(node_id, &counters);
+        }
+        history.record(node_id, counters, now_ms);
+    }
+
+    /// Returns the last requests of a service, if it is a site.
+    pub(crate) fn of(&self, service_id: &str) -> Option<&History> {
+        self.0.get(service_id)
+    }
+
+    /// Forgets removed services and nodes.
+    pub(super) fn prune(&mut self, view: &View) {
+        self.0.retain(|id, _| view.services().get(id).is_some());
+        for history in self.0.values_mut() {
+            history.retain_proxies(|id| view.nodes().get(id).is_some());
+        }
+    }
+}

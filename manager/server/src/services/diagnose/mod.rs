@@ -1,0 +1,137 @@
+//! Gathers the list of the cluster's problems: see the crate `diagnosis`.
+//!
+//! [`all`] is that list. `ListProblems` and the metrics return it, and the dashboard's stream keeps
+//! it current from the same three parts: [`of_cluster`], [`of_node`] and [`of_service`].
+
+mod node;
+mod probe;
+mod service;
+pub(super) mod traffic;
+
+use std::collections::BTreeSet;
+
+use api::v1::NodeView;
+use diagnosis::{Kind, Object, Problem, Subject, quorum};
+use model::{Node, Service};
+use orchestrator::status::ServiceStatus;
+use store::View;
+use tonic::Status;
+
+use super::overview::tasks;
+use super::problems::Problems;
+use super::{nodes, services};
+use crate::clock::now_ms;
+use crate::manager::Manager;
+
+/// Answers `ListProblems`.
+pub(super) async fn list(manager: &Manager, probe_nodes: bool) -> Result<Vec<Problem>, Status> {
+    let view = manager.read().await?;
+    let silent = if probe_nodes {
+        probe::silent_nodes(&view, probe::GOSSIP_PORT).await
+    } else {
+        BTreeSet::new()
+    };
+    Ok(all(manager, &view, &silent))
+}
+
+/// Returns everything that is wrong with the cluster. `silent` has the IDs of nodes that are known
+/// not to answer, although the other nodes may not have noticed it yet.
+pub(crate) fn all(manager: &Manager, view: &View, silent: &BTreeSet<String>) -> Vec<Problem> {
+    let reports = Problems::of(view, manager);
+    let now_ms = now_ms();
+    let mut problems = Vec::new();
+    let mut shown = Vec::new();
+    for node in view.nodes().iter() {
+        let mut live = nodes::live(node, &reports, manager);
+        live.suspected |= silent.contains(&node.id);
+        problems.extend(of_node(manager, view, node, &live, &reports));
+        shown.push(live);
+    }
+    problems.extend(of_cluster(view, &shown));
+    for service in view.services().iter() {
+        let status = services::status_of(view, service, now_ms, &reports);
+        let of_slot = tasks::shown(view, service, now_ms).problem;
+        problems.extend(of_service(
+            manager, view, service, &status, of_slot, &reports, now_ms,
+        ));
+    }
+    problems
+}
+
+/// Returns the problems of the cluster as a whole.
+pub(super) fn of_cluster(view: &View, nodes: &[NodeView]) -> Vec<Problem> {
+    let is_manager =
+        |live: &&NodeView| live.node.as_ref().is_some_and(|node| node.member.is_some());
+    let managers = nodes.iter().filter(is_manager);
+    let reachable = managers.clone().filter(|live| live.reachable).count();
+    let undelivered = view
+        .alerting()
+        .filter(|alerting| alerting.failing)
+        .map(|alerting| {
+            let cause = match alerting.error.as_str() {
+                // An earlier version has stored it.
+                "" => "alerts are not delivered; `minictl alert status` says why",
+                error => error,
+            };
+            Problem::new(Subject::Cluster, Kind::Webhook, cause)
+        });
+    quorum::check(managers.count(), reachable)
+        .into_iter()
+        .chain(undelivered)
+        .collect()
+}
+
+/// Returns the problems of a node. `live` is what the leader knows of it.
+pub(super) fn of_node(
+    manager: &Manager,
+    view: &View,
+    node: &Node,
+    live: &NodeView,
+    reports: &Problems,
+) -> Vec<Problem> {
+    let now = std::time::Instant::now();
+    let usage = manager.dispatcher().usages().of_node(&node.id, now);
+    let mut problems = node::check(view, node, live, usage);
+    problems.extend(reports.entries_of_node(view, &node.id));
+    problems
+}
+
+/// Returns the problems of a service, without those of its nodes. `of_slot` is a crash loop or a
+/// task without a node.
+pub(super) fn of_service(
+    manager: &Manager,
+    view: &View,
+    service: &Service,
+    status: &ServiceStatus,
+    of_slot: Option<String>,
+    reports: &Problems,
+    now_ms: i64,
+) -> Vec<Problem> {
+    if service.removing {
+        return Vec::new();
+    }
+    let mut problems = service::check(view, service, status, of_slot, now_ms);
+    problems.extend(traffic::check(manager, view, service, now_ms));
+    problems.extend(reports.entries_of_service(service));
+    problems
+}
+
+/// Returns a node as the subject of a problem.
+pub(crate) fn node_subject(node: &Node) -> Subject {
+    let name = match node.description.hostname.as_str() {
+        "" => &node.id,
+        name => name,
+    };
+    Subject::Node(Object::new(&node.id, name))
+}
+
+/// Returns a service as the subject of a problem.
+pub(crate) fn service_subject(service: &Service) -> Subject {
+    Subject::Service(Object::new(&service.id, &service.spec.name))
+}
+
+/// Returns the problems that need a person, as sentences.
+pub(super) fn sentences(problems: &[Problem]) -> Vec<String> {
+    let urgent = problems.iter().filter(|problem| problem.needs_action());
+    urgent.map(Problem::to_string).collect()
+}

@@ -1,0 +1,188 @@
+//! Decides whether a node is missing or short of space. Pure.
+
+use std::collections::BTreeSet;
+
+use api::v1::{NodeUsage, NodeView};
+use diagnosis::{Advice, Kind, Problem};
+use model::{Availability, Node, NodeState};
+use store::View;
+
+use super::node_subject;
+
+/// Returns the problems of a node that it can't report itself.
+pub(super) fn check(
+    view: &View,
+    node: &Node,
+    live: &NodeView,
+    usage: Option<NodeUsage>,
+) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    if let Some(problem) = absence(view, node, live) {
+        problems.push(problem);
+    }
+    let is_nearly_full =
+        |usage: NodeUsage| spec::disk::is_nearly_full(usage.disk_bytes, usage.disk_total_bytes);
+    if node.disk_fault().is_none() && usage.is_some_and(is_nearly_full) {
+        let problem = Problem::new(node_subject(node), Kind::Disk, "its disk is nearly full");
+        problems.push(problem.with_advice(Advice::text(spec::disk::MAKE_ROOM)));
+    }
+    problems
+}
+
+fn absence(view: &View, node: &Node, live: &NodeView) -> Option<Problem> {
+    let (id, status) = (&node.id, &node.status);
+    let problem = |kind, cause: &str, advice| {
+        Problem::new(node_subject(node), kind, cause).with_advice(advice)
+    };
+    let remove = |sentence: &str| Advice::run(sentence, format!("minictl node rm {id}"));
+    let is_down = status.state() == NodeState::Down;
+    let is_successor = |other: &Node| {
+        other.status.address == status.address && other.status.state() == NodeState::Ready
+    };
+
+    if status.state() == NodeState::Disconnected {
+        return Some(problem(
+            Kind::Membership,
+            "has left the cluster",
+            remove("remove it with {}"),
+        ));
+    }
+    // A drained worker may be switched off for maintenance. A manager is missing from the quorum.
+    let is_drained = node.spec.availability() == Availability::Drain;
+    if is_drained && node.member.is_none() && !status.former_manager {
+        return None;
+    }
+    if is_down && let Some(other) = view.nodes().iter().find(|other| is_successor(other)) {
+        let cause = format!(
+            "is down, and its host has joined again as node {}",
+            other.id
+        );
+        return Some(problem(
+            Kind::Membership,
+            &cause,
+            remove("remove this entry with {}"),
+        ));
+    }
+    if status.former_manager {
+        let cause =
+            "was a manager before the cluster was restored or forced to continue without it";
+        let advice = remove(
+            "don't let it run with its old state, which would continue the old cluster: run `minictl cluster leave --force` there before it joins again, and when this entry is down, remove it with {}",
+        );
+        return Some(problem(Kind::Membership, cause, advice));
+    }
+    let unreachable = if is_down {
+        let advice = format!(
+            "start its minid, or remove it with `minictl node rm {id}` if it is gone for good"
+        );
+        let cause = format!("is down ({})", status.message);
+        problem(Kind::Unreachable, &cause, Advice::text(advice))
+    } else if live.suspected || status.unreachable {
+        let advice = "start its minid, or open port 7946 (tcp and udp) between all nodes";
+        problem(
+            Kind::Unreachable,
+            "does not answer other nodes",
+            Advice::text(advice),
+        )
+    } else {
+        let address = &node.member.as_ref().filter(|_| !live.reachable)?.address;
+        let cause = format!("is a manager that the leader does not reach at {address}");
+        let advice = Advice::run(
+            "open that port, or demote it with {}",
+            format!("minictl node demote {id}"),
+        );
+        // Its tasks are not affected.
+        return Some(problem(Kind::Unreachable, &cause, advice));
+    };
+    // A global service doesn't miss the task of a node that is gone.
+    let stranded = view
+        .tasks_on(id)
+        .filter(|task| task.is_wanted() && task.slot != 0);
+    let services: BTreeSet<String> = stranded.map(|task| task.service_id.clone()).collect();
+    Some(unreachable.affecting(services))
+}
+
+#[cfg(test)]
+mod tests {
+    use NodeState::{Disconnected, Down, Ready};
+
+    use super::*;
+
+    #[track_caller]
+    fn expect(
+        state: NodeState,
+        change: fn(&mut Node, &mut NodeUsage),
+        expected: Option<(Kind, &str)>,
+    ) {
+        let mut other = Node {
+            id: "b".to_owned(),
+            ..Node::default()
+        };
+        other.status.set_state(Ready);
+        other.status.address = "taken".to_owned();
+        let mut view = View::default();
+        view.apply(store::Transaction {
+            changes: vec![store::Change::create(other)],
+            ..Default::default()
+        });
+        let mut node = Node::default();
+        let mut usage = NodeUsage::default();
+        node.status.set_state(state);
+        change(&mut node, &mut usage);
+        match (
+            &check(&view, &node, &NodeView::default(), Some(usage))[..],
+            expected,
+        ) {
+            ([], None) => {}
+            ([found], Some((kind, words))) => {
+                assert_eq!(found.kind, kind);
+                assert!(found.to_string().contains(words), "{found}");
+            }
+            (found, _) => panic!("{found:?}"),
+        }
+    }
+
+    #[test]
+    fn each_thing_that_is_wrong_with_a_node_says_what_to_do() {
+        use Kind::{Disk, Membership, Unreachable};
+        expect(Ready, |_, _| {}, None);
+        expect(
+            Ready,
+            |node, _| node.status.unreachable = true,
+            Some((Unreachable, "open port 7946")),
+        );
+        expect(
+            Ready,
+            |node, _| node.member = Some(Default::default()),
+            Some((Unreachable, "demote")),
+        );
+        expect(
+            Ready,
+            |_, usage| (usage.disk_bytes, usage.disk_total_bytes) = (96, 100),
+            Some((Disk, "nearly full")),
+        );
+        expect(
+            Disconnected,
+            |_, _| {},
+            Some((Membership, "has left the cluster")),
+        );
+        expect(Down, |_, _| {}, Some((Unreachable, "if it is gone")));
+        expect(
+            Down,
+            |node, _| node.status.address = "taken".to_owned(),
+            Some((Membership, "joined again as node b")),
+        );
+        expect(
+            Down,
+            |node, _| node.spec.set_availability(Availability::Drain),
+            None,
+        );
+        for state in [Ready, Down] {
+            expect(
+                state,
+                |node, _| node.status.former_manager = true,
+                Some((Membership, "cluster leave --force")),
+            );
+        }
+    }
+}

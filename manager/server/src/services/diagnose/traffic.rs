@@ -1,0 +1,77 @@
+//! Checks that a service answers on its ports. This changes without an event of the store.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use diagnosis::ports::{self, Port, Transport};
+use diagnosis::{Kind, Problem};
+use model::{PortProtocol, PortSpec, Service, TaskState};
+use store::View;
+
+use super::service_subject;
+use crate::manager::Manager;
+
+/// Returns the problems with the requests and the published ports of a service.
+pub(in crate::services) fn check(
+    manager: &Manager,
+    view: &View,
+    service: &Service,
+    now_ms: i64,
+) -> Vec<Problem> {
+    let published: BTreeSet<Port> = service
+        .spec
+        .endpoint
+        .ports
+        .iter()
+        .filter_map(target)
+        .collect();
+    if published.is_empty() {
+        return Vec::new();
+    }
+    let mut problems = unreached_ports(manager, view, service, &published);
+    if let Some(history) = manager.dispatcher().requests().sites.of(&service.id) {
+        let logs = format!("minictl service logs {}", service.spec.name);
+        problems.extend(history.check(service_subject(service), &logs, now_ms));
+    }
+    problems
+}
+
+fn target(port: &PortSpec) -> Option<Port> {
+    let transport = match port.protocol() {
+        PortProtocol::Tcp => Transport::Tcp,
+        PortProtocol::Udp => Transport::Udp,
+        PortProtocol::Sctp => return None,
+    };
+    let number = port.target.try_into().ok()?;
+    Some(Port { transport, number })
+}
+
+/// Returns the entries of the task that fares worst.
+fn unreached_ports(
+    manager: &Manager,
+    view: &View,
+    service: &Service,
+    published: &BTreeSet<Port>,
+) -> Vec<Problem> {
+    let subject = service_subject(service);
+    let usages = manager.dispatcher().usages();
+    let now = Instant::now();
+    let mut problems = view
+        .tasks_of(&service.id)
+        .filter(|task| task.is_wanted() && task.status.state() == TaskState::Running)
+        .filter(|task| task.revision == service.revision)
+        .filter_map(|task| usages.of_task(&task.id, now)?.sockets)
+        .map(|sockets| {
+            let age = Duration::from_millis(sockets.age_ms);
+            ports::check(&subject, published, &sockets.listeners(), age)
+        })
+        .max_by_key(|found| (found.iter().any(Problem::needs_action), found.len()))
+        .unwrap_or_default();
+    // The sockets were read some seconds ago, so a young task may listen by now.
+    for problem in &mut problems {
+        if problem.kind == Kind::Starting {
+            problem.kind = Kind::Detail;
+        }
+    }
+    problems
+}
