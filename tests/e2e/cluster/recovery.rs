@@ -74,6 +74,19 @@ fn a_cluster_is_restored_from_a_backup_on_another_host() {
     cluster.on("node2", ["cluster", "restore", &file]).ok();
     assert_eq!(cluster.configs("node2"), ["kept"]);
     assert_eq!(cluster.node_field("node2", "node2", "Status"), "Ready");
+    // The old manager would continue the old cluster, so nothing advises starting it.
+    cluster.eventually("the old manager is down", || {
+        (cluster.node_field("node2", "node1", "Status") == "Down").then_some(())
+    });
+    let advice = cluster.on("node2", "doctor").code(1);
+    assert!(!advice.stdout.contains("start its minid"), "{advice}");
+    advice.has("minictl cluster leave --force");
+    let listed = cluster.on("node2", "doctor --format json").stdout;
+    let listed: serde_json::Value = listed.parse().expect("JSON");
+    cluster
+        .sh("node2", listed[0]["Command"].as_str().expect("a command"))
+        .ok();
+    cluster.on("node2", "doctor").ok();
     cluster
         .on(
             "node3",

@@ -55,6 +55,28 @@ impl Drop for Sites {
 }
 
 #[test]
+fn a_site_whose_answers_the_ingress_cannot_read_is_a_problem() {
+    let Some(sites) = Sites::start() else { return };
+    let host = &sites.host;
+    // This server doesn't speak HTTP/2, so the ingress answers every request with 502.
+    let site = |protocol: &str| {
+        format!("x-https: {{host: shop.localhost, port: 80, protocol: {protocol}}}")
+    };
+    sites.up("shop", "one", &site("h2c")).ok();
+    // Half of the answers are redirects to HTTPS.
+    host.script("curl -sSkL -o out -w '%{http_code} ' 'shop.localhost/[1-10]' >codes; grep -c '502 .*502' codes").ok();
+    let words = "shop/web: most of its requests fail";
+    sites.until(&format!("minictl doctor | grep 'service {words}'"));
+    host.minictl("ui").ok().has(words);
+    let why = host.minictl("why web").code(1);
+    assert!(!why.stdout.contains("publishes no port"), "{why}");
+    why.has(words);
+
+    sites.up("shop", "one", &site("http1")).ok();
+    sites.until("minictl doctor");
+}
+
+#[test]
 fn projects_share_an_ingress_that_returns_after_kills_and_reboots() {
     let Some(sites) = Sites::start() else { return };
     let host = &sites.host;

@@ -317,7 +317,9 @@ fn a_compose_file_schedules_backups_and_their_problems_are_reported() {
         .has("volume p_v: its backup is late");
     host.minictl("volume backup --due")
         .refused(1, &["does not exist"]);
-    host.minictl("doctor").code(1).has("its backup has failed");
+    for view in ["doctor", "why db"] {
+        host.minictl(view).code(1).has("its backup has failed");
+    }
     host.minictl("volume ls")
         .refused(0, &["its backup has failed"]);
 

@@ -133,7 +133,7 @@ fn prometheus_finds_problems_with_the_alert_rules() {
     });
     cluster.eventually("only these two rules match", || {
         let found = ask("alerts");
-        found.find("service web has a problem (tasks)")?;
+        found.find("service web has a problem (failing)")?;
         found.find("once has a problem (failing)")?;
         (found.matches("alertname").count() == 2).then_some(())
     });

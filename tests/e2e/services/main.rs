@@ -20,6 +20,7 @@ mod networks;
 mod newest;
 mod owners;
 mod placement;
+mod problems;
 mod registries;
 mod reports;
 mod restarts;

@@ -45,9 +45,11 @@ fn failing_services_are_reported_and_keep_their_working_tasks() {
     // Updates to a command that crashes and to a missing image: working tasks stay, and are listed.
     let flags = "--replicas 2 --update-monitor 1s --restart-delay 200ms -p 8081:80";
     create(&cluster, "web", flags, &SLEEP).ok();
-    on("why web")
-        .code(1)
-        .has("port 80/tcp is published, but nothing listens");
+    cluster.eventually("its node has reported its sockets", || {
+        on("why web")
+            .stdout
+            .find("port 80/tcp is published, but nothing listens")
+    });
     let mut before: Vec<String> = running(&cluster, "web")
         .into_iter()
         .map(|row| row.id)

@@ -9,9 +9,9 @@ use tests::{Cluster, Host, Running};
 
 use crate::kit::create;
 
-const SET: &str = "alert set --webhook http://u:hunter2@127.0.0.1:9000/hunter2 --heartbeat http://127.0.0.1:9000/hunter2";
+pub(crate) const SET: &str = "alert set --webhook http://u:hunter2@127.0.0.1:9000/hunter2 --heartbeat http://127.0.0.1:9000/hunter2";
 
-fn webhook(host: &Host, mut python: Command) -> Running {
+pub(crate) fn webhook(host: &Host, mut python: Command) -> Running {
     python
         .args(["-c", include_str!("webhook.py")])
         .arg(host.write_file("mode", ""));
@@ -171,4 +171,39 @@ fn a_host_reports_its_full_disk_once() {
     .ok();
     let alerts = expect(&hooks, &["firing this host", "test "]);
     assert_eq!(alerts[0]["problems"][0], "disk");
+}
+
+#[test]
+fn a_message_that_is_refused_for_its_length_blocks_no_alert() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let hooks = [webhook(&host, host.command("python3"))];
+    host.write_file("mode", "short");
+    host.minictl(format!("{SET} --after 0")).ok();
+    let check = "--health-cmd 'printf %0900d 0; false' --health-interval 50ms";
+    for name in ["aa", "bb", "cc"] {
+        host.minictl(format!(
+            "run -d --name {name} --network none {check} {image} sleep 999"
+        ))
+        .ok();
+    }
+    eventually("all are unhealthy", || {
+        let listed = host.minictl("ps").ok().stdout;
+        (listed.matches("(unhealthy)").count() == 3).then_some(())
+    });
+    host.minictl("alert check").ok();
+    host.minictl("rm -f aa bb cc").ok();
+    host.minictl("alert check").ok();
+    expect(
+        &hooks,
+        &[
+            "firing container aa",
+            "firing container bb",
+            "firing container cc",
+            "resolved container aa",
+            "resolved container bb",
+            "resolved container cc",
+        ],
+    );
+    host.minictl("alert off").ok();
 }

@@ -545,5 +545,6 @@ fn an_interrupted_update_is_undone() {
     for command in ["why", "why shop-web-1", "doctor"] {
         shop.run(command).code(1).has("update was interrupted");
     }
+    shop.run("ui").ok().has("update was interrupted");
     shop.run("down").ok();
 }

@@ -1,0 +1,151 @@
+//! The cases of a host's list.
+
+use diagnosis::Kind;
+
+use super::Plan::{Alone, Excused, Together};
+use super::{Case, Plan};
+
+pub(super) fn case(kind: Kind) -> Plan {
+    match kind {
+        Kind::Failing => Together(Case {
+            subject: "container crash",
+            why: "crash",
+            words: "is down after exit code 1",
+            plant: "minictl run -d --init --name crash -v $PWD/srv:/srv:ro $IMAGE sh -c 'test -e /srv/ready && sleep 999'",
+            by_hand: "touch srv/ready",
+            has_command: true,
+        }),
+        Kind::Deployment => Together(Case {
+            subject: "container blog-web-1",
+            why: "blog",
+            words: "its update was interrupted",
+            plant: r#"compose blog "expose: [80]"; minictl compose -p blog -f blog.yml up -d
+                compose blog "healthcheck: {test: test -e /srv/healthy, interval: 200ms, retries: 9999}"
+                minictl compose -p blog -f blog.yml up -d & until minictl ps | grep _blog-web-1; do sleep 0.1; done; kill -9 $!"#,
+            by_hand: "touch srv/healthy",
+            has_command: true,
+        }),
+        Kind::Requests => Together(Case {
+            subject: "service shop/web",
+            why: "shop",
+            words: "most of its requests fail",
+            plant: r#"compose shop "ports: [{published: 8080, target: 80, mode: http}]"
+                minictl compose -p shop -f shop.yml up -d; visit"#,
+            by_hand: "touch srv/cgi-bin/cured; visit",
+            has_command: false,
+        }),
+        Kind::Port => Together(Case {
+            subject: "container deaf",
+            why: "deaf",
+            words: "port 81/tcp is published, but nothing listens",
+            plant: "minictl run -d --init --name deaf -p 8081:81 $IMAGE httpd -f -p 80",
+            by_hand: "minictl exec -d deaf httpd -f -p 81",
+            has_command: false,
+        }),
+        Kind::Site => Together(Case {
+            subject: "service late/web",
+            why: "late",
+            words: "port 8082 is already in use",
+            plant: r#"minictl run -d --init --name busy --network host $IMAGE httpd -f -p 8082
+                until curl -s 127.0.0.1:8082; do sleep 0.1; done
+                compose late "ports: [{published: 8082, target: 80, mode: http}]"
+                if minictl compose -p late -f late.yml up -d; then exit 1; fi"#,
+            by_hand: "minictl rm -f busy; minictl compose -p late -f late.yml up -d",
+            has_command: false,
+        }),
+        Kind::Certificate => Together(Case {
+            subject: "service safe/web",
+            why: "safe",
+            words: "certificate expires",
+            plant: r#"expiring_certificate; compose safe "$TLS" "$TLS_FILES"
+                minictl compose -p safe -f safe.yml up -d"#,
+            by_hand: "certificate 90; minictl compose -p safe -f safe.yml up -d",
+            has_command: false,
+        }),
+        Kind::Volume => Together(Case {
+            subject: "this host",
+            why: "db",
+            words: "its backup has failed",
+            plant: r#"echo "services: {web: {image: '$IMAGE', init: true, command: sleep 999, volumes: ['data:/data']}}" >db.yml
+                echo "volumes: {data: {x-backup: {to: $PWD/backups, schedule: '0 0 1 1 *', secret: keys}}}" >>db.yml
+                echo "secrets: {keys: {content: RESTIC_PASSWORD=a}}" >>db.yml
+                minictl compose -p db -f db.yml up -d
+                if minictl volume backup db_data; then exit 1; fi"#,
+            by_hand: "mkdir backups",
+            has_command: true,
+        }),
+        Kind::Network => Alone(Case {
+            subject: "this host",
+            why: "deaf",
+            words: "ip_forward",
+            plant: "echo 0 >/proc/sys/net/ipv4/ip_forward",
+            by_hand: "echo 1 >/proc/sys/net/ipv4/ip_forward",
+            has_command: false,
+        }),
+        Kind::Disk => Alone(Case {
+            subject: "this host",
+            why: "deaf",
+            words: "is read-only",
+            plant: "mount --rbind $MINI_DATA_ROOT $MINI_DATA_ROOT; mount --make-rprivate $MINI_DATA_ROOT; mount -o remount,bind,ro $MINI_DATA_ROOT",
+            by_hand: "umount -l $MINI_DATA_ROOT",
+            has_command: false,
+        }),
+        Kind::Log => Together(Case {
+            subject: "this host",
+            why: "talker",
+            words: "127.0.0.1:9514",
+            plant: "minictl run -d --init --name talker --log-driver syslog --log-opt syslog-address=tcp://127.0.0.1:9514 $IMAGE sh -c 'echo hello; sleep 999'",
+            by_hand: "minictl run -d --init --name receiver --network host $IMAGE sh -c 'sleep 999 | nc -l -p 9514'",
+            has_command: false,
+        }),
+        Kind::Record => Alone(Case {
+            subject: "this host",
+            why: "node2",
+            words: "the record of volume hurt is damaged",
+            plant: "minictl volume create hurt; : >$MINI_DATA_ROOT/volumes/hurt/volume.json",
+            by_hand: "",
+            has_command: true,
+        }),
+        Kind::Setup => Alone(Case {
+            subject: "this host",
+            why: "node2",
+            words: "the memory controller of cgroups is missing",
+            plant: "mount -t tmpfs tmpfs /sys/fs/cgroup",
+            by_hand: "umount /sys/fs/cgroup",
+            has_command: false,
+        }),
+        Kind::Daemon => Alone(Case {
+            subject: "this host",
+            why: "node2",
+            words: "does not take part in its cluster",
+            plant: "lab kill node1",
+            by_hand: "lab start node1",
+            has_command: false,
+        }),
+        Kind::Webhook => Alone(Case {
+            subject: "this host",
+            why: "node2",
+            words: "alerts are not delivered",
+            plant: "printf 500 >mode; if minictl alert test --local; then exit 1; fi",
+            by_hand: ": >mode",
+            has_command: false,
+        }),
+        Kind::Unchecked => Alone(Case {
+            subject: "this host",
+            why: "node2",
+            words: "Not a directory",
+            plant: "cd $MINI_DATA_ROOT; mv volumes kept; touch volumes",
+            by_hand: "cd $MINI_DATA_ROOT; rm volumes; mv kept volumes",
+            has_command: false,
+        }),
+        Kind::Job | Kind::Unreachable | Kind::Membership | Kind::RolledBack => {
+            Excused("only a cluster has these")
+        }
+        Kind::Quorum => {
+            Excused("it is on a host's list only while the dashboard has no leader to follow")
+        }
+        Kind::Starting | Kind::Stopped | Kind::Detail => {
+            Excused("notices are not in every view; see host/why.rs")
+        }
+    }
+}
