@@ -35,7 +35,7 @@ SUDO := $(if $(ROOT),,sudo)
 # The profile that `make deb` packages: dist, or debug, which builds much faster.
 PROFILE        ?= dist
 
-.PHONY: help build optimised dist test-arm test-optimised dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos chaos-volumes chaos-https differential soak soak-dashboard fuzz lint images install uninstall clean build-packages test-packages
+.PHONY: help build optimised dist test-arm test-optimised dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos chaos-volumes chaos-https scenarios scenarios-simulated scenarios-lab differential soak soak-dashboard fuzz lint images install uninstall clean build-packages test-packages
 
 help:
 	@echo 'make build      the programs, lightly optimised: $(QUICK_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
@@ -45,7 +45,7 @@ help:
 	@echo "make shell      opens a shell on the demo's host, to try things out; leaves nothing behind"
 	@echo 'make test       runs what CI checks: lint, unit tests, simulations, and the main end-to-end tests (these need root)'
 	@echo 'make test-all   the same with all end-to-end tests, and three virtual machines in place of one'
-	@echo 'make test-tools runs benchmarks, chaos, soak, differential and fuzzers once, at a tiny size (part of make test-all)'
+	@echo 'make test-tools runs benchmarks, chaos, scenarios, soak, differential and fuzzers once, at a tiny size (part of make test-all)'
 	@echo 'make test-one   builds the programs, and runs some end-to-end tests (TESTS=NAME; SUITE=stacks if they are not in tests/e2e/host)'
 	@echo 'make stress     repeats tests on a busy machine (TESTS=NAME TIMES=20)'
 	@echo "make test-vm    tests a cluster of three virtual machines with Debian 12's kernel and systemd (part of make test-all)"
@@ -59,6 +59,7 @@ help:
 	@echo 'make bench      measures time and memory, and compares with Docker, Swarm, containerd, runc, crun and etcd'
 	@echo 'make chaos      causes random failures for ten minutes, in a lab whose services are under load (SEED=17 MINUTES=1 ONLY=drained)'
 	@echo 'make chaos-volumes  causes random failures while four databases are moved and replicated (FAULTS=50 for each)'
+	@echo 'make scenarios  types random commands on simulated clusters and on labs, and checks what the product promises (SIMULATED=0..2000 LABS=0..12)'
 	@echo 'make differential  runs random compose commands with minictl and with Docker Compose, and compares their effects (SCRIPTS=0..300; API=1: requests)'
 	@echo "make soak       simulates 6,000 clusters of managers with crashes and bad disks, and as many of services (SEEDS=0..6000; takes minutes)"
 	@echo "make soak-dashboard  leaves the dashboard's page open for a day, with a new leader twice a minute (MINUTES=60)"
@@ -225,6 +226,8 @@ test-tools: dev
 	@$(MAKE) --no-print-directory chaos-volumes FAULTS=1
 	$(TARGET_DIR)/debug/soak --seeds 0..2
 	$(TARGET_DIR)/debug/chaos --seeds 0..2
+	$(TARGET_DIR)/debug/scenarios --seeds 0..2
+	@$(MAKE) --no-print-directory scenarios-lab LABS=0..1 OPTIONS='--steps 5'
 	@$(MAKE) --no-print-directory differential SCRIPTS=0..2
 	@CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_DEBUG=false $(MAKE) --no-print-directory fuzz SECONDS=1
 
@@ -250,6 +253,18 @@ chaos-volumes: dev test-packages images
 
 chaos-https: dev test-packages images
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/https-chaos $(or $(SEED),0) $(or $(MINUTES),30)
+
+# The random operator. Each seed in SIMULATED or LABS gives one script. OPTIONS="--script 'up shop; leave home'" runs that one.
+scenarios: scenarios-simulated scenarios-lab
+
+scenarios-simulated: build-packages
+	$(CARGO) build --release --package world --bin scenarios
+	$(TARGET_DIR)/release/scenarios --seeds $(or $(SIMULATED),0..2000) --jobs $$(nproc) $(OPTIONS)
+
+# Labs mostly wait, so there are more of them than processors.
+scenarios-lab: dev test-packages
+	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
+	    $(TARGET_DIR)/debug/lab-scenarios --seeds $(or $(LABS),0..12) --jobs $$((2 * $$(nproc))) $(OPTIONS)
 
 # Each seed in SCRIPTS gives one script. SHRINK=no prints failing scripts whole, which saves minutes.
 differential: dev

@@ -4,6 +4,7 @@
 mod circles;
 mod dependencies;
 mod problems;
+mod scenarios;
 mod wording;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -194,10 +195,14 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     ("testkit", &[]),
-    ("tests", &["diagnosis", "testkit"]),
+    ("scenario", &[]),
+    ("tests", &["diagnosis", "scenario", "testkit"]),
     ("load", &[]),
     ("simulation", &["consensus", "wal"]),
-    ("world", &["model", "orchestrator", "store"]),
+    (
+        "world",
+        &["compose", "scenario", "model", "orchestrator", "store"],
+    ),
     (
         "bench",
         &[

@@ -8,6 +8,8 @@
 //! probe fds               one line for each open descriptor from 3 on
 //! probe tiocsti           pushes a character into the terminal's input
 //! probe hold              waits for SIGTERM, then prints `graceful` and ends with 0
+//! probe ledger [true]     is the service of the random operator; with `true` it ends at once
+//! probe visit HOST PORT   keeps sending requests to a site
 //! probe ignore            ignores SIGTERM and sleeps
 //! probe udp PORT          answers each datagram with the same bytes
 //! probe unix PATH         says `hello` to a Unix socket, prints the answer
@@ -21,6 +23,7 @@
 
 mod ask;
 mod flood;
+mod ledger;
 mod serve;
 
 use std::io::Write;
@@ -38,6 +41,9 @@ fn main() {
         ["fds"] => fds(),
         ["tiocsti"] => println!("{}", outcome(push_character())),
         ["hold"] => hold(),
+        ["ledger"] => ledger::run(),
+        ["ledger", "true"] => {}
+        ["visit", host, port] => ledger::visit(host, port.parse().expect("a port")),
         ["ignore"] => ignore(),
         ["caller", port] => caller(port.parse().expect("a port")),
         ["flood", address, kind, count] => flood::flood(

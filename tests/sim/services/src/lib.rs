@@ -3,7 +3,7 @@
 //! control. There are no processes, no network and no waiting, so hours of simulated time take a
 //! moment. The same seed always gives the same run.
 //!
-//! [`chaos`] runs random tests from a seed.
+//! [`chaos`] runs random failures from a seed, and [`operator`] random commands.
 //!
 //! [`World`] is the interface for tests. After every commit it checks the invariants (`rules`), and
 //! panics with the seed and the time if one is broken.
@@ -13,6 +13,7 @@ mod disk;
 mod fabric;
 mod leader;
 mod machine;
+pub mod operator;
 mod rng;
 mod rules;
 pub mod specs;

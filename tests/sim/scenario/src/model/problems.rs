@@ -1,0 +1,60 @@
+//! There is one list of problems. What is broken is on it, and what is well is not.
+
+use super::deployments::Deployments;
+use crate::observation::{Observation, Role, Service};
+use crate::violation::{Kind, Violation};
+
+pub(super) fn check(now: &Observation, deployments: &Deployments) -> Vec<Violation> {
+    let mut found = Vec::new();
+    let is_all_well = now.is_calm()
+        && !now.hosts.iter().any(|host| host.has_wrong_clock)
+        && !has_diverged_copy(now)
+        && now.services.iter().all(|service| {
+            running(now, service) == service.replicas
+                && !service.template.version.is_broken
+                && !service.has_failing_site
+                && deployments.has_succeeded(service.template.owner.name())
+        });
+    for service in &now.services {
+        let name = service.template.service_name();
+        let tasks = running(now, service);
+        if tasks == 0 && service.replicas > 0 && !now.reports(&name) {
+            let detail = format!(
+                "{name} has no task, and the problems are {:?}",
+                now.problems
+            );
+            found.push(Violation::new(Kind::ProblemMissing, &name, detail));
+        }
+        if service.has_failing_site && !now.reports(&name) {
+            let detail = format!(
+                "requests to {name} fail, and the list is {:?}",
+                now.problems
+            );
+            found.push(Violation::new(Kind::FailingSiteMissing, &name, detail));
+        }
+        // Backups and requests that have failed stay on the list for longer than a line takes.
+        let is_about_past = |line: &&String| line.contains("backup") || line.contains("request");
+        let mut lines = now.problems.iter().filter(|line| !is_about_past(line));
+        if is_all_well && let Some(line) = lines.find(|line| line.contains(&name)) {
+            let detail = format!("all is well, and the list has: {line}");
+            found.push(Violation::new(Kind::ProblemInvented, &name, detail));
+        }
+        let mut pairs = service.verdicts.windows(2);
+        if pairs.any(|pair| pair[0].1 != pair[1].1) {
+            let detail = format!("{name}: {:?}; {:?}", service.verdicts, now.problems);
+            found.push(Violation::new(Kind::ProblemsDisagree, &name, detail));
+        }
+    }
+    found
+}
+
+fn running(now: &Observation, service: &Service) -> u64 {
+    let containers = now.containers().map(|(_, container)| container);
+    let own = containers.filter(|container| container.is_of_same_service(&service.template));
+    own.count() as u64
+}
+
+fn has_diverged_copy(now: &Observation) -> bool {
+    let mut copies = now.hosts.iter().flat_map(|host| &host.copies);
+    copies.any(|copy| matches!(&copy.role, Role::Snapshot(name) if name.starts_with("diverged")))
+}

@@ -1,0 +1,450 @@
+//! What the managers and `minictl` do for each action, with the product's own decisions.
+
+use std::fmt::Display;
+
+use compose::{FileSystem, PathKind, Request, Source};
+use model::{
+    Availability, NodeState, OperationKind, Replicated, ServiceMode, VolumeOperation, VolumeRequest,
+};
+use orchestrator::reaper::may_run_unseen;
+use orchestrator::stack::{self, DeploymentPlan};
+use orchestrator::volumes::{self, Fences, Policies};
+use orchestrator::{check, service, status};
+use scenario::{
+    Action, Container, File, FileSettings, Link, Node, Outcome, Owner, Reply, Role, VolumeAction,
+};
+use store::Change;
+
+use super::Simulation;
+use crate::leader::{Leader, new_id};
+
+/// How often a command looks at its progress while nothing else happens.
+pub(super) const POLL_MS: i64 = 5000;
+
+/// How long a command waits for its result.
+const TIMEOUT_MS: i64 = 60_000;
+
+/// Enough time for a node to be marked as down, for its leases to expire, and for a promotion.
+const FAILOVER_MS: i64 = 60_000;
+
+/// A command that may still be running.
+pub(super) struct Command {
+    pub(super) reply: Reply,
+    awaited: Option<Awaited>,
+    deadline_ms: i64,
+}
+
+/// What a command waits for.
+enum Awaited {
+    /// The result of the deployment with this number.
+    Deployment(String, u64),
+    StackRemoval(String),
+    /// The end of the operation with this ID.
+    Operation(String),
+    /// The volumes of the node with this ID have moved, or can't.
+    Drain(String),
+    /// The tasks of a host have stopped, so that it can leave.
+    Departure(Node),
+    /// The tasks of the node with this ID have stopped, so that it can be removed.
+    NodeRemoval(String),
+}
+
+/// What a command waits for, if anything, or why it is refused.
+type Begun = Result<Option<Awaited>, String>;
+
+impl Command {
+    pub(super) fn has_ended(&self) -> bool {
+        self.awaited.is_none()
+    }
+}
+
+impl Simulation {
+    pub(super) fn begin(&mut self, action: &Action) -> Command {
+        let mut reply = Reply::done();
+        let awaited = self.request(action, &mut reply.warnings);
+        let awaited = awaited.unwrap_or_else(|why| {
+            reply = Reply::new(Outcome::Refused, why);
+            None
+        });
+        Command {
+            reply,
+            awaited,
+            deadline_ms: self.now_ms + TIMEOUT_MS,
+        }
+    }
+
+    fn request(&mut self, action: &Action, warnings: &mut Vec<String>) -> Begun {
+        match action {
+            Action::Deploy { stack, file, prune } => {
+                return self.deploy(stack, file, *prune, warnings);
+            }
+            Action::DeployEach(stack, files) => {
+                for file in files {
+                    self.deploy(stack, file, false, warnings)?;
+                    self.run_for(200);
+                }
+            }
+            Action::Rollback(name) => {
+                let known = self.state.stacks().named(name).ok_or("no such stack")?;
+                let ids = &mut || new_id(&mut self.rng);
+                let plan = stack::roll_back(&self.state, known, None, self.now_ms, ids);
+                return Ok(Some(self.carry_out(name, plan.map_err(text)?, warnings)));
+            }
+            Action::RemoveStack(name) => {
+                let known = self.state.stacks().named(name).ok_or("no such stack")?;
+                self.commit(stack::remove(&self.state, known));
+                return Ok(Some(Awaited::StackRemoval(name.clone())));
+            }
+            Action::Scale(name, replicas) => self.scale(name, *replicas, warnings)?,
+            Action::Run(node, volume) => {
+                let host = &mut self.hosts[node.index()];
+                host.disk.require_writable()?;
+                if host.link == Link::Off || host.disk.live(volume).is_none() {
+                    return Err("the volume has gone meanwhile".to_owned());
+                }
+                host.guests.push(Container::by_hand(volume));
+            }
+            Action::Tidy => {
+                for host in &mut self.hosts {
+                    host.guests.clear();
+                }
+            }
+            Action::Volume(name, action) => return self.operate(name, action, warnings),
+            Action::Prune(node) => self.prune(*node)?,
+            Action::Drain(node) => {
+                let id = self.find_node(*node)?;
+                self.change_node(&id, |node| node.spec.set_availability(Availability::Drain));
+                return Ok(Some(Awaited::Drain(id)));
+            }
+            Action::Activate(node) => self.change_node(&self.find_node(*node)?, |node| {
+                node.spec.set_availability(Availability::Active);
+                node.leaving_ms = 0;
+            }),
+            Action::Leave(node) => {
+                let id = self.hosts[node.index()].session().ok_or("no session")?;
+                self.mark_leaving(&id.clone());
+                return Ok(Some(Awaited::Departure(*node)));
+            }
+            Action::RemoveNode(node) => return self.remove_node(&self.find_node(*node)?),
+            Action::Rejoin(node) => self.rejoin(*node)?,
+            Action::SaveManagers => self.saved = Some(self.state.clone()),
+            Action::RestoreManagers => self.restore_managers(),
+            Action::SetLink(node, link) => {
+                self.hosts[node.index()].set_link(*link, self.now_ms);
+                self.wake_leader();
+            }
+            Action::SetDisk(node, state) => {
+                let host = &mut self.hosts[node.index()];
+                host.disk.state = *state;
+                host.has_news = true;
+            }
+            Action::JumpClock(node, ms) => self.hosts[node.index()].clock_offset_ms += ms,
+            Action::SetRegistry { is_away } => self.is_registry_away = *is_away,
+            Action::Wait => self.run_for(FAILOVER_MS),
+            Action::ProjectUp(..)
+            | Action::ProjectRun(..)
+            | Action::CreateOverSsh(..)
+            | Action::SetSite { .. } => {
+                unreachable!("only scripts for a lab have {action:?}")
+            }
+        }
+        Ok(None)
+    }
+
+    /// Ends a command if it has its result.
+    pub(super) fn follow(&mut self, command: &mut Command) {
+        let Some(awaited) = &command.awaited else {
+            return;
+        };
+        let is_late = self.now_ms >= command.deadline_ms;
+        let result = match awaited {
+            Awaited::Deployment(name, number) => self.deployment_result(name, *number),
+            Awaited::StackRemoval(name) => {
+                self.state.stacks().named(name).is_none().then_some(Ok(()))
+            }
+            Awaited::Operation(id) => {
+                let operation = self.state.operations().get(id).expect("it is kept");
+                let error = Some(operation.error.clone()).filter(|error| !error.is_empty());
+                operation.has_ended().then(|| error.map_or(Ok(()), Err))
+            }
+            Awaited::Drain(id) => self.drain_result(id, &mut command.reply.warnings),
+            Awaited::Departure(node) => self.depart(*node, is_late).then_some(Ok(())),
+            Awaited::NodeRemoval(id) => match self.remove_node(id) {
+                Ok(Some(_)) => None,
+                ended => Some(ended.map(drop)),
+            },
+        };
+        match result {
+            Some(Ok(())) => {}
+            Some(Err(why)) => {
+                command.reply.outcome = Outcome::Failed;
+                command.reply.error = why;
+            }
+            None if is_late => command.reply.outcome = Outcome::TimedOut,
+            None => return,
+        }
+        command.awaited = None;
+    }
+
+    fn deploy(
+        &mut self,
+        name: &str,
+        file: &File,
+        prune: bool,
+        warnings: &mut Vec<String>,
+    ) -> Begun {
+        let settings = FileSettings {
+            image: "registry.example.org/app".to_owned(),
+            shared: "/dev/shm/scenario".to_owned(),
+            backups: "/backups".to_owned(),
+            replicate_every: "20s",
+            restart_delay: "20s",
+        };
+        let yaml = file.text(&Owner::Stack(name.to_owned()), &settings);
+        let loaded = compose::load(&Request {
+            stack: name.to_owned(),
+            files: vec![Source::Stdin(yaml)],
+            directory: "/".into(),
+            file_system: FileSystem {
+                read: |_| Err(std::io::ErrorKind::NotFound.into()),
+                kind: |_| PathKind::Missing,
+            },
+            ..Request::default()
+        });
+        let mut spec = loaded.expect("the operator's file is valid").stack;
+        spec.prune = prune;
+        // The managers ask the nodes for their volumes first.
+        for host in &mut self.hosts {
+            host.has_news = true;
+        }
+        self.work();
+        let ids = &mut || new_id(&mut self.rng);
+        let plan = stack::deploy(&self.state, &spec, "stack up", self.now_ms, ids);
+        Ok(Some(self.carry_out(name, plan.map_err(text)?, warnings)))
+    }
+
+    fn carry_out(&mut self, name: &str, plan: DeploymentPlan, told: &mut Vec<String>) -> Awaited {
+        told.extend(plan.warnings);
+        self.commit(plan.changes);
+        Awaited::Deployment(name.to_owned(), plan.deployment)
+    }
+
+    /// Returns the result of a deployment as `stack history` has it, once its services are at rest.
+    fn deployment_result(&self, name: &str, number: u64) -> Option<Result<(), String>> {
+        let view = &self.state;
+        let Some(known) = view
+            .stacks()
+            .named(name)
+            .filter(|found| found.deployment == number)
+        else {
+            return Some(Err("it was replaced".to_owned()));
+        };
+        let mut deployments = view.deployments_of(&known.id);
+        let deployment = deployments.find(|deployment| deployment.number == number)?;
+        let trouble = stack::trouble(view, deployment, self.now_ms);
+        if !trouble.is_empty() {
+            return Some(Err(trouble));
+        }
+        let is_complete = view.services_of(&known.id).all(|service| {
+            let status = status::of(view, service, self.now_ms);
+            status.converged && status.unproven_ms == 0
+        });
+        is_complete.then_some(Ok(()))
+    }
+
+    fn scale(&mut self, name: &str, replicas: u64, told: &mut Vec<String>) -> Result<(), String> {
+        let view = &self.state;
+        let known = view.services().named(name).filter(|found| !found.removing);
+        let known = known.ok_or("no such service")?;
+        let mut spec = known.spec.clone();
+        spec.mode = Some(ServiceMode::Replicated(Replicated { replicas }));
+        told.extend(check::service(view, &spec).map_err(text)?);
+        let ids = &mut || new_id(&mut self.rng);
+        let applied =
+            service::apply_spec(view, Some(known), spec, &known.stack_id, self.now_ms, ids);
+        self.commit(applied.changes);
+        Ok(())
+    }
+
+    fn operate(&mut self, name: &str, action: &VolumeAction, told: &mut Vec<String>) -> Begun {
+        let mut request = VolumeRequest {
+            volume: name.to_owned(),
+            ..VolumeRequest::default()
+        };
+        let kind = match action {
+            VolumeAction::Move(node) => {
+                request.to = self.find_node(*node)?;
+                OperationKind::Move
+            }
+            VolumeAction::Promote(node) => {
+                if let Some(node) = node {
+                    request.to = self.find_node(*node)?;
+                }
+                OperationKind::Promote
+            }
+            VolumeAction::Snapshot(snapshot) => {
+                request.snapshot.clone_from(snapshot);
+                OperationKind::Snapshot
+            }
+            VolumeAction::RestoreSnapshot(snapshot) => {
+                request.snapshot.clone_from(snapshot);
+                OperationKind::Restore
+            }
+            VolumeAction::Backup => OperationKind::Backup,
+            VolumeAction::RestoreBackup => {
+                request.at_ms = i64::MAX;
+                OperationKind::Restore
+            }
+            VolumeAction::Remove(node) => {
+                request.on = self.find_node(*node)?;
+                OperationKind::Remove
+            }
+            VolumeAction::Cancel => return self.cancel(name).map(|()| None),
+        };
+        request.set_kind(kind);
+        let operation = volumes::begin(&self.state, &request, self.now_ms).map_err(text)?;
+        told.extend_from_slice(&operation.warnings);
+        let id = new_id(&mut self.rng);
+        let operation = VolumeOperation {
+            id: id.clone(),
+            ..operation
+        };
+        self.commit(volumes::create(&self.state, operation));
+        Ok(Some(Awaited::Operation(id)))
+    }
+
+    fn cancel(&mut self, name: &str) -> Result<(), String> {
+        let view = &self.state;
+        let operation = view
+            .volumes_named(name)
+            .find_map(|volume| volumes::relocation_of(view, volume));
+        let changes = volumes::cancel(view, operation.ok_or("nothing to cancel")?, self.now_ms);
+        self.commit(changes.map_err(text)?);
+        Ok(())
+    }
+
+    fn prune(&mut self, node: Node) -> Result<(), String> {
+        let host = &mut self.hosts[node.index()];
+        if host.link == Link::Off {
+            return Err("the host is off".to_owned());
+        }
+        let mut unused = host.disk.copies.clone();
+        unused.retain(|copy| {
+            copy.role == Role::Live
+                && !host.mounts(&copy.volume.name)
+                && !host.jobs.orders.needed.contains(&copy.volume.id)
+        });
+        host.has_news = true;
+        for copy in unused {
+            host.disk.remove(&copy.volume, &Role::Live)?;
+        }
+        Ok(())
+    }
+
+    fn drain_result(&self, id: &str, warnings: &mut Vec<String>) -> Option<Result<(), String>> {
+        let view = &self.state;
+        let policies = Policies::of(view);
+        let mut staying = Vec::new();
+        for volume in view.volumes().iter() {
+            if volumes::status(view, &policies, volume, self.now_ms).leaves == id {
+                let is_moving = volumes::relocation_of(view, volume).is_some();
+                return (!is_moving).then(|| Err(format!("volume {} can't move", volume.name)));
+            } else if volume.node_id == id {
+                staying.push(format!("volume {} stays", volume.name));
+            }
+        }
+        warnings.extend(staying);
+        Some(Ok(()))
+    }
+
+    /// Returns the ID of the node with a host name. Of several, it is the one that has joined last.
+    fn find_node(&self, node: Node) -> Result<String, String> {
+        let name = node.to_string();
+        let nodes = self.state.nodes().iter();
+        let named = nodes.filter(|known| known.description.hostname == name);
+        let newest = named.max_by_key(|known| known.meta.created_ms);
+        Ok(newest.ok_or("no such node")?.id.clone())
+    }
+
+    fn change_node(&mut self, id: &str, change: impl FnOnce(&mut model::Node)) {
+        let Some(known) = self.state.nodes().get(id) else {
+            return;
+        };
+        let mut node = model::Node::clone(known);
+        change(&mut node);
+        if node != **known {
+            self.commit(vec![Change::update(node)]);
+        }
+    }
+
+    fn mark_leaving(&mut self, id: &str) {
+        let now_ms = self.now_ms;
+        self.change_node(id, |node| {
+            node.spec.set_availability(Availability::Drain);
+            if node.leaving_ms == 0 {
+                node.leaving_ms = now_ms;
+            }
+        });
+    }
+
+    /// Lets a host leave once its tasks have stopped, and returns whether it has.
+    fn depart(&mut self, node: Node, is_late: bool) -> bool {
+        let host = &mut self.hosts[node.index()];
+        if host.has_living_tasks() && !is_late {
+            return false;
+        }
+        let session = host.session().cloned();
+        host.leave(self.now_ms);
+        if let Some(id) = session {
+            self.change_node(&id, |node| node.status.set_state(NodeState::Disconnected));
+        }
+        true
+    }
+
+    /// Takes the next step of `node rm`, which is forced and allows duplicate tasks.
+    fn remove_node(&mut self, id: &str) -> Begun {
+        let view = &self.state;
+        let Some(node) = view.nodes().get(id) else {
+            return Ok(None);
+        };
+        let state = node.status.state();
+        let has_tasks = view
+            .tasks_on(id)
+            .any(|task| !task.status.state().is_final() || may_run_unseen(view, task));
+        if has_tasks && !state.is_away() {
+            self.mark_leaving(id);
+            return Ok(Some(Awaited::NodeRemoval(id.to_owned())));
+        }
+        if state == NodeState::Down && volumes::holds_leases(view, id) {
+            return Err("it may still run tasks that must never run twice".to_owned());
+        }
+        self.commit(vec![Change::remove(&**node)]);
+        Ok(None)
+    }
+
+    fn rejoin(&mut self, node: Node) -> Result<(), String> {
+        let old = self.find_node(node);
+        self.hosts[node.index()].leave(self.now_ms);
+        self.join(node);
+        self.work();
+        match old {
+            Ok(id) => self.remove_node(&id).map(drop),
+            Err(_) => Ok(()),
+        }
+    }
+
+    fn restore_managers(&mut self) {
+        self.state = self.saved.clone().expect("the managers were saved");
+        self.leader = Leader::default();
+        self.fences = Fences::default();
+        self.wake_leader();
+        for host in &mut self.hosts {
+            host.silent_since_ms = self.now_ms;
+            host.reconnect();
+        }
+    }
+}
+
+fn text(error: impl Display) -> String {
+    error.to_string()
+}

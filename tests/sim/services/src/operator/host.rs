@@ -1,0 +1,381 @@
+//! A simulated worker, and its containers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::volume::LEASE_MS;
+use model::{Cause, ContainerSpec, Revision, Task, TaskSpec, TaskState, TaskStatus};
+use orchestrator::volumes::may_lease;
+use scenario::{Container, Link, Node, Overlap, Row};
+use store::{Change, View};
+
+use super::disk::Disk;
+use super::orders::Jobs;
+
+/// How long a broken version runs.
+const CRASH_MS: i64 = 100;
+
+/// How long a container takes to stop.
+const STOP_MS: i64 = 1000;
+
+pub(super) struct Host {
+    pub(super) node: Node,
+    /// Its ID, while it takes itself for a member of the cluster.
+    pub(super) id: Option<String>,
+    pub(super) link: Link,
+    /// When it was last switched off, cut off, or has left.
+    pub(super) silent_since_ms: i64,
+    /// How far its clock is ahead.
+    pub(super) clock_offset_ms: i64,
+    pub(super) disk: Disk,
+    pub(super) images: BTreeSet<u32>,
+    pub(super) jobs: Jobs,
+    /// Whether it has to report its volumes.
+    pub(super) has_news: bool,
+    /// The containers that a person has started.
+    pub(super) guests: Vec<Container>,
+    pub(super) overlaps: Vec<Overlap>,
+    tasks: BTreeMap<String, TaskContainer>,
+    /// The version of the state that its tasks were last compared with.
+    seen_version: Option<u64>,
+}
+
+struct TaskContainer {
+    /// The task, as it was last assigned.
+    task: Arc<Task>,
+    revision: Arc<Revision>,
+    who: Container,
+    status: TaskStatus,
+    /// When its process exits.
+    exit_ms: Option<i64>,
+    /// When its lease expires, if it needs one.
+    lease_ms: Option<i64>,
+}
+
+/// Returns what the containers of a task say about themselves.
+pub(super) fn who(task: &TaskSpec) -> Container {
+    let mut variables = task.container.env.iter();
+    let text = variables.find_map(|variable| variable.strip_prefix("WHO="));
+    text.and_then(Container::parse).expect("the file sets WHO")
+}
+
+impl Host {
+    pub(super) fn new(node: Node) -> Host {
+        Host {
+            node,
+            id: None,
+            link: Link::Up,
+            silent_since_ms: 0,
+            clock_offset_ms: 0,
+            disk: Disk::new(node),
+            images: BTreeSet::new(),
+            jobs: Jobs::default(),
+            has_news: false,
+            guests: Vec::new(),
+            overlaps: Vec::new(),
+            tasks: BTreeMap::new(),
+            seen_version: None,
+        }
+    }
+
+    /// Returns its ID if it talks to the managers.
+    pub(super) fn session(&self) -> Option<&String> {
+        self.id.as_ref().filter(|_| self.link == Link::Up)
+    }
+
+    pub(super) fn join(&mut self, id: String) {
+        self.id = Some(id);
+        self.reconnect();
+    }
+
+    /// Begins a new session, in which it is told and reports everything again.
+    pub(super) fn reconnect(&mut self) {
+        self.has_news = true;
+        self.seen_version = None;
+    }
+
+    pub(super) fn leave(&mut self, now_ms: i64) {
+        self.id = None;
+        self.silent_since_ms = now_ms;
+        self.tasks.clear();
+        self.jobs.stop();
+    }
+
+    pub(super) fn set_link(&mut self, link: Link, now_ms: i64) {
+        if self.link == Link::Up {
+            self.silent_since_ms = now_ms;
+            // A real node renews its leases all the time, and a simulated one when it last can.
+            for container in self.tasks.values_mut() {
+                container.lease_ms = container.lease_ms.map(|_| now_ms + LEASE_MS.cast_signed());
+            }
+        }
+        self.link = link;
+        match link {
+            Link::Up => self.reconnect(),
+            Link::Cut => {}
+            Link::Off => {
+                self.guests.clear();
+                self.jobs.stop();
+                for container in self.tasks.values_mut().filter(|found| found.runs()) {
+                    container.fail(Cause::Interrupted, "its node went down", now_ms);
+                }
+            }
+        }
+    }
+
+    /// Returns the containers that run.
+    pub(super) fn containers(&self) -> impl Iterator<Item = &Container> {
+        let running = self.tasks.values().filter(|container| container.runs());
+        running.map(|container| &container.who).chain(&self.guests)
+    }
+
+    /// Whether a running container mounts a volume.
+    pub(super) fn writes_to(&self, volume: &str) -> bool {
+        let mut containers = self.containers();
+        containers.any(|container| container.volume() == Some(volume))
+    }
+
+    /// Whether any container mounts a volume, even one that has not started or has ended.
+    pub(super) fn mounts(&self, volume: &str) -> bool {
+        let created = self.tasks.values();
+        let mut created = created.filter(|found| found.status.state() != TaskState::Rejected);
+        self.writes_to(volume) || created.any(|found| found.who.volume() == Some(volume))
+    }
+
+    pub(super) fn has_living_tasks(&self) -> bool {
+        let mut containers = self.tasks.values();
+        containers.any(|container| !container.status.state().is_final())
+    }
+
+    pub(super) fn write_row(&mut self, line: usize) {
+        let writers = self.containers().filter(|found| !found.version.is_broken);
+        let volumes = writers.filter_map(Container::volume).map(str::to_owned);
+        let node = self.node;
+        for volume in volumes.collect::<BTreeSet<_>>() {
+            self.disk.append(&volume, Row { line, node });
+        }
+    }
+
+    /// Pulls an image unless the host has it.
+    pub(super) fn pull(&mut self, spec: &ContainerSpec, is_away: bool) -> Result<(), String> {
+        let tag = spec.image.rsplit_once(":v").map(|(_, tag)| tag.parse());
+        let number = tag.and_then(Result::ok).expect("an image of the file");
+        if !self.images.contains(&number) {
+            if is_away {
+                return Err("the registry does not answer".to_owned());
+            }
+            self.disk.require_writable()?;
+            self.images.insert(number);
+        }
+        Ok(())
+    }
+
+    pub(super) fn add_due_times(&self, times: &mut Vec<i64>) {
+        if self.link == Link::Off {
+            return;
+        }
+        for container in self.tasks.values() {
+            match container.status.state() {
+                TaskState::Ready => times.push(container.task.not_before_ms),
+                TaskState::Running => {
+                    times.extend(container.exit_ms);
+                    times.extend(container.lease_ms.filter(|_| self.link == Link::Cut));
+                }
+                _ => {}
+            }
+        }
+        if self.session().is_some() {
+            self.jobs.add_due_times(times);
+        }
+    }
+
+    /// Advances its tasks, and returns their new statuses. `view` is `None` without a session.
+    pub(super) fn run_tasks(
+        &mut self,
+        view: Option<&View>,
+        is_registry_away: bool,
+        now_ms: i64,
+    ) -> Vec<Change> {
+        if let Some(view) = view
+            && self.seen_version.replace(view.version()) != Some(view.version())
+        {
+            self.take_assignments(view, is_registry_away, now_ms);
+        }
+        let mut started = Vec::new();
+        for (id, container) in &mut self.tasks {
+            let ran = container.runs();
+            container.advance(view, now_ms);
+            if container.runs() && !ran {
+                started.push(id.clone());
+            }
+        }
+        for id in started {
+            self.take_lock(&id);
+        }
+        let Some(view) = view else {
+            return Vec::new();
+        };
+        let news = self.tasks.iter().filter_map(|(id, container)| {
+            let known = view.tasks().get(id)?;
+            let is_new = container.status.state() > known.status.state();
+            (is_new && !known.status.state().is_final()).then(|| Task {
+                status: container.status.clone().after(&known.status),
+                ..Task::clone(known)
+            })
+        });
+        news.map(Change::update).collect()
+    }
+
+    fn take_assignments(&mut self, view: &View, is_registry_away: bool, now_ms: i64) {
+        self.tasks.retain(|id, container| {
+            let known = view.tasks().get(id);
+            known.is_some_and(|task| {
+                !task.status.state().is_final() || container.status.state().is_final()
+            })
+        });
+        let id = self.id.clone().expect("it has a session");
+        for task in view.tasks_on(&id) {
+            if let Some(container) = self.tasks.get_mut(&task.id) {
+                container.task = task.clone();
+                continue;
+            }
+            let state = task.status.state();
+            let revision = view.revision(&task.service_id, task.revision);
+            let Some(revision) = revision.filter(|_| state >= TaskState::Assigned) else {
+                continue;
+            };
+            if state.is_final() {
+                continue;
+            }
+            let mut container = TaskContainer {
+                task: task.clone(),
+                revision: revision.clone(),
+                who: who(&revision.task),
+                status: task.status.clone(),
+                exit_ms: None,
+                lease_ms: None,
+            };
+            if task.desired_state() > TaskState::Running {
+                container.reach(TaskState::Shutdown, now_ms);
+            } else if state > TaskState::Ready {
+                // Managers that were restored from a backup know a task that has ended since.
+                container.fail(Cause::Interrupted, "its container is gone", now_ms);
+            } else if let Err(why) = self.prepare(&container, is_registry_away, now_ms) {
+                container.reach(TaskState::Rejected, now_ms);
+                container.status.error = why;
+            } else {
+                container.reach(TaskState::Ready, now_ms);
+            }
+            self.tasks.insert(task.id.clone(), container);
+        }
+    }
+
+    /// Pulls the image, and creates the volume unless it must exist.
+    fn prepare(
+        &mut self,
+        container: &TaskContainer,
+        is_registry_away: bool,
+        now_ms: i64,
+    ) -> Result<(), String> {
+        let spec = &container.revision.task.container;
+        self.pull(spec, is_registry_away)?;
+        self.disk.require_writable()?;
+        let Some(volume) = container.who.volume() else {
+            return Ok(());
+        };
+        if self.disk.live(volume).is_some() {
+            return Ok(());
+        }
+        let mut existing = container.task.existing_data.iter();
+        if spec.mounts.iter().any(|mount| mount.external) || existing.any(|name| name == volume) {
+            return Err(format!("volume {volume} does not exist on {}", self.node));
+        }
+        self.disk.create(volume, now_ms + self.clock_offset_ms);
+        self.has_news = true;
+        Ok(())
+    }
+
+    /// Notes whether a container that has just started finds another writer.
+    fn take_lock(&mut self, task_id: &str) {
+        let second = &self.tasks[task_id].who;
+        if second.volume().is_none() || second.version.is_broken {
+            return;
+        }
+        for (id, other) in &self.tasks {
+            let first = &other.who;
+            let has_lock = other.runs() && !first.version.is_broken;
+            if id != task_id && has_lock && first.volume() == second.volume() {
+                self.overlaps.push(Overlap {
+                    first: first.clone(),
+                    second: second.clone(),
+                });
+            }
+        }
+    }
+}
+
+impl TaskContainer {
+    fn runs(&self) -> bool {
+        self.status.state() == TaskState::Running
+    }
+
+    fn advance(&mut self, view: Option<&View>, now_ms: i64) {
+        let desired = self.task.desired_state();
+        match self.status.state() {
+            TaskState::Ready if desired > TaskState::Running => {
+                self.reach(TaskState::Shutdown, now_ms);
+            }
+            TaskState::Ready
+                if desired == TaskState::Running && now_ms >= self.task.not_before_ms =>
+            {
+                self.start(view, now_ms);
+            }
+            TaskState::Running => {
+                if self.lease_ms.is_some() && self.gets_lease(view, false) {
+                    self.lease_ms = Some(now_ms + LEASE_MS.cast_signed());
+                }
+                if desired > TaskState::Running {
+                    self.exit_ms.get_or_insert(now_ms + STOP_MS);
+                }
+                let has_exited = self.exit_ms.is_some_and(|ms| ms <= now_ms);
+                if self.lease_ms.is_some_and(|ms| ms <= now_ms) {
+                    self.fail(Cause::Interrupted, "its lease has expired", now_ms);
+                } else if has_exited && desired > TaskState::Running {
+                    self.reach(TaskState::Shutdown, now_ms);
+                } else if has_exited {
+                    self.fail(Cause::ExitCode, "it has exited with code 1", now_ms);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn start(&mut self, view: Option<&View>, now_ms: i64) {
+        if self.revision.task.placement.at_most_one {
+            if !self.gets_lease(view, true) {
+                return self.fail(Cause::Unspecified, "it got no lease", now_ms);
+            }
+            self.lease_ms = Some(now_ms + LEASE_MS.cast_signed());
+        }
+        self.reach(TaskState::Running, now_ms);
+        self.status.running_ms = now_ms;
+        self.exit_ms = self.who.version.is_broken.then_some(now_ms + CRASH_MS);
+    }
+
+    fn gets_lease(&self, view: Option<&View>, is_starting: bool) -> bool {
+        view.is_some_and(|view| may_lease(view, &self.task.node_id, &self.task.id, is_starting))
+    }
+
+    fn reach(&mut self, state: TaskState, now_ms: i64) {
+        self.status.set_state(state);
+        self.status.at_ms = now_ms;
+        self.status.routable = state == TaskState::Running;
+    }
+
+    fn fail(&mut self, cause: Cause, error: &str, now_ms: i64) {
+        self.reach(TaskState::Failed, now_ms);
+        self.status.set_cause(cause);
+        self.status.exit_code = Some(if cause == Cause::ExitCode { 1 } else { 137 });
+        error.clone_into(&mut self.status.error);
+    }
+}

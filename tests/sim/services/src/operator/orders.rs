@@ -1,0 +1,331 @@
+//! How a simulated worker follows its orders about volumes.
+
+use std::collections::BTreeMap;
+
+use model::volume::{ReplicationOrder, StepOrder, VolumePeer};
+use model::{OperationKind, OperationPhase, StepReport, Volume, VolumeOrders};
+use scenario::{Role, Row};
+
+use super::Simulation;
+use super::disk::{Directory, Origin};
+
+/// How long a step of an operation takes.
+const STEP_MS: i64 = 200;
+
+/// The orders of a worker, and how far it has come with them.
+#[derive(Default)]
+pub(super) struct Jobs {
+    pub(super) orders: VolumeOrders,
+    /// Why it can't replicate or give up a volume, by the ID of that.
+    pub(super) errors: BTreeMap<String, String>,
+    /// By the ID of the operation, and the phase.
+    steps: BTreeMap<(String, i32), Progress>,
+    /// Each order for replication that it has begun, with the time of its next round.
+    rounds: Vec<(ReplicationOrder, i64)>,
+}
+
+enum Progress {
+    EndsAt(i64),
+    Ended(StepReport),
+}
+
+/// The backups of all volumes, oldest first.
+#[derive(Default)]
+pub(super) struct Repository(Vec<Backup>);
+
+struct Backup {
+    volume: Volume,
+    rows: Vec<Row>,
+    taken_ms: i64,
+}
+
+impl Jobs {
+    pub(super) fn take_orders(&mut self, orders: VolumeOrders) {
+        self.steps.retain(|(operation, phase), _| {
+            let mut steps = orders.steps.iter();
+            steps.any(|step| step.operation == *operation && step.phase == *phase)
+        });
+        self.rounds
+            .retain(|(order, _)| orders.replications.contains(order));
+        self.orders = orders;
+    }
+
+    /// Ends all work, as the end of the daemon does. What it keeps on the disk stays.
+    pub(super) fn stop(&mut self) {
+        let needed = std::mem::take(&mut self.orders.needed);
+        *self = Jobs::default();
+        self.orders.needed = needed;
+    }
+
+    pub(super) fn reports(&self) -> Vec<StepReport> {
+        let ended = self.steps.values().filter_map(|progress| match progress {
+            Progress::Ended(report) => Some(report.clone()),
+            Progress::EndsAt(_) => None,
+        });
+        ended.collect()
+    }
+
+    pub(super) fn add_due_times(&self, times: &mut Vec<i64>) {
+        times.extend(self.rounds.iter().map(|(_, due_ms)| due_ms));
+        for progress in self.steps.values() {
+            if let Progress::EndsAt(ms) = progress {
+                times.push(*ms);
+            }
+        }
+    }
+}
+
+impl Simulation {
+    /// Does what is due of a host's orders, and returns whether it has something to report.
+    pub(super) fn obey(&mut self, index: usize) -> bool {
+        let orders = std::mem::take(&mut self.hosts[index].jobs.orders);
+        let mut errors = BTreeMap::new();
+        let mut has_news = self.tidy(index, &orders, &mut errors);
+        for order in &orders.steps {
+            has_news |= self.advance_step(index, order);
+        }
+        for order in &orders.replications {
+            let known = &self.hosts[index].jobs.errors;
+            let earlier = order
+                .volumes
+                .iter()
+                .find_map(|volume| known.get(&volume.id));
+            let error = earlier.cloned();
+            let error = self.replicate(index, order).map_or(error, Result::err);
+            for volume in &order.volumes {
+                errors.extend(error.clone().map(|error| (volume.id.clone(), error)));
+            }
+        }
+        let jobs = &mut self.hosts[index].jobs;
+        has_news |= jobs.errors != errors;
+        jobs.errors = errors;
+        jobs.orders = orders;
+        has_news
+    }
+
+    /// Gives up volumes and deletes copies. Returns whether it has changed the disk.
+    fn tidy(
+        &mut self,
+        index: usize,
+        orders: &VolumeOrders,
+        errors: &mut BTreeMap<String, String>,
+    ) -> bool {
+        let host = &mut self.hosts[index];
+        let mut has_changed = false;
+        let mut note = |volume: &Volume, result| match result {
+            Ok(()) => has_changed = true,
+            Err(error) => drop(errors.insert(volume.id.clone(), error)),
+        };
+        for retirement in &orders.retirements {
+            let volume = &retirement.volume;
+            if host.writes_to(&volume.name) {
+                note(volume, Err("a container runs with it".to_owned()));
+            } else if host.disk.get(volume, &Role::Live).is_ok() {
+                note(volume, host.disk.retire(volume, &retirement.former));
+            }
+        }
+        for volume in &orders.surplus {
+            if host.disk.get(volume, &Role::Replica).is_ok() {
+                note(volume, host.disk.remove(volume, &Role::Replica));
+            }
+        }
+        host.disk.copies.retain(|copy| match &copy.role {
+            Role::Staged(operation) => orders.operations.contains(operation),
+            _ => true,
+        });
+        has_changed
+    }
+
+    /// Runs a round of replication if one is due, and returns its result.
+    fn replicate(&mut self, index: usize, order: &ReplicationOrder) -> Option<Result<(), String>> {
+        let now_ms = self.now_ms;
+        let host = &mut self.hosts[index];
+        let rounds = &mut host.jobs.rounds;
+        if rounds
+            .iter()
+            .any(|(known, due_ms)| known == order && *due_ms > now_ms)
+        {
+            return None;
+        }
+        rounds.retain(|(known, _)| known != order);
+        rounds.push((order.clone(), now_ms + order.policy.every_ms.cast_signed()));
+        let mut result = Ok(());
+        for peer in &order.peers {
+            // It sends from a snapshot, which needs room on its own disk.
+            let captured = self.hosts[index].disk.require_writable();
+            let sent = captured.and_then(|()| self.send(index, peer, &order.volumes, None));
+            result = result.and(sent);
+        }
+        Some(result)
+    }
+
+    /// Sends volumes for a move, or as replicas if `operation` is `None`.
+    fn send(
+        &mut self,
+        index: usize,
+        peer: &VolumePeer,
+        volumes: &[Volume],
+        operation: Option<&str>,
+    ) -> Result<(), String> {
+        let mut hosts = self.hosts.iter();
+        let target = hosts.position(|host| host.session() == Some(&peer.node_id));
+        let target = target.ok_or_else(|| format!("{} can't be reached", peer.name))?;
+        let (role, origin) = match operation {
+            Some(id) => (Role::Staged(id.to_owned()), Origin::Requested),
+            None => (Role::Replica, Origin::Replicated),
+        };
+        for volume in volumes {
+            let rows = self.hosts[index]
+                .disk
+                .get(volume, &Role::Live)?
+                .rows
+                .clone();
+            let copy = Directory {
+                origin,
+                matches_checksum: true,
+                ..Directory::new(volume, role.clone(), rows, self.clock_ms(index))
+            };
+            self.hosts[target].disk.put(copy)?;
+            self.hosts[target].has_news = true;
+        }
+        Ok(())
+    }
+
+    fn clock_ms(&self, index: usize) -> i64 {
+        self.now_ms + self.hosts[index].clock_offset_ms
+    }
+
+    /// Begins or ends a step, and returns whether it has just ended.
+    fn advance_step(&mut self, index: usize, order: &StepOrder) -> bool {
+        let key = (order.operation.clone(), order.phase);
+        let begun = Progress::EndsAt(self.now_ms + STEP_MS);
+        let progress = self.hosts[index]
+            .jobs
+            .steps
+            .entry(key.clone())
+            .or_insert(begun);
+        if !matches!(progress, Progress::EndsAt(ms) if *ms <= self.now_ms) {
+            return false;
+        }
+        let mut report = StepReport {
+            operation: order.operation.clone(),
+            phase: order.phase,
+            done: true,
+            ..StepReport::default()
+        };
+        for volume in &order.volumes {
+            match self.step(index, order, volume) {
+                Ok(taken_ms) => report.taken_ms = taken_ms.unwrap_or_default(),
+                Err(error) => report.error = error,
+            }
+        }
+        let steps = &mut self.hosts[index].jobs.steps;
+        steps.insert(key, Progress::Ended(report));
+        true
+    }
+
+    /// Carries out a step for one volume, and returns the instant of the copy that it has made.
+    fn step(
+        &mut self,
+        index: usize,
+        order: &StepOrder,
+        volume: &Volume,
+    ) -> Result<Option<i64>, String> {
+        let clock_ms = self.clock_ms(index);
+        let phase = order.phase();
+        let needs_stop = matches!(phase, OperationPhase::Finish | OperationPhase::Activate);
+        if needs_stop && self.hosts[index].writes_to(&volume.name) {
+            return Err("a container runs with it".to_owned());
+        }
+        match phase {
+            OperationPhase::Copy | OperationPhase::Finish => {
+                let volumes = std::slice::from_ref(volume);
+                self.send(index, &order.target, volumes, Some(&order.operation))?;
+                if phase == OperationPhase::Copy {
+                    return Ok(None);
+                }
+                self.hosts[index].disk.mark_handed_over(volume, clock_ms)?;
+                Ok(Some(clock_ms))
+            }
+            OperationPhase::Activate => {
+                let from = match order.request.kind() {
+                    OperationKind::Promote => Role::Replica,
+                    _ => Role::Staged(order.operation.clone()),
+                };
+                let disk = &mut self.hosts[index].disk;
+                disk.activate(volume, &from, order.taken_ms, clock_ms)?;
+                Ok(None)
+            }
+            _ => self.prepare(index, order, volume),
+        }
+    }
+
+    fn prepare(
+        &mut self,
+        index: usize,
+        order: &StepOrder,
+        volume: &Volume,
+    ) -> Result<Option<i64>, String> {
+        let clock_ms = self.clock_ms(index);
+        let host = &mut self.hosts[index];
+        for container in &order.containers {
+            host.pull(container, self.is_registry_away)?;
+        }
+        let is_mounted = host.mounts(&volume.name);
+        let disk = &mut host.disk;
+        let staged = Role::Staged(order.operation.clone());
+        let snapshot = Role::Snapshot(order.request.snapshot.clone());
+        match order.request.kind() {
+            OperationKind::Move => disk.put(Directory::new(volume, staged, Vec::new(), 0))?,
+            OperationKind::Promote => return Ok(Some(disk.get(volume, &Role::Replica)?.taken_ms)),
+            OperationKind::Restore => {
+                let (rows, taken_ms) = if order.request.snapshot.is_empty() {
+                    let backup = self.repository.latest(&volume.name)?;
+                    (backup.rows.clone(), backup.taken_ms)
+                } else {
+                    let copy = disk.get(volume, &snapshot)?;
+                    (copy.rows.clone(), copy.taken_ms)
+                };
+                disk.put(Directory::new(volume, staged, rows, taken_ms))?;
+                return Ok(Some(taken_ms));
+            }
+            OperationKind::Snapshot => {
+                let rows = disk.get(volume, &Role::Live)?.rows.clone();
+                disk.put(Directory::new(volume, snapshot, rows, clock_ms))?;
+                return Ok(Some(clock_ms));
+            }
+            OperationKind::Backup => {
+                disk.require_writable()?;
+                self.repository.0.push(Backup {
+                    volume: volume.clone(),
+                    rows: disk.get(volume, &Role::Live)?.rows.clone(),
+                    taken_ms: clock_ms,
+                });
+                return Ok(Some(clock_ms));
+            }
+            OperationKind::Remove if is_mounted && disk.get(volume, &Role::Live).is_ok() => {
+                return Err("it is in use".to_owned());
+            }
+            OperationKind::Remove => {
+                disk.remove(volume, &Role::Live)?;
+                disk.remove(volume, &Role::Replica)?;
+            }
+            OperationKind::RemoveSnapshot => disk.remove(volume, &snapshot)?,
+            OperationKind::ListBackups => {}
+        }
+        Ok(None)
+    }
+}
+
+impl Repository {
+    /// Returns the backup with the latest time, by the clock of the host that has made it.
+    fn latest(&self, name: &str) -> Result<&Backup, String> {
+        let own = || self.0.iter().filter(|backup| backup.volume.name == name);
+        let latest = own().max_by_key(|backup| backup.taken_ms);
+        let latest = latest.ok_or("it has no backup")?;
+        if own().any(|backup| backup.volume.id != latest.volume.id) {
+            return Err("several volumes with this name have backups".to_owned());
+        }
+        Ok(latest)
+    }
+}
