@@ -40,6 +40,7 @@ use model::{NodeState, TaskState};
 use store::View;
 
 use crate::manager::Manager;
+use crate::services::subject::{node_subject, service_subject};
 use crate::services::{certificates, diagnose};
 
 /// A number under a name.
@@ -88,11 +89,11 @@ impl Manager {
         let mut counts = BTreeMap::<_, usize>::new();
         let mut problems = BTreeSet::new();
         if self.status().leadership.is_self {
-            let nodes = view.nodes().iter().map(|node| diagnose::node_subject(node));
+            let nodes = view.nodes().iter().map(|node| node_subject(node));
             let services = view
                 .services()
                 .iter()
-                .map(|service| diagnose::service_subject(service));
+                .map(|service| service_subject(service));
             let labels = |subject: &Subject| {
                 let name = subject
                     .object()

@@ -17,7 +17,7 @@ use tonic::Status;
 
 use super::{CallerChannels, ErrandHandle};
 use crate::manager::Manager;
-use crate::services::{find, nodes};
+use crate::services::find;
 
 /// How long a node may take to call back.
 const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -59,7 +59,7 @@ pub(crate) async fn dial_docker(
 ) -> Result<ReceiverStream<Result<ExecOutput, Status>>, Status> {
     let first = sent.next().await.transpose()?.unwrap_or_default();
     let view = manager.read().await?;
-    let node = nodes::find(&view, &first.node)?;
+    let node = find::find_node(&view, &first.node)?;
     connect(manager, node, errand::What::Docker(DockerErrand {}), sent)
         .ok_or_else(|| Status::unavailable(format!("node {} is down", node.description.hostname)))
 }

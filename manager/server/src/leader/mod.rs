@@ -4,7 +4,7 @@
 
 pub(crate) mod certificates;
 mod deployments;
-mod gossip;
+pub(crate) mod gossip;
 mod history;
 mod images;
 mod membership;
@@ -24,7 +24,6 @@ use crate::background::Background;
 use crate::dispatcher::{self, RequestCounts};
 use crate::manager::Manager;
 
-pub(crate) use gossip::draw_next as draw_next_gossip_key;
 pub(crate) use nodes::set_unreachable;
 pub(crate) use suspicion::is_there;
 

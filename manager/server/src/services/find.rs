@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::Task;
+use model::{Node, Task};
 use store::{Stored, Table, View};
 use tonic::Status;
 
@@ -56,6 +56,40 @@ fn listing(noun: &str) -> String {
     match noun {
         "task" => "minictl service ps".to_owned(),
         noun => format!("minictl {noun} ls"),
+    }
+}
+
+/// Finds a node by ID, by a unique name, or by the beginning of its ID.
+pub(crate) fn find_node<'a>(view: &'a View, name_or_id: &str) -> Result<&'a Arc<Node>, Status> {
+    if name_or_id.is_empty() {
+        return Err(Status::invalid_argument("no node given"));
+    }
+    if let Some(node) = view.nodes().get(name_or_id) {
+        return Ok(node);
+    }
+    let is_named = |node: &&Arc<Node>| node.description.hostname == name_or_id;
+    let mut found: Vec<_> = view.nodes().iter().filter(is_named).collect();
+    // A node chooses its own name, so a name must not hide another node's short ID. One or two
+    // letters match IDs by chance.
+    if found.is_empty() || name_or_id.len() > 2 {
+        let by_id = view.nodes().with_prefix(name_or_id);
+        found.extend(by_id.filter(|node| !is_named(node)));
+    }
+    match found.as_slice() {
+        [node] => Ok(*node),
+        [] => Err(Status::not_found(format!(
+            "no such node: {name_or_id}; see `minictl node ls`"
+        ))),
+        several => {
+            let ids: Vec<String> = several
+                .iter()
+                .map(|node| format!("{} ({})", node.id, node.status.state()))
+                .collect();
+            Err(Status::invalid_argument(format!(
+                "`{name_or_id}` is ambiguous: {}; use a node ID",
+                ids.join(", ")
+            )))
+        }
     }
 }
 

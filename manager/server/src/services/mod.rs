@@ -19,6 +19,7 @@ mod images;
 mod keys;
 mod membership;
 mod networks;
+mod node_view;
 pub(crate) mod nodes;
 mod overview;
 mod problems;
@@ -33,6 +34,7 @@ mod services;
 mod stacks;
 mod storage;
 mod strip;
+pub(crate) mod subject;
 mod tasks;
 mod uses;
 mod volume_orders;
@@ -55,7 +57,7 @@ use crate::unauthenticated::MAX_UNAUTHENTICATED_BYTES;
 
 pub(crate) use cluster::trust;
 pub use cluster::{check_pools, check_spec, refuse_beside_majority};
-pub(crate) use stacks::status_reader;
+pub(crate) use problems::status_reader;
 
 /// All services of a manager.
 pub(crate) fn routes(manager: &Manager) -> Routes {

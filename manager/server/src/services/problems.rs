@@ -8,14 +8,19 @@ use std::time::Instant;
 
 use diagnosis::{Advice, Kind, Problem};
 use model::{Availability, Node, NodeState, Service};
+use orchestrator::status::{self, ServiceStatus};
 use orchestrator::{allocator, data, volumes};
 use store::View;
 
-use super::diagnose::{node_subject, service_subject};
-use super::{certificates, nodes};
+use super::certificates;
+use super::nodes::unfinished;
+use super::subject::{node_subject, service_subject};
 use crate::clock::now_ms;
 use crate::dispatcher::{ACK_DEADLINE, covered};
 use crate::manager::Manager;
+
+/// When clients should look again while nodes have yet to report on a change, in milliseconds.
+const REPORT_MS: i64 = 60;
 
 /// The problems of all nodes. Only the leader knows them, because nodes report them again in every
 /// session.
@@ -49,8 +54,8 @@ impl Problems {
         for node in view.nodes().iter() {
             let problem = |kind, cause| Problem::new(node_subject(node), kind, cause);
             let mut entries = Vec::new();
-            entries.extend(nodes::unfinished(node));
-            entries.extend(nodes::waits(node));
+            entries.extend(unfinished(node));
+            entries.extend(awaited_approval(node));
             entries.extend(
                 refused
                     .remove(&node.id)
@@ -248,4 +253,50 @@ fn affected(view: &View, about: &[String]) -> Vec<String> {
     let services = view.services().iter();
     let services = services.filter(|service| is_concerned(service));
     services.map(|service| service.spec.name.clone()).collect()
+}
+
+/// How far a service has come, including the problems that nodes report for it.
+pub(super) fn status_of(
+    view: &View,
+    service: &Service,
+    now_ms: i64,
+    problems: &Problems,
+) -> ServiceStatus {
+    let mut status = status::of(view, service, now_ms);
+    let are_current = problems.are_current(service);
+    if !are_current {
+        status.unproven_ms = status.unproven_ms.max(REPORT_MS);
+    }
+    let problems = problems.of_service(view, service);
+    if !problems.is_empty() {
+        // Nothing else is missing, so a person has to repair the node.
+        status.failed |= status.converged && are_current;
+        status.converged = false;
+        status
+            .reasons
+            .extend(problems.iter().map(|it| model::ReasonKind::Node.with(it)));
+    }
+    status
+}
+
+/// Returns a function that tells the status of a service, as clients are shown it.
+pub(crate) fn status_reader<'a>(
+    manager: &Manager,
+    view: &'a View,
+    now_ms: i64,
+) -> impl Fn(&Service) -> ServiceStatus + use<'a> {
+    let problems = Problems::of(view, manager);
+    move |service| status_of(view, service, now_ms, &problems)
+}
+
+/// Returns the problem of a node that waits for approval.
+fn awaited_approval(node: &Node) -> Option<Problem> {
+    node.pending.then(|| {
+        let id = &node.id;
+        let sentence =
+            format!("approve it with {{}}, or remove it with `minictl node rm --force {id}`");
+        let cause = "it is waiting for approval and gets no tasks";
+        Problem::new(node_subject(node), Kind::Membership, cause)
+            .with_advice(Advice::run(&sentence, format!("minictl node approve {id}")))
+    })
 }

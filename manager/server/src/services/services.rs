@@ -9,15 +9,12 @@ use orchestrator::{allocator, check, data, endpoints, service, stack, status, vo
 use store::{Change, EventObject, View};
 use tonic::Status;
 
-use super::find::find;
-use super::problems::Problems;
+use super::find::{find, find_node};
+use super::problems::{Problems, status_of};
 use super::request::check_size;
-use super::{certificates, nodes, storage, strip};
+use super::{certificates, storage, strip};
 use crate::clock::now_ms;
 use crate::manager::Manager;
-
-/// When clients should look again while nodes have yet to report on a change, in milliseconds.
-const REPORT_MS: i64 = 60;
 
 pub(crate) async fn create(
     manager: &Manager,
@@ -143,7 +140,7 @@ pub(crate) async fn move_slot(
     let mut warnings = Vec::new();
     manager
         .change(request_id, |view| {
-            let (known, node) = (changeable(view, name)?, nodes::find(view, &request.node)?);
+            let (known, node) = (changeable(view, name)?, find_node(view, &request.node)?);
             let moved = data::move_slot(view, known, slot, node)
                 .map_err(|error| Status::failed_precondition(error.to_string()))?;
             warnings = moved.warnings;
@@ -218,30 +215,6 @@ pub(super) fn keep_auth(known: &Service, spec: &mut ServiceSpec) {
     if auth.is_none() {
         auth.clone_from(&known.spec.task.container.registry_auth);
     }
-}
-
-/// How far a service has come, including the problems that nodes report for it.
-pub(super) fn status_of(
-    view: &View,
-    service: &Service,
-    now_ms: i64,
-    problems: &Problems,
-) -> status::ServiceStatus {
-    let mut status = status::of(view, service, now_ms);
-    let are_current = problems.are_current(service);
-    if !are_current {
-        status.unproven_ms = status.unproven_ms.max(REPORT_MS);
-    }
-    let problems = problems.of_service(view, service);
-    if !problems.is_empty() {
-        // Nothing else is missing, so a person has to repair the node.
-        status.failed |= status.converged && are_current;
-        status.converged = false;
-        status
-            .reasons
-            .extend(problems.iter().map(|it| model::ReasonKind::Node.with(it)));
-    }
-    status
 }
 
 /// A service, and how far it has come.

@@ -7,9 +7,8 @@ use api::v1::{
     DeployStackReply, DeployStackRequest, ListStacksReply, PlannedChange, RemoveStackReply,
     RollbackStackRequest, StackView,
 };
-use model::{Config, Deployment, Secret, Service, Stack, StackSpec};
+use model::{Config, Deployment, Secret, Stack, StackSpec};
 use orchestrator::stack::{self, DeploymentPlan};
-use orchestrator::status::ServiceStatus;
 use prost::Message;
 use store::change::Action;
 use store::{Change, Kind, Object, View};
@@ -113,16 +112,6 @@ pub(crate) async fn remove(
         })
         .await?;
     Ok(RemoveStackReply { warnings })
-}
-
-/// Returns a function that tells the status of a service, as clients are shown it.
-pub(crate) fn status_reader<'a>(
-    manager: &Manager,
-    view: &'a View,
-    now_ms: i64,
-) -> impl Fn(&Service) -> ServiceStatus + use<'a> {
-    let problems = Problems::of(view, manager);
-    move |service| services::status_of(view, service, now_ms, &problems)
 }
 
 /// Plans a deployment, and commits it unless only the plan is requested.

@@ -10,8 +10,8 @@ use orchestrator::{data, status};
 use store::View;
 use tonic::Status;
 
-use super::find::{self, find};
-use super::{nodes, strip};
+use super::find::{self, find, find_node};
+use super::strip;
 use crate::clock::now_ms;
 use crate::manager::Manager;
 
@@ -67,7 +67,7 @@ fn choose<'a>(view: &'a View, request: &ListTasksRequest) -> Result<Vec<&'a Arc<
         Ok(find(view.stacks(), name_or_id)?.id.as_str())
     })?;
     let node = named(&request.node, |name_or_id| {
-        Ok(nodes::find(view, name_or_id)?.id.as_str())
+        Ok(find_node(view, name_or_id)?.id.as_str())
     })?;
     let in_stack = |task: &Task, stack: &str| {
         let service = view.services().get(&task.service_id);

@@ -6,7 +6,7 @@ use orchestrator::volumes::{self, Policies, Refused};
 use store::View;
 use tonic::Status;
 
-use super::nodes;
+use super::find::find_node;
 use crate::clock::now_ms;
 use crate::manager::Manager;
 
@@ -32,7 +32,7 @@ pub(super) async fn begin(
             .into_iter()
             .filter(|it| !it.is_empty())
         {
-            *node = nodes::find(view, node)?.id.clone();
+            *node = find_node(view, node)?.id.clone();
         }
         let operation = volumes::begin(view, &request, now_ms()).map_err(refusal)?;
         Ok(volumes::create(

@@ -11,15 +11,15 @@ pub(super) mod traffic;
 use std::collections::BTreeSet;
 
 use api::v1::NodeView;
-use diagnosis::{Kind, Object, Problem, Subject, quorum};
+use diagnosis::{Kind, Problem, Subject, quorum};
 use model::{Node, Service};
 use orchestrator::status::ServiceStatus;
 use store::View;
 use tonic::Status;
 
+use super::node_view;
 use super::overview::tasks;
-use super::problems::Problems;
-use super::{nodes, services};
+use super::problems::{Problems, status_of};
 use crate::clock::now_ms;
 use crate::manager::Manager;
 
@@ -42,14 +42,14 @@ pub(crate) fn all(manager: &Manager, view: &View, silent: &BTreeSet<String>) -> 
     let mut problems = Vec::new();
     let mut shown = Vec::new();
     for node in view.nodes().iter() {
-        let mut live = nodes::live(node, &reports, manager);
+        let mut live = node_view::live(node, &reports, manager);
         live.suspected |= silent.contains(&node.id);
         problems.extend(of_node(manager, view, node, &live, &reports));
         shown.push(live);
     }
     problems.extend(of_cluster(view, &shown));
     for service in view.services().iter() {
-        let status = services::status_of(view, service, now_ms, &reports);
+        let status = status_of(view, service, now_ms, &reports);
         let of_slot = tasks::shown(view, service, now_ms).problem;
         problems.extend(of_service(
             manager, view, service, &status, of_slot, &reports, now_ms,
@@ -114,20 +114,6 @@ pub(super) fn of_service(
     problems.extend(traffic::check(manager, view, service, now_ms));
     problems.extend(reports.entries_of_service(service));
     problems
-}
-
-/// Returns a node as the subject of a problem.
-pub(crate) fn node_subject(node: &Node) -> Subject {
-    let name = match node.description.hostname.as_str() {
-        "" => &node.id,
-        name => name,
-    };
-    Subject::Node(Object::new(&node.id, name))
-}
-
-/// Returns a service as the subject of a problem.
-pub(crate) fn service_subject(service: &Service) -> Subject {
-    Subject::Service(Object::new(&service.id, &service.spec.name))
 }
 
 /// Returns the problems that need a person, as sentences.

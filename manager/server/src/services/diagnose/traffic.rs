@@ -8,11 +8,11 @@ use diagnosis::{Kind, Problem};
 use model::{PortProtocol, PortSpec, Service, TaskState};
 use store::View;
 
-use super::service_subject;
 use crate::manager::Manager;
+use crate::services::subject::service_subject;
 
 /// Returns the problems with the requests and the published ports of a service.
-pub(in crate::services) fn check(
+pub(crate) fn check(
     manager: &Manager,
     view: &View,
     service: &Service,

@@ -2,19 +2,19 @@
 
 mod removal;
 
-use std::sync::Arc;
-
 use api::v1::{
     ListNodesReply, NodeReply, NodeView, RemoveNodeReply, RemoveNodeRequest, UpdateNodeRequest,
 };
-use diagnosis::{Advice, Kind, Problem};
-use model::{Availability, Node, NodeRole, NodeState};
+use model::{Availability, Node, NodeRole};
 use orchestrator::data;
 use std::time::Duration;
 use store::{Change, View};
+use tokio::sync::watch;
 use tonic::Status;
 
 use super::diagnose;
+use super::find::find_node;
+use super::node_view::{UNREACHABLE_AFTER, is_suspected, live};
 use super::problems::Problems;
 use crate::manager::Manager;
 use removal::Step;
@@ -22,8 +22,6 @@ pub(crate) use removal::{depart, unfinished};
 
 /// How often to check, at least, whether the tasks of a node have ended.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// A manager that has not answered the leader for this long is unreachable.
-const UNREACHABLE_AFTER: Duration = Duration::from_secs(2);
 
 pub(crate) async fn list(manager: &Manager) -> Result<ListNodesReply, Status> {
     let view = manager.read().await?;
@@ -39,7 +37,7 @@ pub(crate) async fn list(manager: &Manager) -> Result<ListNodesReply, Status> {
 
 pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<NodeReply, Status> {
     let view = manager.read().await?;
-    let node = find(&view, name_or_id)?;
+    let node = find_node(&view, name_or_id)?;
     Ok(NodeReply {
         node: Some(NodeView {
             data: data::on_node(&view, &node.id),
@@ -60,7 +58,7 @@ pub(crate) async fn update(
     let (mut id, mut is_approved) = (String::new(), false);
     manager
         .change(request_id, |view| {
-            let known = find(view, &request.node)?;
+            let known = find_node(view, &request.node)?;
             id.clone_from(&known.id);
             let mut node = Node::clone(known);
             if request.version != 0 && node.meta.version != request.version {
@@ -95,9 +93,9 @@ pub(crate) async fn update(
         .await?;
     let view = manager.replica().view();
     let node = if id.is_empty() {
-        find(&view, &request.node)?
+        find_node(&view, &request.node)?
     } else {
-        find(&view, &id)?
+        find_node(&view, &id)?
     };
     if is_approved {
         let name = &node.description.hostname;
@@ -125,8 +123,14 @@ pub(crate) async fn remove(
                 left_behind: data::on_node(&view, &id),
             });
         }
-        let node = find(&view, &id)?;
+        let node = find_node(&view, &id)?;
         id.clone_from(&node.id);
+        let has_session = manager.sessions().streams(&id).is_some();
+        if !has_session && removal::needs_handover(&view, node, request) {
+            // It connects or counts as down soon. Only then is it known whether it can hand over.
+            wait_for_change(manager, &mut version).await?;
+            continue;
+        }
         let suspected = is_suspected(node, manager);
         let is_last = matches!(
             removal::next(&view, node, suspected, request)?,
@@ -136,7 +140,7 @@ pub(crate) async fn remove(
         let answered = if is_last { request_id } else { "" };
         let mut gone = false;
         let take_step = |view: &View| {
-            let step = removal::next(view, find(view, &id)?, suspected, request)?;
+            let step = removal::next(view, find_node(view, &id)?, suspected, request)?;
             gone = is_last && matches!(step, Step::Remove(_));
             Ok(match step {
                 Step::Remove(changes) if is_last => changes,
@@ -154,64 +158,20 @@ pub(crate) async fn remove(
                 left_behind: data::on_node(&view, &id),
             });
         }
-        if !manager.consensus().leadership().borrow().is_self {
-            return Err(Status::unavailable("another manager leads now"));
-        }
-        // The last change may not be visible here; then the timeout applies.
-        let _ = tokio::time::timeout(CHECK_INTERVAL, version.changed()).await;
+        wait_for_change(manager, &mut version).await?;
     }
 }
 
-/// Finds a node by ID, by a unique name, or by the beginning of its ID.
-pub(crate) fn find<'a>(view: &'a View, name_or_id: &str) -> Result<&'a Arc<Node>, Status> {
-    if name_or_id.is_empty() {
-        return Err(Status::invalid_argument("no node given"));
+async fn wait_for_change(
+    manager: &Manager,
+    version: &mut watch::Receiver<u64>,
+) -> Result<(), Status> {
+    if !manager.consensus().leadership().borrow().is_self {
+        return Err(Status::unavailable("another manager leads now"));
     }
-    if let Some(node) = view.nodes().get(name_or_id) {
-        return Ok(node);
-    }
-    let is_named = |node: &&Arc<Node>| node.description.hostname == name_or_id;
-    let mut found: Vec<_> = view.nodes().iter().filter(is_named).collect();
-    // A node chooses its own name, so a name must not hide another node's short ID. One or two
-    // letters match IDs by chance.
-    if found.is_empty() || name_or_id.len() > 2 {
-        let by_id = view.nodes().with_prefix(name_or_id);
-        found.extend(by_id.filter(|node| !is_named(node)));
-    }
-    match found.as_slice() {
-        [node] => Ok(*node),
-        [] => Err(Status::not_found(format!(
-            "no such node: {name_or_id}; see `minictl node ls`"
-        ))),
-        several => {
-            let ids: Vec<String> = several
-                .iter()
-                .map(|node| format!("{} ({})", node.id, node.status.state()))
-                .collect();
-            Err(Status::invalid_argument(format!(
-                "`{name_or_id}` is ambiguous: {}; use a node ID",
-                ids.join(", ")
-            )))
-        }
-    }
-}
-
-/// Returns the problem of a node that waits for approval.
-pub(crate) fn waits(node: &Node) -> Option<Problem> {
-    node.pending.then(|| {
-        let id = &node.id;
-        let sentence =
-            format!("approve it with {{}}, or remove it with `minictl node rm --force {id}`");
-        let cause = "it is waiting for approval and gets no tasks";
-        Problem::new(diagnose::node_subject(node), Kind::Membership, cause)
-            .with_advice(Advice::run(&sentence, format!("minictl node approve {id}")))
-    })
-}
-
-/// Whether other nodes can't reach a node that is not down yet.
-fn is_suspected(node: &Node, manager: &Manager) -> bool {
-    node.status.state() == NodeState::Ready
-        && (node.status.unreachable || manager.suspected().contains(&node.id))
+    // The last change may not be visible here; then the timeout applies.
+    let _ = tokio::time::timeout(CHECK_INTERVAL, version.changed()).await;
+    Ok(())
 }
 
 pub(super) fn show(node: &Node, problems: &Problems, manager: &Manager) -> NodeView {
@@ -220,33 +180,6 @@ pub(super) fn show(node: &Node, problems: &Problems, manager: &Manager) -> NodeV
     NodeView {
         alerts: diagnose::sentences(&entries),
         ..live
-    }
-}
-
-/// Returns what the leader knows of a node, without its entries in the list of problems.
-pub(super) fn live(node: &Node, problems: &Problems, manager: &Manager) -> NodeView {
-    let status = manager.status();
-    let place = node.member.as_ref().and_then(|member| {
-        status
-            .members
-            .iter()
-            .find(|known| known.id == member.raft_id)
-    });
-    let leader = place.is_some_and(|place| status.leadership.leader == Some(place.id));
-    let reachable = place.is_some_and(|place| {
-        leader
-            || place
-                .silent_for
-                .is_some_and(|silent| silent < UNREACHABLE_AFTER)
-    });
-    NodeView {
-        node: Some(node.clone()),
-        leader,
-        reachable,
-        suspected: is_suspected(node, manager),
-        problems: problems.of_node(&node.id),
-        data: Vec::new(),
-        alerts: Vec::new(),
     }
 }
 
@@ -323,9 +256,9 @@ mod tests {
         });
         assert_eq!(applied.reply.refusal, None);
         for (word, id) in [("vault", "db12345"), ("db12", "db12345"), ("db", "f0")] {
-            assert_eq!(find(&state, word).expect(word).id, id);
+            assert_eq!(find_node(&state, word).expect(word).id, id);
         }
-        let refused = find(&state, "db123").expect_err("two nodes match");
+        let refused = find_node(&state, "db123").expect_err("two nodes match");
         assert!(refused.message().contains("ambiguous"), "{refused}");
     }
 }

@@ -12,8 +12,8 @@ use store::{Change, View};
 use tonic::{Code, Status};
 
 use crate::clock::now_ms;
-use crate::leader::draw_next_gossip_key;
-use crate::services::diagnose::node_subject;
+use crate::leader::gossip;
+use crate::services::subject::node_subject;
 
 /// Most tasks that a message names.
 const MAX_NAMED: usize = 5;
@@ -73,6 +73,13 @@ pub(super) fn next(
         true => Step::Wait,
         false => Step::Clear(changes),
     })
+}
+
+/// Whether a removal by force depends on what becomes of the node's volumes.
+pub(super) fn needs_handover(view: &View, node: &Node, request: &RemoveNodeRequest) -> bool {
+    request.force
+        && !request.without_volumes
+        && volumes::departure(view, node, now_ms()) != volumes::Departure::default()
 }
 
 /// Decides the next step for a node that asks to leave, and what it is told.
@@ -142,7 +149,7 @@ fn remove(view: &View, node: &Node) -> Result<Vec<Change>, Status> {
         node_id: node.id.clone(),
         until_ms: until_ms.max(node.certificate.not_after_ms),
     });
-    draw_next_gossip_key(&mut cluster);
+    gossip::draw_next(&mut cluster);
     let mut changes = vec![Change::remove(node), Change::update(cluster)];
     changes.extend(volumes::leave_behind(view, node));
     Ok(changes)
@@ -342,7 +349,7 @@ mod tests {
         assert_eq!(word(&state, &request), "wait");
         node.leaving_ms = 1_700_000_000_123;
         let told = unfinished(&node).expect("it is still there").to_string();
-        for words in ["(since 2023-11-14T22:13:20Z): ", "node rm --force n`"] {
+        for words in ["(since 2023-11-14T22:13:20Z); ", "node rm --force n`"] {
             assert!(told.contains(words), "{told}");
         }
         node.status.state = NodeState::Disconnected.into();

@@ -15,7 +15,7 @@ use crate::clock::now_ms;
 use crate::errands::exec::health_results;
 use crate::manager::Manager;
 use crate::services::problems::Problems;
-use crate::services::services::status_of;
+use crate::services::problems::status_of;
 
 /// The maximum number of tasks, and of ended ones, in the details of a service. Those that don't
 /// run yet come first.

@@ -17,8 +17,8 @@ use tonic::Status;
 
 pub(super) use details::details;
 
-use super::problems::Problems;
-use super::{certificates, diagnose, nodes, services, volumes};
+use super::problems::{Problems, status_of};
+use super::{certificates, diagnose, node_view, volumes};
 use crate::clock::now_ms;
 use crate::manager::Manager;
 
@@ -162,7 +162,7 @@ impl Sent {
                 .dispatcher()
                 .usages()
                 .of_node(&node.id, Instant::now());
-            let live = nodes::live(node, problems, manager);
+            let live = node_view::live(node, problems, manager);
             let own = diagnose::of_node(manager, view, node, &live, problems);
             let summary = summaries::node(view, node, &live, &diagnose::sentences(&own), usage);
             message.nodes.extend(diff.changed(&node.id, summary));
@@ -201,7 +201,7 @@ impl Sent {
             diff.finish(message);
             return;
         };
-        let status = services::status_of(view, service, message.now_ms, problems);
+        let status = status_of(view, service, message.now_ms, problems);
         let requests = manager.dispatcher().requests().of_update(service);
         let shown = tasks::shown(view, service, message.now_ms);
         let entries = diagnose::of_service(
