@@ -20,7 +20,7 @@ pub(crate) fn restart(
 ) -> Option<Task> {
     // A task with a lease may have a successor, and its volume may have failed over. Only the
     // managers count the runs of a job.
-    let needs_managers = spec.placement.at_most_one || task.job_iteration != 0;
+    let needs_managers = task.leased || spec.placement.at_most_one || task.job_iteration != 0;
     if needs_managers || !matches!(status.state(), TaskState::Failed | TaskState::Complete) {
         return None;
     }

@@ -59,7 +59,8 @@ pub struct Volume {
     /// Since when its node is down, gone, or has a failed disk.
     #[prost(int64, optional, tag = "16")]
     pub lost_ms: Option<i64>,
-    /// Whether its node has left the cluster in working order, and has taken the newest files along.
+    /// Whether its node has left the cluster in working order, and has taken the newest files
+    /// along.
     #[prost(bool, tag = "17")]
     pub left_behind: bool,
 }
@@ -91,6 +92,10 @@ pub struct Holding {
     /// Why the node can't get an image that the tasks would need to start on its replica.
     #[prost(string, optional, tag = "8")]
     pub image_error: Option<String>,
+    /// A container that is no task, and writes to the live volume without a lease, because it was
+    /// started before the volume needed one.
+    #[prost(string, optional, tag = "9")]
+    pub unleased_writer: Option<String>,
 }
 
 /// A copy of a volume on another node.

@@ -220,7 +220,7 @@ fn separate_copies(
                 Source(source)
             ));
         } else if names.len() > 1
-            && view.claims_to(source).next().is_none()
+            && (known.is_none() || view.claims_to(source).next().is_none())
             && spec.task.placement.constraints.is_empty()
         {
             warnings.push(format!(

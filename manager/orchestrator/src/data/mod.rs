@@ -44,7 +44,7 @@ pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait, i
 pub use moves::{MoveError, Moved, move_slot};
 pub(crate) use storage::sources;
 pub use storage::{mounted_paths, new_sources, report};
-pub(crate) use users::{User, has_user, ignores_drain, must_stop, users_on};
+pub(crate) use users::{User, has_future_user, has_user, ignores_drain, must_stop, users_on};
 pub(crate) use writers::{check_orphans, check_owner, is_going, other_writer, writes_of};
 
 use crate::service::slots::{NodeCondition, node_condition};

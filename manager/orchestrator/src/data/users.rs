@@ -81,8 +81,21 @@ pub(crate) fn users_on<'a>(view: &'a View, node_id: &str) -> Vec<User<'a>> {
 
 /// Whether a service expects a volume on a node, even if it has no task now.
 pub(crate) fn has_user(view: &View, name: &str, node_id: &str) -> bool {
+    let mut claims = view.claims_to(name);
+    claims.any(|claim| node_of(view, claim) == node_id && user_of(view, claim).is_some())
+        || has_future_user(view, name)
+}
+
+/// Whether a service mounts a volume that no slot has claimed yet, as after a rename whose first
+/// task can't start. That task will go to the node that has the volume.
+pub(crate) fn has_future_user(view: &View, name: &str) -> bool {
+    let mounts_it = |service: &Service| {
+        let mut mounts = service.spec.task.container.mounts.iter();
+        !service.removing && !service.spec.is_global() && mounts.any(|mount| mount.source == name)
+    };
     view.claims_to(name)
-        .any(|claim| node_of(view, claim) == node_id && user_of(view, claim).is_some())
+        .all(|claim| user_of(view, claim).is_none())
+        && view.services().iter().any(|service| mounts_it(service))
 }
 
 /// The volumes with this name that belong to a node.

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::volume::VolumeWriter;
-use model::{MountKind, STACK_LABEL, Service, ServiceSpec, Task, TaskSpec};
+use model::{MountKind, STACK_LABEL, Service, ServiceSpec, Task, TaskSpec, TaskState};
 use spec::writer::{Conflict, Owner, Verdict, Writer, judge};
 use store::View;
 
@@ -32,15 +32,22 @@ pub(crate) fn writes_of(view: &View, task: &Task) -> Vec<VolumeWriter> {
     volumes.map(describe).collect()
 }
 
-/// Says why a task has to wait for another one on a node to end, if the engine would refuse it.
+/// Says why a task has to wait for another writer on a node to end: the engine would refuse it, or
+/// that one is its predecessor, and would not be waited for because its node was lost for a while.
 pub(crate) fn other_writer(view: &View, task: &Task, node_id: &str) -> Option<String> {
     let own = writes_of(view, task);
-    let others = view.tasks_on(node_id).filter(|other| may_live(view, other));
-    others.flat_map(|other| &other.writes).find_map(|other| {
-        let own = own.iter().find(|own| own.volume == other.volume)?;
-        let other = other.writer();
-        let is_refused = matches!(judge(&own.writer(), &other), Verdict::Refused(_));
-        is_refused.then(|| format!("{other} still writes to volume `{}`", own.volume))
+    let mut others = view.tasks_on(node_id).filter(|other| may_live(view, other));
+    others.find_map(|other| {
+        let overtakes = (&other.service_id, other.slot) == (&task.service_id, task.slot)
+            && task.desired_state() == TaskState::Running
+            && other.desired_state() > TaskState::Running;
+        other.writes.iter().find_map(|write| {
+            let own = own.iter().find(|own| own.volume == write.volume)?;
+            let writer = write.writer();
+            let is_refused = matches!(judge(&own.writer(), &writer), Verdict::Refused(_));
+            (overtakes || is_refused)
+                .then(|| format!("{writer} still writes to volume `{}`", own.volume))
+        })
     })
 }
 

@@ -42,13 +42,16 @@ pub(crate) fn is_of(revision: &Revision, spec: &ServiceSpec) -> bool {
     is_same_task(&revision.task, &spec.task) && revision.ports == host_ports(spec)
 }
 
-/// Whether two revisions differ only in their placement.
+/// Whether two revisions differ only in their placement, so that a task may stay as it is. A lease
+/// doesn't count as placement, because a container gets it when it starts.
 pub(super) fn differ_only_in_placement(one: &Revision, other: &Revision) -> bool {
     let placed = TaskSpec {
         placement: other.task.placement.clone(),
         ..one.task.clone()
     };
-    is_same_task(&placed, &other.task) && one.ports == other.ports
+    is_same_task(&placed, &other.task)
+        && one.ports == other.ports
+        && one.task.placement.at_most_one == other.task.placement.at_most_one
 }
 
 /// The specification with the tasks and host ports of a revision.

@@ -191,10 +191,14 @@ pub(super) fn initial_state<'a>(
         return TaskState::Ready;
     }
     let view = draft.view;
+    // If their node is lost, both would run when it returns.
+    let shares_volumes = |task: &Task| {
+        task.node_id == next.node_id && !task.writes.is_empty() && !task.status.state().is_final()
+    };
     let in_the_way = |task: &&Task| {
         task.id != next.id
             && beside.is_none_or(|beside| beside.id != task.id)
-            && may_live(view, task)
+            && (may_live(view, task) || shares_volumes(task))
     };
     match rules.may_start(next.revision) && !slot.iter().any(in_the_way) {
         true => TaskState::Running,

@@ -7,6 +7,7 @@
 use model::{Deployment, ServiceSpec, Stack, StackSpec};
 use store::{Change, View};
 
+use crate::data;
 use crate::plan::{Ids, Plan};
 
 mod dependencies;
@@ -97,8 +98,19 @@ pub fn roll_back(
             .filter(|service| service.meta.created_ms > target.meta.created_ms);
         later.extend(added.map(|service| service.spec.name.clone()));
     }
+    // A service that had left the file may stay as it was, but not one that was deployed again.
+    let was_deployed_again = |name: &String| {
+        let service = view.services().named(name);
+        service.is_some_and(|service| {
+            service.meta.created_ms > target.meta.created_ms
+                || data::check_orphans(view, &target.spec.services, [&**service].into_iter())
+                    .is_err()
+        })
+    };
     for name in before.iter().flat_map(names) {
-        later.remove(&name);
+        if !was_deployed_again(&name) {
+            later.remove(&name);
+        }
     }
     let reason = format!("rollback to {}", target.number);
     let origin = deploy::Origin::Kept { later };

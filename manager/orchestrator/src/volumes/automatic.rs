@@ -14,7 +14,7 @@ use super::lease::is_awaited;
 use super::newest::{Newest, generation, is_lost, newest};
 use super::policy::Policies;
 use super::progress::advance;
-use super::request::{create, plan, unfenced};
+use super::request::{began_after_loss, create, plan, unfenced};
 use crate::data;
 use crate::plan::{Ids, Plan};
 use crate::service::slots::{NodeCondition, may_live, node_condition, node_name};
@@ -151,6 +151,11 @@ pub(super) fn failover<'a>(
         return Some(Err(format!(
             "{slot} has no lease, and may still be running"
         )));
+    } else if !is_up(view, group.node_id) && began_after_loss(view, group) {
+        return Some(Err(format!(
+            "`failover` was added after {0} was lost, so tasks may still run there; switch it off, and run `minictl volume promote {1}`",
+            volume.node_name, volume.name
+        )));
     } else if !is_up(view, group.node_id) && group.tasks(view).any(|(_, task)| may_live(view, task))
     {
         return Some(Err(
@@ -232,10 +237,10 @@ pub(super) fn has_followers(view: &View, volume: &Volume) -> bool {
     is_needed
         && volume.is_live_on(&volume.node_id)
         && !volume.has_options
-        && Group::around(view, volume)
-            .users
-            .iter()
-            .any(data::User::follows_data)
+        && match &Group::around(view, volume).users[..] {
+            [] => data::has_future_user(view, &volume.name),
+            users => users.iter().any(data::User::follows_data),
+        }
 }
 
 /// Brings the record of a volume in line with nodes, claims and policies.

@@ -137,6 +137,15 @@ impl<'a> Group<'a> {
         })
     }
 
+    /// The name of a container that is no task, and writes to one of its volumes without a lease.
+    pub(super) fn unleased_container(&self) -> Option<&'a str> {
+        let mut holdings = self
+            .volumes
+            .iter()
+            .filter_map(|volume| volume.on(self.node_id));
+        holdings.find_map(|holding| holding.unleased_writer.as_deref())
+    }
+
     /// A job is not interrupted for a relocation.
     pub(super) fn running_job(&self, view: &'a View) -> Option<String> {
         let found = self.tasks(view).find(|(user, task)| {

@@ -1,7 +1,8 @@
 //! Decides which copy of a volume has the newest data, from what the nodes report.
 //!
 //! Whatever promotes, overwrites, prunes or misses a copy asks [`newest`] first. The managers' own
-//! record is not enough: after a restore from a backup, it may name a node that the volume has left.
+//! record is not enough: after a restore from a backup, it may name a node that the volume has
+//! left.
 
 use model::volume::Holding;
 use model::{Node, Volume};
@@ -37,7 +38,8 @@ pub(super) fn newest<'a>(view: &View, volume: &'a Volume) -> Newest<'a> {
         .max();
     let is_at_home = !is_lost(view, &volume.node_id) && volume.is_live_on(&volume.node_id);
     match best {
-        Some((freshness, node_id)) if freshness.is_ahead || !is_at_home => {
+        // A replica is ahead after a relocation that the managers have forgotten.
+        Some((best, node_id)) if best.generation > generation(volume) || !is_at_home => {
             Newest::ReplicaOn(node_id)
         }
         _ if is_at_home => Newest::AtHome,
@@ -48,15 +50,15 @@ pub(super) fn newest<'a>(view: &View, volume: &'a Volume) -> Newest<'a> {
 /// How new a replica is. The greater one is newer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Freshness {
-    /// Whether it was copied after a relocation that the managers have forgotten.
-    is_ahead: bool,
+    /// Instants can only be compared within a generation, because that has one clock.
+    generation: u64,
     taken_ms: i64,
 }
 
 /// Says how new the replica of a node is; `None` if it has no complete one.
 pub(super) fn freshness(volume: &Volume, node_id: &str) -> Option<Freshness> {
     Some(Freshness {
-        is_ahead: volume.on(node_id)?.replica?.generation > generation(volume),
+        generation: volume.on(node_id)?.replica?.generation,
         taken_ms: volume.replica_ms(node_id)?,
     })
 }

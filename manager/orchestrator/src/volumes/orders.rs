@@ -12,7 +12,7 @@ use model::{ContainerSpec, Service, Volume, VolumeOperation, VolumeOrders};
 use store::View;
 
 use super::group::{Group, has_broken_disk, is_claimed, relocation_of};
-use super::newest::{Newest, newest};
+use super::newest::{Newest, freshness, newest};
 use super::policy::Policies;
 use super::target::{former, holders};
 use crate::service::slots::node_name;
@@ -266,7 +266,8 @@ fn is_surplus(view: &View, policies: &Policies<'_>, volume: &Volume, holding: &H
         Some((group, policy)) => {
             let mut others = holders(view, group, policy.copies);
             others.retain(|it| {
-                it.id != holding.node_id && group.replica_ms(&it.id) >= Some(replica.taken_ms)
+                it.id != holding.node_id
+                    && group.freshness(&it.id) >= freshness(volume, &holding.node_id)
             });
             others.len() >= policy.copies as usize
         }

@@ -144,7 +144,10 @@ impl<'a> Step<'a> {
             (Promote, Prepare | Stop) if self.group.can_move(view) => {
                 format!("{from} is back, with newer data")
             }
-            (Promote, Prepare | Stop) => return self.group.require_newest(view, &known.to),
+            // If its copy is no longer complete, the node says why.
+            (Promote, Prepare | Stop) if self.group.freshness(&known.to).is_some() => {
+                return self.group.require_newest(view, &known.to);
+            }
             _ => return Ok(()),
         })
     }

@@ -1,7 +1,8 @@
 //! Warns before the replication, the failover or the backups of a volume end.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use model::{Service, VolumePolicy};
 use store::{Change, View};
 
 use super::policy::of_service;
@@ -43,7 +44,7 @@ fn in_force(view: &View) -> BTreeSet<(String, Protection)> {
     let services = view.services().iter();
     let staying = services.filter(|service| !data::is_going(view, service));
     let mut all = BTreeSet::new();
-    for (volume, policy) in staying.flat_map(|service| of_service(service)) {
+    for (volume, policy) in staying.flat_map(|service| mounted_policies(service)) {
         let kinds = [
             (Protection::Replication, policy.replication.is_some()),
             (Protection::Failover, policy.fails_over()),
@@ -53,4 +54,12 @@ fn in_force(view: &View) -> BTreeSet<(String, Protection)> {
         all.extend(wanted.map(|(protection, _)| (volume.clone(), protection)));
     }
     all
+}
+
+/// The policies of a service for those volumes that it still mounts.
+fn mounted_policies(service: &Service) -> BTreeMap<String, &VolumePolicy> {
+    let sources = data::sources(service);
+    let mut policies = of_service(service);
+    policies.retain(|volume, _| sources.contains(volume) || data::has_placeholder(volume));
+    policies
 }

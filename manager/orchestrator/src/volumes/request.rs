@@ -12,7 +12,7 @@ use super::group::{Group, is_up, named, on_node, operations_on};
 use super::newest::{Newest, is_lost, newest, offers_replica};
 use super::policy::{LEFT_OUT, Policies};
 use super::target::{choose, suits};
-use crate::service::slots::{has_lease, node_name};
+use crate::service::slots::{NodeCondition, has_lease, node_condition, node_name};
 
 /// A request that can't be carried out.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -168,9 +168,7 @@ pub(super) fn plan<'a>(
     match kind {
         ListBackups | RemoveSnapshot | Remove => group.volumes.truncate(1),
         Backup => group.volumes.retain(|it| policies.backup(it).is_some()),
-        Promote | Restore => warnings.extend(unfenced(view, &group).map(|slot| format!(
-            "if {} is only cut off, {slot} still runs there, on the old data; switch that host off", volume.node_name
-        ))),
+        Promote | Restore => warnings.extend(split_warning(view, policies, &group)),
         Snapshot | Move => {}
     }
     Ok(VolumeOperation {
@@ -182,6 +180,26 @@ pub(super) fn plan<'a>(
         warnings,
         ..VolumeOperation::default()
     })
+}
+
+/// The warning for taking over from a node that may only be cut off. Without leases, even the tasks
+/// of a service that was removed meanwhile may still run there.
+fn split_warning(view: &View, policies: &Policies<'_>, group: &Group<'_>) -> Option<String> {
+    let volume = group.volumes[0];
+    let replication = policies.replication(volume);
+    let has_leases = replication.is_some_and(|(_, policy)| policy.failover_age_ms > 0)
+        && !group.users.is_empty()
+        && !began_after_loss(view, group);
+    let is_down = node_condition(view, group.node_id) == NodeCondition::Down;
+    let what = match unfenced(view, group) {
+        Some(writer) => format!("{writer} still runs"),
+        None if is_down && !has_leases => "its containers still run".to_owned(),
+        None => return None,
+    };
+    Some(format!(
+        "if {} is only cut off, {what} there, on the old data; switch that host off",
+        volume.node_name
+    ))
 }
 
 fn unavailable(view: &View, volume: &Volume) -> String {
@@ -203,11 +221,28 @@ fn unavailable(view: &View, volume: &Volume) -> String {
     )
 }
 
-/// A slot that may still write to the volumes on a lost node, because no lease stops it.
+/// A slot or container that may still write to the volumes on a lost node, because no lease stops
+/// it.
 pub(super) fn unfenced<'a>(view: &'a View, group: &Group<'a>) -> Option<String> {
-    let mut writers = group.writers(view).filter(|_| !is_up(view, group.node_id));
-    let writer = writers.find(|(_, task)| !has_lease(view, task));
-    writer.map(|(user, _)| user.name())
+    if is_up(view, group.node_id) {
+        return None;
+    }
+    let slot = group.writers(view).find(|(_, task)| !has_lease(view, task));
+    let container = || Some(format!("container {}", group.unleased_container()?));
+    slot.map(|(user, _)| user.name()).or_else(container)
+}
+
+/// Whether the users of a group have only asked for leases since its node was lost. The managers
+/// may have forgotten the tasks that ran there without one.
+pub(super) fn began_after_loss(view: &View, group: &Group<'_>) -> bool {
+    let users = group.users.iter();
+    let revisions = users.flat_map(|user| view.revisions_of(&user.service.id));
+    let leased = revisions.filter(|revision| revision.task.placement.at_most_one);
+    let first_ms = leased.map(|revision| revision.meta.created_ms).min();
+    let lost_ms = group.volumes[0].lost_ms;
+    first_ms
+        .zip(lost_ms)
+        .is_some_and(|(first_ms, lost_ms)| first_ms > lost_ms)
 }
 
 /// The name of a slot that needs a volume.
@@ -266,7 +301,8 @@ fn promotion<'a>(view: &'a View, group: &Group<'_>, to: &str) -> Result<&'a str,
             node_name(view, group.node_id)
         ))
     } else if view.nodes().iter().any(|node| has_replica(node)) {
-        // The node in the record has only a replica if the volume has moved since a restored backup.
+        // The node in the record has only a replica if the volume has moved since a restored
+        // backup.
         let home = view
             .nodes()
             .get(group.node_id)
@@ -279,7 +315,19 @@ fn promotion<'a>(view: &'a View, group: &Group<'_>, to: &str) -> Result<&'a str,
             None => &relocation(view, group, to, has_replica)?.id,
         };
         group.require_newest(view, node_id)?;
-        Ok(node_id)
+        // Such a copy can neither be used nor removed, so naming a node is the way to give it up.
+        let is_stranded = |other: &&Arc<Node>| {
+            !is_lost(view, &other.id) && group.freshness(&other.id) > group.freshness(node_id)
+        };
+        match view.nodes().iter().find(is_stranded) {
+            Some(other) if to.is_empty() => Err(format!(
+                "{} has a newer copy, but can't use it; repair that node, or give up that copy with `minictl volume promote {} {}`",
+                node_name(view, &other.id),
+                group.volumes[0].name,
+                node_name(view, node_id)
+            )),
+            _ => Ok(node_id),
+        }
     } else {
         let nodes = if to.is_empty() {
             "no node has a".to_owned()

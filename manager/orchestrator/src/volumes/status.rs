@@ -284,6 +284,11 @@ fn of_replication(
             user.name(),
             user.service.spec.name
         ));
+    } else if let Some(container) = group.unleased_container() {
+        return Some(format!(
+            "it can't fail over, because container {container} has been writing to it without a lease; `minictl restart {container}` on {} gives it one",
+            volume.node_name
+        ));
     }
     let mut limit_ms = policy
         .every_ms

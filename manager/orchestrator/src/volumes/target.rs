@@ -52,6 +52,7 @@ pub(super) fn name_taken<'a>(view: &View, group: &Group<'a>, node: &Node) -> Opt
 fn can_run(view: &View, group: &Group<'_>, node: &Node) -> Result<(), String> {
     let state = match condition_of(node) {
         _ if node.description.feature_level < VOLUMES_LEVEL => Some("runs an older version"),
+        NodeCondition::Gone => Some("has left the cluster"),
         _ if !node.status.gets_traffic() => Some("does not answer"),
         _ if node.disk_fault().is_some() => Some("has no usable disk"),
         NodeCondition::Active => None,
@@ -61,9 +62,10 @@ fn can_run(view: &View, group: &Group<'_>, node: &Node) -> Result<(), String> {
 
     let has = |node: &Node, source: &str| node.has_data(source) || node.has_empty_directory(source);
     let source = view.nodes().get(group.node_id);
+    let arrived = with_volumes(node, group);
     for user in group.users.iter().filter(|user| user.slot > 0) {
         if let Some(revision) = view.revision(&user.service.id, user.service.revision) {
-            scheduler::fits(view, revision, node)
+            scheduler::fits(view, revision, &arrived)
                 .map_err(|why| format!("can't run {} ({why})", user.name()))?;
         }
         let mut others = user
@@ -78,6 +80,17 @@ fn can_run(view: &View, group: &Group<'_>, node: &Node) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// A node as it would be with the volumes of a group, which some users may mount as external.
+fn with_volumes(node: &Node, group: &Group<'_>) -> Node {
+    let mut node = node.clone();
+    node.storage = node.storage.map(|mut storage| {
+        let names = group.volumes.iter().map(|volume| volume.name.clone());
+        storage.local.extend(names);
+        storage.sorted()
+    });
+    node
 }
 
 /// The best node for a group among those that pass `filter`: the one with the newest replica, or

@@ -5,8 +5,8 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::ErrorKind;
 use engine::copies::{Capture, Sender, Taken};
+use engine::{Engine, ErrorKind};
 use futures_util::future::join_all;
 use model::volume::ReplicationOrder;
 use tokio::time::{Instant, timeout};
@@ -90,16 +90,18 @@ impl Volumes {
         order: &ReplicationOrder,
         memory: &mut Memory,
     ) -> Result<Taken, Failure> {
-        let (known, volumes) = (
-            memory.capture.take(),
-            order.volumes.iter().map(local).collect(),
-        );
-        let take = move |engine: &_| {
-            let mut capture = known.map_or_else(|| Capture::new(engine, volumes), Ok)?;
+        let known = memory.capture.take();
+        let volumes: Vec<_> = order.volumes.iter().map(local).collect();
+        let take = move |engine: &Engine| {
+            let mut capture = known.map_or_else(|| Capture::new(engine, volumes.clone()), Ok)?;
             match capture.take(engine, None) {
                 // The disk has failed or is full, so the copies are deleted.
                 Err(error) if error.kind() == ErrorKind::Environment => Err(error),
-                taken => Ok((capture, taken)),
+                Err(error) => Ok((capture, Err(error))),
+                Ok(taken) => {
+                    engine.note_capture(&volumes, taken.at_ms)?;
+                    Ok((capture, Ok(taken)))
+                }
             }
         };
         let (capture, taken) = self.blocking(take).await?;

@@ -41,11 +41,10 @@ impl Volumes {
     async fn report(&self, sent: &mut Option<(VolumeReport, Instant)>) -> Result<(), Status> {
         // The steps come first, so that the disk shows all that they claim.
         let news = lock(&self.news).clone();
-        let copies = self.blocking(Engine::volume_copies).await;
-        let report = describe(
-            copies.map_err(|failure| Status::internal(failure.to_string()))?,
-            news,
-        );
+        let look = |engine: &Engine| Ok((engine.volume_copies()?, engine.unleased_writers()?));
+        let seen = self.blocking(look).await;
+        let (copies, unleased) = seen.map_err(|failure| Status::internal(failure.to_string()))?;
+        let report = describe(copies, &unleased, news);
         sent.take_if(|(known, at)| *known != report || at.elapsed() > REPEAT_INTERVAL);
         if sent.is_none() {
             self.link()?.leader.report(report.clone()).await?;
@@ -78,7 +77,12 @@ fn is_named(copy: &StoredCopy) -> bool {
     copy.volume.anonymous_of.is_none() && !matches!(copy.place, Place::Staged(_))
 }
 
-fn describe(copies: Vec<StoredCopy>, mut news: News) -> VolumeReport {
+/// `unleased` is the result of [`Engine::unleased_writers`].
+fn describe(
+    copies: Vec<StoredCopy>,
+    unleased: &BTreeMap<String, String>,
+    mut news: News,
+) -> VolumeReport {
     let mut volumes = BTreeMap::new();
     for StoredCopy {
         volume,
@@ -108,7 +112,8 @@ fn describe(copies: Vec<StoredCopy>, mut news: News) -> VolumeReport {
             Place::Live => {
                 holding.live = true;
                 holding.bytes = news.sizes.remove(&described.id).unwrap_or(0);
-                holding.generation = info.generation;
+                holding.generation = info.live_generation;
+                holding.unleased_writer = unleased.get(&described.name).cloned();
             }
             Place::Replica => {
                 holding.replica = Some(Replica {
