@@ -12,7 +12,8 @@
 //! ```
 //!
 //! Invariant: a view only filters and prints a list. It makes no checks, and never decides by the
-//! words of a problem. A new check belongs in one of the two gatherers, and then appears everywhere.
+//! words of a problem. A new check belongs in one of the two gatherers, and then appears
+//! everywhere.
 //!
 //! The rules that a host and a cluster share are here too: [`requests`], [`ports`], [`quorum`] and
 //! [`exit_meaning`]. This crate reads no clock and no files.

@@ -108,10 +108,11 @@ impl History {
     /// Returns the problem if most of the last requests have failed. `logs` is the command that
     /// shows the site's log.
     pub fn check(&self, subject: Subject, logs: &str, now_ms: i64) -> Option<Problem> {
-        let (Count { total, failed }, _) = self.sample(now_ms);
-        if failed < MIN_FAILURES || failed <= total / 2 {
+        let (count, _) = self.sample(now_ms);
+        if !count.mostly_fails() {
             return None;
         }
+        let Count { total, failed } = count;
         let cause = format!("most of its requests fail: {failed} of the last {total}");
         let advice = format!(
             "read its log with `{logs}`; if the requests don't arrive there, check the site's port, protocol and forward-auth"
@@ -140,6 +141,11 @@ impl History {
 }
 
 impl Count {
+    /// Whether most of the requests have failed, and more than a few.
+    pub fn mostly_fails(self) -> bool {
+        self.failed >= MIN_FAILURES && self.failed > self.total / 2
+    }
+
     /// Adds other requests to these.
     pub fn include(&mut self, other: Count) {
         self.total = self.total.saturating_add(other.total);

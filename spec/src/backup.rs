@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 use crate::duration::rough;
 use crate::schedule::Schedule;
 
+/// The file beside the `_data` of a volume that has the keys of its repository. No backup has it.
+pub const SCHEDULE_FILE: &str = "backup.json";
+
 /// In place of a time, it asks for the newest backup.
 pub const LATEST: i64 = i64::MAX;
 

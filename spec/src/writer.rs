@@ -115,10 +115,10 @@ impl Conflict {
     pub fn explain(self, other: &Writer) -> String {
         let advice = match (self, &other.owner) {
             (Conflict::OtherVersion, Owner::Project(_)) => {
-                ", and belongs to another version of the compose file; if it has left the file, remove it with `minictl up --remove-orphans`".to_owned()
+                ", and belongs to another version of the compose file; if it has left the file, repeat `up` with --remove-orphans".to_owned()
             }
             (Conflict::OtherVersion, _) => {
-                ", and belongs to another version of the compose file; if it has left the file, remove it with `minictl stack up --prune`".to_owned()
+                ", and belongs to another version of the compose file; if it has left the file, repeat `stack up` with --prune".to_owned()
             }
             (Conflict::ProjectAndStack, Owner::Project(name)) => format!(
                 "; an application can't run as a project and as a stack, so first run `minictl compose -p {name} down` on its host"
@@ -128,7 +128,7 @@ impl Conflict {
                 other.service
             ),
             (Conflict::OtherOwner, _) => {
-                "; use a volume with another name, mount it read-only, or share it with `external: true` in a compose file".to_owned()
+                "; use a volume with another name, or mount it read-only; `external: true` shares it, but two databases on the same files destroy them".to_owned()
             }
         };
         format!("{other} writes to it{advice}")

@@ -26,8 +26,8 @@ pub(super) struct Message {
 }
 
 impl Message {
-    /// `omitted` is the number of earlier notices that are lost. `source` is the name of the cluster
-    /// or the host.
+    /// `omitted` is the number of earlier notices that are lost. `source` is the name of the
+    /// cluster or the host.
     pub(super) fn of(notices: &[Notice], omitted: usize, source: &str, format: Format) -> Message {
         let text = text(notices, omitted, source);
         let as_json = vec![("content-type", "application/json")];

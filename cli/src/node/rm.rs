@@ -98,8 +98,8 @@ pub(crate) fn warn_of_data(host: &str, data: &[String]) {
 }
 
 /// Repeats the request until the node is removed or a manager refuses. Tasks may take minutes to
-/// stop. If the managers lose their leader meanwhile, the next one continues the removal. Returns the
-/// data that stays on the host.
+/// stop. If the managers lose their leader meanwhile, the next one continues the removal. Returns
+/// the data that stays on the host.
 async fn until_removed(
     client: &Client,
     name: &str,

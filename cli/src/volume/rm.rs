@@ -12,7 +12,7 @@ use crate::remote::Client;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl volume rm data")]
 pub(crate) struct Args {
-    /// Ignore missing volumes
+    /// Ignore missing volumes, and remove those that a service without tasks still needs
     #[arg(short, long)]
     force: bool,
     /// Remove the volume from this node of the cluster, or the copy that this node has of it

@@ -133,7 +133,8 @@ fn is_id(id: &str, name: &str) -> bool {
     name.len() >= 12 && id.starts_with(name)
 }
 
-/// Returns the details of a task's container if that runs on this host, and the problems of its log.
+/// Returns the details of a task's container if that runs on this host, and the problems of its
+/// log.
 fn of_local_container(host: &OfHost, task: &Task) -> Vec<Problem> {
     let Some(engine) = host
         .engine

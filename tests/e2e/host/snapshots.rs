@@ -297,6 +297,28 @@ fn backups_are_restored_by_us_and_by_restic() {
 }
 
 #[test]
+fn a_volume_is_backed_up_from_a_full_or_read_only_disk() {
+    let mut host = tests::host!();
+    host.set_env("RESTIC_PASSWORD", "right");
+    host.script(
+        "echo RESTIC_PASSWORD=right >keys; mkdir -p backups data/volumes
+         mount -t tmpfs -o size=4m tmpfs data/volumes; minictl volume create v; cd data/volumes/v
+         echo '{}' >_data/backup.json; echo keys >backup.json; cat /dev/zero >_data/filler || true",
+    )
+    .ok();
+    for mode in ["rw", "ro"] {
+        host.script(&format!(
+            "mount -o remount,{mode} data/volumes
+             minictl volume backup --secret-file keys --repo $PWD/backups v >/dev/null
+             restic -r backups/v ls latest | grep -e backup.json -e filler"
+        ))
+        .ok()
+        .prints("/_data/backup.json\n/_data/filler");
+    }
+    host.script("umount data/volumes").ok();
+}
+
+#[test]
 fn a_compose_file_schedules_backups_and_their_problems_are_reported() {
     let mut host = tests::host!();
     let (image, backups) = (host.busybox(), host.path("backups"));

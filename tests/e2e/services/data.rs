@@ -218,8 +218,14 @@ fn data_that_has_disappeared_is_not_replaced_by_an_empty_copy() {
     let text = "services: {db: {<<: *task, volumes: ['data:/a', '/srv/pg:/d']}}\nvolumes: {data: }";
     on_node2(&cluster, || drop(up(&cluster, 1, text).ok()));
     on("service scale -q s_db=0").ok();
+    cluster.eventually("the volume is kept for its service", || {
+        let needed = cluster.sh("node2", "test -e $MINI_DATA_ROOT/needed-volumes.json");
+        (needed.code == 0).then_some(())
+    });
+    let removal = cluster.on("node2", "volume rm s_data");
+    removal.refused(1, &["a service of the cluster", "--force"]);
     cluster.eventually("the volume is unused, and removed", || {
-        (cluster.on("node2", "volume rm s_data").code == 0).then_some(())
+        (cluster.on("node2", "volume rm --force s_data").code == 0).then_some(())
     });
     cluster.sh("node2", "rmdir /srv/pg").ok();
     on("service scale -d s_db=1").ok();

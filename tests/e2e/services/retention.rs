@@ -138,6 +138,6 @@ fn a_node_removes_only_images_that_it_can_pull_again_and_no_rollback_needs() {
     deploy("d");
     run("cluster update --min-free-space 1p");
     wait_for_images("built c d manual tagged");
-    run("volume rm data");
+    run("volume rm --force data");
     run("service rm web");
 }

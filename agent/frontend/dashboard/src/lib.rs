@@ -10,8 +10,8 @@
 //!
 //! A [`Dashboard`] follows one stream of changes, however many viewers it has. Each viewer has a
 //! session, which answers [`Request`]s with [`Reply`]s. The views only draw: what is shown and
-//! which actions there are is decided here, and the problems are the lists of `diagnosis`. Actions and
-//! shells run `minictl`, so the command line that a viewer is shown is the one that runs.
+//! which actions there are is decided here, and the problems are the lists of `diagnosis`. Actions
+//! and shells run `minictl`, so the command line that a viewer is shown is the one that runs.
 //!
 //! The leader summarizes the services that events concern, and sends the summaries that differ; all
 //! of them every 2 s. Without a cluster, the same summaries are made from the containers of the

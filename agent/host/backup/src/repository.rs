@@ -165,12 +165,26 @@ fn save(
     // A file that is written through a mapping can change and keep its times.
     options.parent_opts.force = true;
     options.ignore_save_opts.set_ctime = Some(TimeOption::Mtime);
+    let schedule = source.join(spec::backup::SCHEDULE_FILE);
+    options.excludes.globs = vec![format!("!{}", literal_glob(&schedule))];
     // Packs that the storage has lost are uploaded again, and those of a failed attempt are not.
     repository.repair_index(&RepairIndexOptions::default(), false)?;
     warnings::listen()?;
     let repository = repository.to_indexed_ids()?;
     let saved = repository.backup(&options, &PathList::from_iter([source]), snapshot)?;
     Ok((saved, repository.drop_index()))
+}
+
+/// Returns a pattern that matches only this path: see gitignore(5).
+fn literal_glob(path: &Path) -> String {
+    let mut glob = String::new();
+    for character in path.to_string_lossy().chars() {
+        if r"\*?[]{}".contains(character) {
+            glob.push('\\');
+        }
+        glob.push(character);
+    }
+    glob
 }
 
 /// Deletes old backups of this volume. Those of an earlier volume with the same name stay, so that

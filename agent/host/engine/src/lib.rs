@@ -193,5 +193,8 @@ pub const COMPOSE_SERVICE_LABEL: &str = "com.docker.compose.service";
 pub const COMPOSE_DIRECTORY_LABEL: &str = "com.docker.compose.project.working_dir";
 /// The label with the compose files of a container's project, separated by commas.
 pub const COMPOSE_FILES_LABEL: &str = "com.docker.compose.project.config_files";
-/// The label with the dependencies of a container: `SERVICE:CONDITION:RESTART`, separated by commas.
+/// The label with the files of `--env-file` for a container's project, separated by commas.
+pub const COMPOSE_ENV_FILES_LABEL: &str = "com.docker.compose.project.environment_file";
+/// The label with the dependencies of a container: `SERVICE:CONDITION:RESTART`, separated by
+/// commas.
 pub const COMPOSE_DEPENDS_ON_LABEL: &str = "com.docker.compose.depends_on";

@@ -9,8 +9,9 @@ use std::time::Duration;
 use diagnosis::ports::{self, Listener, Port, Transport};
 use diagnosis::{Advice, Kind, Object, Problem, Subject, exit_meaning};
 use engine::{
-    COMPOSE_DEPENDS_ON_LABEL, COMPOSE_DIRECTORY_LABEL, COMPOSE_FILES_LABEL, COMPOSE_PROJECT_LABEL,
-    COMPOSE_SERVICE_LABEL, Container, Engine, ExitStatus, HealthStatus, Protocol, Status,
+    COMPOSE_DEPENDS_ON_LABEL, COMPOSE_DIRECTORY_LABEL, COMPOSE_ENV_FILES_LABEL,
+    COMPOSE_FILES_LABEL, COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, Container, Engine,
+    ExitStatus, HealthStatus, Protocol, Status,
 };
 use jiff::Timestamp;
 use spec::units::binary;
@@ -104,17 +105,22 @@ fn unfinished_update(container: &Container) -> Problem {
     ] {
         words.extend(label(name).into_iter().flat_map(|value| [option, value]));
     }
-    let files = label(COMPOSE_FILES_LABEL)
-        .into_iter()
-        .flat_map(|files| files.split(','));
-    words.extend(files.flat_map(|file| ["-f", file]));
+    for (option, name) in [
+        ("-f", COMPOSE_FILES_LABEL),
+        ("--env-file", COMPOSE_ENV_FILES_LABEL),
+    ] {
+        let files = label(name).into_iter().flat_map(|files| files.split(','));
+        words.extend(files.flat_map(|file| [option, file]));
+    }
     words.extend(["up", "-d"]);
     words.extend(label(COMPOSE_SERVICE_LABEL));
     let words: Vec<String> = words.into_iter().map(str::to_owned).collect();
     let command = spec::shell_words::join(&words);
     let subject = Subject::Container(Object::new(container.id(), container.final_name()));
-    Problem::new(subject, Kind::Deployment, "its update was interrupted")
-        .with_advice(Advice::run("finish it with {}", command))
+    Problem::new(subject, Kind::Deployment, "its update was interrupted").with_advice(Advice::run(
+        "finish it with {}, in a shell with the same variables as before",
+        command,
+    ))
 }
 
 fn never_started(container: &Container) -> Problem {

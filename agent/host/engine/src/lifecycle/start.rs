@@ -241,6 +241,7 @@ fn run_once(
     // are free.
     fs::create_dir_all(layout.run_container(id))
         .map_err(Error::io("make", layout.run_container(id)))?;
+    admission.note_lease(engine, record)?;
     let path = layout.monitor_lock(id);
     let lock = File::create(&path).map_err(Error::io("make", &path))?;
     lock.lock().map_err(Error::io("lock", &path))?;
@@ -253,7 +254,7 @@ fn run_once(
         json::sync_parent(&mark)?;
     }
 
-    check_sources(record)?;
+    let emptied = check_sources(record)?;
     let record = &links::apply(engine, record)?;
     let mut inherited = std::mem::take(&mut volumes.descriptors);
     let (mut network, namespaces) = namespaces::set_up(engine, record, &mut inherited)?;
@@ -287,6 +288,7 @@ fn run_once(
     let ignored = run::ignored_limit(&engine.runtime, &record.id, limits);
     network.warnings.extend(ignored);
     network.warnings.extend(admission.warnings);
+    network.warnings.extend(emptied);
     network.warnings.extend(
         engine
             .update_site(record)
@@ -296,18 +298,26 @@ fn run_once(
     Ok((attach, network.warnings))
 }
 
-/// Creates missing directories again if the mount allows that.
-pub(crate) fn check_sources(record: &Record) -> Result<()> {
+/// Creates missing directories again if the mount allows that, and returns a warning for each.
+pub(crate) fn check_sources(record: &Record) -> Result<Vec<String>> {
+    let mut warnings = Vec::new();
     for mount in &record.mounts {
         if let MountKind::Bind { source, .. } = &mount.kind {
             let create = record.spec.container.mounts.iter().any(|requested| {
                 requested.target == mount.target
                     && matches!(requested.source, MountSource::Bind { create: true, .. })
             });
+            if create && !source.exists() {
+                warnings.push(format!(
+                    "{} has disappeared since the container was created, so {} is empty now",
+                    source.display(),
+                    mount.target.display()
+                ));
+            }
             host::ensure_bind_source(source, create)?;
         }
     }
-    Ok(())
+    Ok(warnings)
 }
 
 /// Writes hosts, hostname and resolv.conf; returns the directory in which they are.

@@ -232,6 +232,11 @@ impl Layout {
         self.run_container(id).join("monitor.lock")
     }
 
+    /// Exists if the container was last started under the lease of a volume.
+    pub(crate) fn leased_mark(&self, id: &str) -> PathBuf {
+        self.run_container(id).join("leased")
+    }
+
     pub(crate) fn attach_socket(&self, id: &str) -> PathBuf {
         self.run_container(id).join("attach.sock")
     }

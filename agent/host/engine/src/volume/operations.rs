@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use spec::volume::VolumeSpec;
 use sys::files::Durable;
@@ -14,6 +15,9 @@ use crate::host::disk::Disk;
 use crate::lifecycle::remove::uses;
 use crate::state::{json, layout};
 use crate::volume::{self, Volume};
+
+/// How long a node may take to learn that a service has been removed.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The names of the volumes below a data root, without anonymous ones, each with whether its files
 /// are stored on this host. Changes nothing. A volume with a damaged record counts as local.
@@ -81,13 +85,20 @@ impl Engine {
         Ok(volume)
     }
 
-    /// Removes a volume that no container uses; with `force` it need not exist, and its record may
-    /// be damaged.
+    /// Removes a volume that no container uses. With `force` it need not exist, its record may be
+    /// damaged, and a service of the cluster may need it.
     pub fn remove_volume(&self, name: &str, force: bool) -> Result<()> {
         self.sweep_volumes();
         match self.volume(name) {
             Err(Error::NotFound { .. }) if force => return Ok(()),
             Err(Error::DamagedVolume { .. }) if force => {}
+            Ok(volume) if !force && self.stays_needed(&volume)? => {
+                return Err(Error::State {
+                    operation: "remove",
+                    object: format!("volume {name}"),
+                    why: "a service of the cluster keeps its data in it; remove that service first, or add --force".to_owned(),
+                });
+            }
             other => drop(other?),
         }
         if self.delete_volume_if_unused(name)? {
@@ -129,6 +140,18 @@ impl Engine {
             _ if ids.is_empty() => json::remove(&path),
             _ => json::write(&path, ids, Durable::Yes),
         }
+    }
+
+    /// Whether a service needs a volume, after this host has had time to learn of its removal.
+    fn stays_needed(&self, volume: &Volume) -> Result<bool> {
+        let began = Instant::now();
+        while self.needed_volumes()?.contains(&volume.id()) {
+            if began.elapsed() > RELEASE_TIMEOUT {
+                return Ok(true);
+            }
+            std::thread::sleep(RELEASE_TIMEOUT / 40);
+        }
+        Ok(false)
     }
 
     pub(crate) fn needed_volumes(&self) -> Result<BTreeSet<String>> {

@@ -1,7 +1,7 @@
 //! Lets only the owner of a volume write to it. Every start of a container passes [`admit`],
 //! whoever asks for it. The rule itself is [`spec::writer::judge`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use spec::writer::{Owner, Verdict, WriteAccess, Writer, judge};
@@ -28,6 +28,18 @@ pub(crate) struct Admission {
     pub(crate) lease_file: Option<PathBuf>,
     /// The other projects that write to its volumes, one sentence each.
     pub(crate) warnings: Vec<String>,
+}
+
+impl Admission {
+    /// Notes for [`Engine::unleased_writers`] whether a container starts under a lease.
+    pub(crate) fn note_lease(&self, engine: &Engine, record: &Record) -> Result<()> {
+        let mark = engine.layout.leased_mark(&record.id);
+        if self.lease_file.is_some() && !record.spec.of_cluster {
+            json::write_bytes(&mark, &[], Durable::No)
+        } else {
+            json::remove(&mark)
+        }
+    }
 }
 
 /// A container of a service that runs, or is being started, and can write to a volume.
@@ -87,13 +99,7 @@ impl Engine {
     /// The record of a running container can't be read, so it may be a writer.
     pub fn active_writers(&self) -> Result<Vec<ActiveWriter>> {
         let mut active = Vec::new();
-        for id in records::ids(&self.layout)? {
-            if !may_run(self, &id)? {
-                continue;
-            }
-            let Some(record) = records::read(&self.layout, &id)? else {
-                continue;
-            };
+        for record in running(self)? {
             for (volume, writer) in writers(self, &record)? {
                 active.push(ActiveWriter {
                     volume,
@@ -103,6 +109,27 @@ impl Engine {
             }
         }
         Ok(active)
+    }
+
+    /// Finds the containers that are no tasks, and have been writing to a volume since before it
+    /// needed a lease. Returns the name of one for each such volume, by the name of that.
+    pub fn unleased_writers(&self) -> Result<BTreeMap<String, String>> {
+        let leased = self.leased_volumes()?;
+        let mut found = BTreeMap::new();
+        if leased.is_empty() {
+            return Ok(found);
+        }
+        for record in running(self)? {
+            if record.spec.of_cluster || json::exists(&self.layout.leased_mark(&record.id))? {
+                continue;
+            }
+            for name in written(&record) {
+                if leased.contains(&self.volume(name)?.id()) {
+                    found.insert(name.clone(), record.name.clone());
+                }
+            }
+        }
+        Ok(found)
     }
 
     /// Makes every container that writes to one of the volumes with these IDs run under the lease
@@ -124,6 +151,17 @@ impl Engine {
     fn leased_volumes(&self) -> Result<BTreeSet<String>> {
         Ok(json::read(&self.layout.leased_volumes())?.unwrap_or_default())
     }
+}
+
+/// The containers that run, or are being started.
+fn running(engine: &Engine) -> Result<Vec<Record>> {
+    let mut running = Vec::new();
+    for id in records::ids(&engine.layout)? {
+        if may_run(engine, &id)? {
+            running.extend(records::read(&engine.layout, &id)?);
+        }
+    }
+    Ok(running)
 }
 
 /// Whether a container has a process, or a start of it is under way.

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use diagnosis::{Advice, Kind, Problem, Subject};
@@ -15,13 +16,13 @@ use sys::files::Durable;
 use super::capture::{Capture, Taken};
 use super::store::{Draft, Place, now_ms, refusal};
 use crate::engine::Engine;
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::state::json;
 use crate::state::lock::Lock;
 use crate::volume::Volume;
 
 /// The file of a volume with its [`ScheduledBackups`].
-pub(super) const SCHEDULE: &str = "backup.json";
+pub(super) const SCHEDULE: &str = spec::backup::SCHEDULE_FILE;
 
 /// Where and when a volume is backed up without a cluster.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,6 +128,18 @@ impl Engine {
             .and_then(sys::lock::Lock::wait)
             .map_err(Error::io("lock", &path))?;
         let done = self.upload(volumes);
+        match self.note_result(volumes, &done) {
+            // That its data has left a full or read-only disk matters more than the note.
+            Err(error) if done.is_ok() && self.has_room_for_copies() => Err(error),
+            _ => done,
+        }
+    }
+
+    fn note_result(
+        &self,
+        volumes: &[(Volume, Destination)],
+        done: &Result<(Taken, Vec<Backup>)>,
+    ) -> Result<()> {
         let _turn = Lock::wait(&self.layout.volumes())?;
         for (volume, destination) in volumes {
             let known = self.scheduled_backups(volume)?;
@@ -148,29 +161,61 @@ impl Engine {
                 )?;
             }
         }
-        done
+        Ok(())
     }
 
-    fn upload(&self, volumes: &[(Volume, Destination)]) -> Result<(Taken, Vec<Backup>)> {
-        let mut capture = Capture::new(
-            self,
-            volumes.iter().map(|(volume, _)| volume.clone()).collect(),
-        )?;
-        let taken = capture.take(self, None)?;
-        let saved =
-            volumes
-                .iter()
-                .zip(&capture.copies)
-                .map(|((volume, destination), (draft, _))| {
-                    let action = Action::Save {
-                        source: draft.directory.clone(),
-                        volume_id: volume.id(),
-                        taken_ms: taken.at_ms,
-                    };
-                    self.run_job(&volume.name, destination, action)
-                });
-        let saved: Result<Vec<_>> = Vec::from_iter(saved).into_iter().collect();
-        Ok((taken, saved?.concat()))
+    fn upload(&self, destinations: &[(Volume, Destination)]) -> Result<(Taken, Vec<Backup>)> {
+        let volumes = Vec::from_iter(destinations.iter().map(|(volume, _)| volume.clone()));
+        let captured = Capture::new(self, volumes.clone())
+            .and_then(|mut capture| Ok((capture.take(self, None)?, capture)));
+        match captured {
+            Ok((taken, capture)) => {
+                let drafts = capture.copies.iter();
+                let sources = drafts.map(|(draft, _)| draft.directory.clone()).collect();
+                self.save(destinations, sources, taken)
+            }
+            // Without a copy, the files only show one instant if nothing writes to them.
+            Err(error) if error.kind() == ErrorKind::Environment && !self.has_room_for_copies() => {
+                let (_locks, running) = self.block_starts(&volumes)?;
+                let names = Vec::from_iter(running.into_iter().map(|record| record.name));
+                if !names.is_empty() {
+                    let why = format!(
+                        "its disk takes no copy of it ({}); make room, or run `minictl stop {}` to back it up without one",
+                        chain(&error),
+                        names.join(" ")
+                    );
+                    return Err(refusal("back up", &volumes[0], why));
+                }
+                let live = |volume| self.directory_of(volume, &Place::Live);
+                let sources = volumes.iter().map(live).collect::<Result<_>>()?;
+                let taken = Taken {
+                    at_ms: now_ms(),
+                    ..Taken::default()
+                };
+                self.save(destinations, sources, taken)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Sends directories that don't change to the repositories of their volumes.
+    fn save(
+        &self,
+        destinations: &[(Volume, Destination)],
+        sources: Vec<PathBuf>,
+        taken: Taken,
+    ) -> Result<(Taken, Vec<Backup>)> {
+        let mut results = Vec::new();
+        for ((volume, destination), source) in destinations.iter().zip(sources) {
+            let action = Action::Save {
+                source,
+                volume_id: volume.id(),
+                taken_ms: taken.at_ms,
+            };
+            results.push(self.run_job(&volume.name, destination, action));
+        }
+        let saved = results.into_iter().collect::<Result<Vec<_>>>()?;
+        Ok((taken, saved.concat()))
     }
 
     /// The backups of the volumes that have had this name, oldest first.

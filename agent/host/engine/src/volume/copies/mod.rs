@@ -5,7 +5,8 @@
 //! other. Data that a container may have written is never deleted: it becomes a snapshot.
 //!
 //! ```text
-//! volumes/NAME/                  volume.json, _data; backup.json if this host schedules backups
+//! volumes/NAME/                  volume.json, _data; backup.json if this host schedules backups;
+//!                                `captured` if it is replicated
 //! volumes/_snapshot-ID-NAME/     the same, and copy.json: the instant that it shows, its checksum
 //! volumes/_replica-ID/           the same; `changes` and next.json while it is being updated
 //! volumes/_staged-ID-OPERATION/  what a move or a restore in a cluster is about to use

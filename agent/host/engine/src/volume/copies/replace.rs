@@ -21,6 +21,9 @@ use crate::volume::{self, INCOMPLETE, RESTORING, Volume};
 
 const BEFORE_RESTORE: &str = "before-restore-";
 
+/// In the directory of a live volume: the instant of the last capture for its replicas.
+const CAPTURED: &str = "captured";
+
 /// Where the files of a volume are restored from.
 pub enum RestoreSource {
     /// A snapshot or the replica of this volume.
@@ -47,7 +50,7 @@ impl Engine {
             }
             // If `install` is interrupted, the draft must not pass for the old files.
             let info = CopyInfo {
-                generation: self.generation(volume)?,
+                live_generation: self.generation(volume)?,
                 ..CopyInfo::default()
             };
             write_info(&draft.directory, &info)?;
@@ -175,7 +178,7 @@ impl Engine {
                 &copy.directory,
                 &CopyInfo {
                     operation: operation.to_owned(),
-                    generation,
+                    live_generation: generation,
                     ..copy.info.clone()
                 },
             )?;
@@ -189,7 +192,25 @@ impl Engine {
 
     /// The generation of a live volume; 0 if this host doesn't have it.
     pub(super) fn generation(&self, volume: &Volume) -> Result<u64> {
-        Ok(read_info(&self.directory_of(volume, &Place::Live)?)?.generation)
+        Ok(read_info(&self.directory_of(volume, &Place::Live)?)?.live_generation)
+    }
+
+    /// Notes the instant of a capture for replicas. If the clock has gone back since the last one,
+    /// the volumes begin a new generation, so that their older replicas don't pass for newer ones.
+    pub fn note_capture(&self, volumes: &[Volume], at_ms: i64) -> Result<()> {
+        for volume in volumes {
+            let live = self.directory_of(volume, &Place::Live)?;
+            let note = live.join(CAPTURED);
+            // A power cut may have left it empty.
+            let last_ms = json::read_text(&note)?.and_then(|text| text.parse::<i64>().ok());
+            if last_ms.is_some_and(|last_ms| last_ms > at_ms) {
+                let mut info = read_info(&live)?;
+                info.live_generation += 1;
+                write_info(&live, &info)?;
+            }
+            json::write(&note, &at_ms, Durable::No)?;
+        }
+        Ok(())
     }
 
     /// Whether this host has the volume. Fails if another one has its name.

@@ -74,9 +74,11 @@ pub struct CopyInfo {
     pub group: Vec<String>,
     /// Whether its files were found not to match its checksum.
     pub damaged: bool,
-    /// The number of the last move, promotion or restore that a cluster has made of these files.
-    /// It also holds for a live volume.
+    /// The generation that its volume had at that instant.
     pub generation: u64,
+    /// The generation of a live volume: the number of the move, promotion or restore by which a
+    /// cluster has made these files the volume.
+    pub live_generation: u64,
     pub(super) checksum: Option<String>,
     /// When its files were last compared with the checksum.
     pub(super) verified_ms: i64,
@@ -103,7 +105,7 @@ pub struct StoredCopy {
     pub volume: Volume,
     /// Its role.
     pub place: Place,
-    /// Of a live volume, only its generation counts.
+    /// Of a live volume, only `live_generation` counts.
     pub info: CopyInfo,
 }
 
@@ -141,7 +143,7 @@ impl Engine {
         if *place == Place::Live {
             return self
                 .live(volume)?
-                .map_or(Ok(()), |live| self.remove_volume(&live.name, false));
+                .map_or(Ok(()), |live| self.remove_volume(&live.name, true));
         }
         let directory = self.directory_of(volume, place)?;
         Lock::wait(&directory)?.map_or(Ok(()), |_lock| self.discard(&directory))
@@ -190,12 +192,16 @@ impl Engine {
     /// The directory for the indexes of copies: beside the volumes, or in memory if their disk is
     /// short of room or read-only. Data must be able to leave such a disk.
     pub(super) fn scratch(&self) -> PathBuf {
-        let volumes = self.layout.volumes();
-        if Disk::of(&volumes).is_some_and(|disk| disk.has_room()) {
-            volumes
+        if self.has_room_for_copies() {
+            self.layout.volumes()
         } else {
             self.config.run_root.clone()
         }
+    }
+
+    /// Whether the disk of the volumes can be written to, and is not short of room.
+    pub(super) fn has_room_for_copies(&self) -> bool {
+        Disk::of(&self.layout.volumes()).is_some_and(|disk| disk.has_room())
     }
 
     /// Reads all files of a copy.

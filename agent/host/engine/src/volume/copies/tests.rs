@@ -189,3 +189,13 @@ fn files_that_a_restore_on_another_host_replaces_are_kept_even_if_unchanged() {
     let kept = Place::Snapshot("before-restore-19700101-000000.000".into());
     assert!(contents(&hosts.from).contains(&(kept, "old".into())));
 }
+
+#[test]
+fn a_clock_that_goes_back_begins_a_new_generation() {
+    let Some(hosts) = Hosts::new() else { return };
+    let generation_after = |at_ms| {
+        hosts.from.note_capture(&hosts.volumes, at_ms).unwrap();
+        hosts.from.generation(&hosts.volumes[0]).unwrap()
+    };
+    assert_eq!([5000, 6000, 1000, 2000].map(generation_after), [0, 0, 1, 1]);
+}

@@ -153,10 +153,12 @@ impl Sender {
             wire,
         )?;
         for volume in volumes {
+            let generation = engine.generation(volume)?;
             let info = CopyInfo {
                 taken_ms,
                 checksum: self.checksum(volume),
-                generation: engine.generation(volume)?,
+                generation,
+                live_generation: generation,
                 ..CopyInfo::default()
             };
             // Without this note, the old files are later kept as if they had changed. So neither a
