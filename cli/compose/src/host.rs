@@ -28,6 +28,8 @@ pub struct Project {
     pub directory: PathBuf,
     /// Its compose files, as absolute paths; `-` is standard input.
     pub files: Vec<PathBuf>,
+    /// The files with variables that were named on the command line, as absolute paths.
+    pub env_files: Vec<PathBuf>,
     /// The services of the enabled profiles, sorted by name.
     pub services: Vec<Service>,
     /// The names of the other services.

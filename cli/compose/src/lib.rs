@@ -109,6 +109,9 @@ pub fn load_project(request: &Request) -> Result<(Project, Vec<Warning>), Error>
         Ok(Project {
             directory: resolved.directory,
             files: resolved.files,
+            env_files: (request.env_files.iter())
+                .map(|path| request.directory.join(path))
+                .collect(),
             disabled: resolved.disabled,
             bind_sources: notes.bind_sources.take(),
             all_resources: request.all_resources,

@@ -11,6 +11,8 @@ pub const PROJECT: &str = engine::COMPOSE_PROJECT_LABEL;
 pub const DIRECTORY: &str = engine::COMPOSE_DIRECTORY_LABEL;
 /// The compose files, separated by commas.
 pub const FILES: &str = engine::COMPOSE_FILES_LABEL;
+/// The files of `--env-file`, separated by commas.
+pub(crate) const ENV_FILES: &str = engine::COMPOSE_ENV_FILES_LABEL;
 /// The name of the service.
 pub const SERVICE: &str = engine::COMPOSE_SERVICE_LABEL;
 pub(crate) const NUMBER: &str = "com.docker.compose.container-number";

@@ -10,7 +10,7 @@ use spec::network::NetworkAttach;
 
 use crate::error::{Error, Result};
 use crate::pre_start::PreStart;
-use crate::runner::{Runner, is_active, try_in_parallel};
+use crate::runner::{Runner, has_files, is_active, try_in_parallel};
 use crate::scope::{self, Graph, Member, RemoveImages, Scope, Selection, Verb};
 use crate::up::of_service;
 use crate::{desired, labels};
@@ -237,7 +237,26 @@ impl Runner<'_> {
     ) -> Result<()> {
         self.remove_container(container, timeout, volumes)?;
         self.tell("Container", container.name(), "Removed");
+        if !volumes && !labels::is_one_off(container) {
+            self.warn_of_anonymous_volumes(container);
+        }
         Ok(())
+    }
+
+    /// Names the volumes with files that no later container of a removed one's service will get.
+    fn warn_of_anonymous_volumes(&self, container: &Container) {
+        for name in own_volumes(container) {
+            if self
+                .engine
+                .volume(name)
+                .is_ok_and(|volume| has_files(&volume.path))
+            {
+                self.warn(&format!(
+                    "the files of {} stay in the anonymous volume {name}; a new container starts without them",
+                    container.name()
+                ));
+            }
+        }
     }
 
     /// With `remove`, returns the orphans among the containers. Otherwise warns about them.

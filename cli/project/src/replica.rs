@@ -15,7 +15,7 @@ use crate::labels;
 use crate::pre_start::PreStart;
 use crate::readiness::{self, Expectation, Verdict};
 use crate::requests::RequestWatch;
-use crate::runner::{Runner, is_active};
+use crate::runner::{Runner, has_files, is_active};
 use crate::step::{self, Goal, Observed, Step};
 
 /// How long a new container without a health check has to begin to listen, unless `x-gate-timeout`
@@ -191,7 +191,10 @@ impl<'a> Replica<'a> {
             Step::CreateSuccessor { on_standby } => self.create_successor(on_standby)?,
             Step::Switch => self.switch()?,
             Step::Swap => self.swap()?,
-            Step::Retire => self.retire()?,
+            Step::Retire => {
+                self.judge_interrupted_swap()?;
+                self.retire()?;
+            }
             Step::Discard => {
                 self.discard()?;
                 self.tell("Removed the new container of an unfinished update");
@@ -255,6 +258,7 @@ impl<'a> Replica<'a> {
             .engine
             .inherit_addresses(&new.record, &old.record)?;
         self.warn_of_lost_volumes(old, &new);
+        self.warn_of_lost_directories(old, &new);
         self.containers.push(new);
         Ok(())
     }
@@ -269,6 +273,28 @@ impl<'a> Replica<'a> {
                     "{} no longer has volume {name} at {}; its files stay in that volume",
                     self.name,
                     mount.target.display()
+                ));
+            }
+        }
+    }
+
+    /// Names the directories with files in whose place the new container gets an empty one, as when
+    /// a project is started from another folder.
+    fn warn_of_lost_directories(&self, old: &Container, new: &Container) {
+        for mount in old.record.mounts.iter().filter(|mount| !mount.read_only) {
+            let mut successors = new.record.mounts.iter();
+            let successor = successors.find(|other| other.target == mount.target);
+            if let MountKind::Bind { source, .. } = &mount.kind
+                && let Some(MountKind::Bind { source: next, .. }) = successor.map(|it| &it.kind)
+                && has_files(source)
+                && !has_files(next)
+            {
+                self.runner.warn(&format!(
+                    "{} gets the empty {} at {}; its files stay in {}",
+                    self.name,
+                    next.display(),
+                    mount.target.display(),
+                    source.display()
                 ));
             }
         }
@@ -423,9 +449,30 @@ impl<'a> Replica<'a> {
                 .and_then(|()| watch.judge(self.runner, &self.name, &new))
                 .inspect_err(|_| self.stop_successor())
         });
-        let Err(error) = tried else {
+        tried.or_else(|error| self.return_to_old(error))
+    }
+
+    /// An `up` that was killed after a swap may have left a new container that fails its requests.
+    fn judge_interrupted_swap(&mut self) -> Result<()> {
+        let (old, new) = (&self.containers[0], &self.containers[1]);
+        let service = &self.rules.template.service.spec;
+        let was_swapped = !is_active(old) && labels::get(new, labels::REPLACES_ACTIVE) == "true";
+        if self.is_started || !was_swapped || !self.rules.start {
+            return Ok(());
+        }
+        let Some(watch) = RequestWatch::without_baseline(service, new) else {
             return Ok(());
         };
+        let tried = watch.judge(self.runner, &self.name, new);
+        tried.or_else(|error| {
+            self.stop_successor();
+            self.return_to_old(error)
+        })
+    }
+
+    /// Undoes a swap that has failed with `error`.
+    fn return_to_old(&mut self, error: Error) -> Result<()> {
+        let (old, new) = (self.containers[0].clone(), self.containers[1].clone());
         // The old one matters more than what is left of the new one: the next `up` removes that.
         if let Err(error) = self.discard() {
             self.runner.warn(&error.to_string());

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use diagnosis::requests::Count;
 use engine::Container;
 use model::http::Site;
 use model::{FailureAction, ServiceSpec};
@@ -102,26 +103,33 @@ impl RequestWatch {
         old: BTreeSet<String>,
         new: &Container,
     ) -> Result<Option<RequestWatch>> {
-        let (Some(site), Some(http)) = (Site::served(service), &new.record.spec.http) else {
+        let Some(mut watch) = RequestWatch::without_baseline(service, new) else {
             return Ok(None);
         };
-        let config = service.update_config();
-        let margin = site.rules.error_margin;
-        if margin >= FULL_MARGIN || config.failure_action() == FailureAction::Continue {
-            return Ok(None);
-        }
-        let monitor_ms = orchestrator::rollout::monitor_ms(&config);
-        let mut watch = RequestWatch {
-            site: http.service.clone(),
-            margin,
-            monitor: Duration::from_millis(monitor_ms.unsigned_abs()),
-            old,
-            before: Requests::default(),
-            seen: BTreeMap::new(),
-        };
+        watch.old = old;
         watch.count(runner)?;
         watch.before = watch.of_old();
         Ok((watch.before.total > 0).then_some(watch))
+    }
+
+    /// Returns a watch that doesn't know how the old containers have answered. It only fails a new
+    /// one if most of its requests fail. Returns `None` without a site, or if the settings say so.
+    pub(crate) fn without_baseline(service: &ServiceSpec, new: &Container) -> Option<RequestWatch> {
+        let (site, http) = (Site::served(service)?, new.record.spec.http.as_ref()?);
+        let config = service.update_config();
+        let margin = site.rules.error_margin;
+        if margin >= FULL_MARGIN || config.failure_action() == FailureAction::Continue {
+            return None;
+        }
+        let monitor_ms = orchestrator::rollout::monitor_ms(&config);
+        Some(RequestWatch {
+            site: http.service.clone(),
+            margin,
+            monitor: Duration::from_millis(monitor_ms.unsigned_abs()),
+            old: BTreeSet::new(),
+            before: Requests::default(),
+            seen: BTreeMap::new(),
+        })
     }
 
     /// Reads the counters again.
@@ -147,6 +155,11 @@ impl RequestWatch {
             };
             if let Some(regression) = comparison.regression(self.margin) {
                 return Ok(Verdict::Failed(regression));
+            }
+            let Requests { total, failed } = comparison.new;
+            if self.before.total == 0 && (Count { total, failed }).mostly_fails() {
+                let why = format!("the new container has failed {failed} of {total} requests");
+                return Ok(Verdict::Failed(why));
             }
             let state = runner.engine.container(new.id())?.state;
             let no_ports = BTreeSet::new();

@@ -23,6 +23,7 @@ use crate::site;
 impl Runner<'_> {
     /// Creates what these services need, unless it exists.
     pub(crate) fn prepare(&self, project: &Project, services: &[&Service]) -> Result<()> {
+        self.warn_of_renamed_volumes(project, services)?;
         // External ones come first, so that nothing is created if one of them is missing.
         for external in [true, false] {
             for network in project
@@ -62,6 +63,24 @@ impl Runner<'_> {
             for file in desired::files(project, service)? {
                 let path = directory.join(&file.name);
                 write(&directory, &path, &file).map_err(Error::io("write", &path))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Warns if a volume is about to be created while one of the project has left the files.
+    fn warn_of_renamed_volumes(&self, project: &Project, services: &[&Service]) -> Result<()> {
+        let mut own = project.volumes_of(services).filter(|one| !one.external);
+        let Some(new) = own.find(|one| self.engine.volume(&one.name).is_err()) else {
+            return Ok(());
+        };
+        for old in self.engine.volumes()? {
+            let is_in_files = project.volumes.iter().any(|one| one.name == old.name);
+            if self.owns(&old.labels) && old.anonymous_of.is_none() && !is_in_files {
+                self.warn(&format!(
+                    "volume {} starts empty, and the files no longer have volume {}; if you have renamed it, give it `name: {1}`",
+                    new.name, old.name
+                ));
             }
         }
         Ok(())
@@ -146,6 +165,17 @@ impl Runner<'_> {
         }
         if *external {
             return Err(missing("volume", name));
+        }
+        let mounts_it = |mount: &engine::Mount| matches!(&mount.kind, MountKind::Volume { name: own, .. } if own == name);
+        let containers = self.containers()?;
+        if let Some(user) = containers
+            .iter()
+            .find(|one| one.record.mounts.iter().any(mounts_it))
+        {
+            return Err(Error::Invalid(format!(
+                "{} has used volume {name}, which is no longer on this host; restore it, or run `minictl volume create {name}` to start with an empty one",
+                user.name()
+            )));
         }
         let spec = VolumeSpec {
             labels: self.labelled(&spec.labels, labels::VOLUME, key),

@@ -301,6 +301,11 @@ pub(crate) fn indented(output: &[u8]) -> String {
     text.lines().map(|line| format!("\n  {line}")).collect()
 }
 
+/// Whether a path is a directory that is not empty.
+pub(crate) fn has_files(path: &std::path::Path) -> bool {
+    std::fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some())
+}
+
 fn ignore_missing(result: engine::Result<()>) -> Result<()> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),

@@ -186,8 +186,8 @@ impl Runner<'_> {
     }
 
     /// Creates a container for `compose run`, and what it needs. It is a replica of the service
-    /// with a random name, without a restart policy and hooks, changed by `adjust`. It also gets the
-    /// `mounts` that a person has typed, in which a volume of the files goes by its key.
+    /// with a random name, without a restart policy and hooks, changed by `adjust`. It also gets
+    /// the `mounts` that a person has typed, in which a volume of the files goes by its key.
     pub fn create_one_off(
         &self,
         project: &Project,

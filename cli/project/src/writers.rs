@@ -79,7 +79,7 @@ impl Runner<'_> {
                 let is_in_file = project.disabled.contains(name)
                     || project.services.iter().any(|one| one.name == *name);
                 let conflict = match judge(writer, &other.writer) {
-                    _ if container.is_some() && !is_in_file && options.remove_orphans => continue,
+                    _ if replica.is_some() && !is_in_file && options.remove_orphans => continue,
                     Verdict::Refused(conflict) => conflict,
                     // It has run beside this service so far, but nothing says that it still may.
                     _ if replica.is_some() && !is_in_file => Conflict::OtherVersion,
@@ -87,11 +87,15 @@ impl Runner<'_> {
                 };
                 let is_updated = services.iter().any(|one| one.name == *name);
                 let Some(replica) = replica.filter(|_| is_updated) else {
-                    let why = format!(
-                        "volume {}: {}",
-                        other.volume,
-                        conflict.explain(&other.writer)
-                    );
+                    let why = match container.filter(|one| labels::is_one_off(one)) {
+                        Some(one_off) => format!(
+                            "{} writes to it in a container of `compose run`; first run `minictl stop {}`",
+                            other.writer,
+                            one_off.name()
+                        ),
+                        None => conflict.explain(&other.writer),
+                    };
+                    let why = format!("volume {}: {why}", other.volume);
                     return Err(Error::Invalid(why).of_service(&service.name));
                 };
                 if outdated.iter().all(|one| one.id() != replica.id()) {

@@ -58,11 +58,15 @@ impl Drop for Sites {
 fn a_site_whose_answers_the_ingress_cannot_read_is_a_problem() {
     let Some(sites) = Sites::start() else { return };
     let host = &sites.host;
-    // This server doesn't speak HTTP/2, so the ingress answers every request with 502.
-    let site = |protocol: &str| {
-        format!("x-https: {{host: shop.localhost, port: 80, protocol: {protocol}}}")
-    };
-    sites.up("shop", "one", &site("h2c")).ok();
+    let site = "x-https: {host: shop.localhost, port: 80}";
+    // This server doesn't speak HTTP, so the ingress answers every request with 502.
+    let server = "init: true, command: [nc, -ll, -p, '80', -e, sh, -c, 'read line; echo nonsense']";
+    let file = format!(
+        "services: {{web: {{image: '{}', {server}, {site}}}}}",
+        sites.image
+    );
+    host.write_file("compose.yml", file);
+    host.script("minictl compose -p shop up -d").ok();
     // Half of the answers are redirects to HTTPS.
     host.script("curl -sSkL -o out -w '%{http_code} ' 'shop.localhost/[1-10]' >codes; grep -c '502 .*502' codes").ok();
     let words = "shop/web: most of its requests fail";
@@ -72,7 +76,7 @@ fn a_site_whose_answers_the_ingress_cannot_read_is_a_problem() {
     assert!(!why.stdout.contains("publishes no port"), "{why}");
     why.has(words);
 
-    sites.up("shop", "one", &site("http1")).ok();
+    sites.up("shop", "one", site).ok();
     sites.until("minictl doctor");
 }
 
@@ -199,7 +203,7 @@ fn a_version_whose_requests_fail_replaces_nothing() {
     };
     sites.up("a", "one", &keys("")).ok();
     sites.until("curl -f localhost:8080/[1-30]");
-    let _visitor = sites
+    let visitor = sites
         .host
         .spawn_script("exec curl -s --rate 50/s localhost:8080/[1-100000] >/dev/null");
     for config in ["monitor: 1h", "monitor: 1h, order: stop-first"] {
@@ -208,6 +212,21 @@ fn a_version_whose_requests_fail_replaces_nothing() {
         sites.host.script("curl -f localhost:8080").ok().has("one ");
         sites.host.script("minictl ps -aq | wc -l").prints("1");
     }
+
+    // An `up` that is killed before it has seen them fail leaves the rollback to the next one.
+    let stop_first = keys("monitor: 1h, order: stop-first");
+    let file = site(&sites.image, "broken", &stop_first);
+    sites.host.write_file("compose.yml", file);
+    sites.until("curl -f localhost:8080/[1-30]");
+    visitor.signal(libc::SIGSTOP);
+    let killed = sites.host.spawn_script("exec minictl compose -p a up -d");
+    sites.until("minictl ps --format '{{.Names}}' | grep _a-");
+    killed.kill9();
+    visitor.signal(libc::SIGCONT);
+    sites
+        .up("a", "broken", &stop_first)
+        .refused(1, &["the new container has failed"]);
+    sites.until("curl -f localhost:8080 | grep one");
 
     // An `up` that is killed during the comparison leaves the requests to the old container.
     let file = site(&sites.image, "two", &keys("monitor: 1h"));

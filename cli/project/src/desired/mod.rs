@@ -1,7 +1,7 @@
 //! From the services of a project to the containers that they should have. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use compose::{HostOptions, Owner, Project, Service};
 use engine::{Container, RunSpec};
@@ -192,11 +192,17 @@ impl Template<'_> {
         let name = container_name(project, service, number);
         let mut spec = self.configuration(&name)?;
         let hash = hash(&spec);
-        let files = project.files.iter().map(|file| file.display().to_string());
+        let list = |files: &[PathBuf]| {
+            Vec::from_iter(files.iter().map(|file| file.display().to_string())).join(",")
+        };
+        if !project.env_files.is_empty() {
+            let all = &mut spec.container.labels;
+            all.insert(labels::ENV_FILES.to_owned(), list(&project.env_files));
+        }
         let own = [
             (labels::PROJECT, project.name.clone()),
             (labels::DIRECTORY, project.directory.display().to_string()),
-            (labels::FILES, files.collect::<Vec<_>>().join(",")),
+            (labels::FILES, list(&project.files)),
             (labels::SERVICE, service.name.clone()),
             (labels::NUMBER, number.to_string()),
             (labels::ONE_OFF, "False".to_owned()),

@@ -39,6 +39,12 @@ fn a_service_that_has_left_the_file_never_writes_beside_its_successor() {
     assert_eq!(starts.map(|start| start.wait().code).iter().sum::<i32>(), 1);
 
     shop.run("up -d --remove-orphans").ok();
+    shop.run("compose run -d --name once database").ok();
+    write_services(&shop, &["store+"]);
+    shop.run("up -d --remove-orphans")
+        .refused(1, &["minictl stop once"]);
+    shop.run("rm -f once").ok();
+    write_services(&shop, &["database+"]);
     assert_eq!(shop.containers(), "shop-database-1 running");
     shop.run("compose down -v").ok();
 }
@@ -89,9 +95,45 @@ fn a_container_keeps_its_volume_or_does_not_start() {
     shop.run("up -d --force-recreate").ok();
     shop.run("compose exec db ls /data").ok().prints("row");
 
+    says(
+        &shop.run("compose scale db=0").ok(),
+        "stay in the anonymous volume",
+    );
+    shop.run("up -d").ok();
     shop.run("compose stop").ok();
     shop.host.script("rm -r data/volumes/*").ok();
     shop.run("compose start")
         .refused(1, &["no longer on this host"]);
     shop.run("compose down").ok();
+}
+
+#[test]
+fn up_says_when_a_mount_becomes_empty() {
+    let shop = Shop::new(tests::host!());
+    let write = |key: &str, directory: &str| {
+        let directory = shop.host.path(directory).display().to_string();
+        shop.write(&format!(
+            "volumes: {{{key}: }}\nservices:\n  \
+             db: {{<<: *base, network_mode: none, volumes: ['{key}:/v', '{directory}:/d']}}"
+        ));
+    };
+    write("rows", "one");
+    shop.run("up -d").ok();
+    shop.run("compose exec db touch /d/row").ok();
+    write("rows", "two");
+    says(&shop.run("up -d").ok(), "its files stay in");
+
+    shop.run("compose stop").ok();
+    shop.host
+        .script("rmdir two; mv data/volumes/shop_rows .")
+        .ok();
+    shop.run("up -d").refused(1, &["no longer on this host"]);
+    shop.host.script("mv shop_rows data/volumes").ok();
+    says(&shop.run("up -d").ok(), "two has disappeared");
+
+    shop.run("compose down").ok();
+    write("renamed", "two");
+    says(&shop.run("up -d").ok(), "give it `name: shop_rows`");
+    shop.run("compose down -v").ok();
+    shop.run("volume rm shop_rows").ok();
 }
